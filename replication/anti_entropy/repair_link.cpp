@@ -50,7 +50,8 @@ void repair_link::begin_round(const codec::state_digest& ours, protocol_output& 
     covered_ = with_.index.covered();
     earlier_ = std::exchange(differing_, {});
     std::erase_if(earlier_, [&, sent = server_.take_sent()](const auto& each) {
-        return !sent.contains(each.first) || !joined_.contains(each.first);
+        const bool was_exchanged = sent.contains(each.first) && joined_.contains(each.first);
+        return !was_exchanged && !PHOENIX_PLANTED(difference_taken_for_contradiction);
     });
     joined_.clear();
     unknown_.clear();
@@ -103,7 +104,7 @@ std::optional<field_element> repair_link::state_of(field_element name) const {
     if (const auto found = differing_.find(name); found != differing_.end()) {
         return found->second.theirs;
     }
-    if (has_left_out_) {
+    if (has_left_out_ && !PHOENIX_PLANTED(left_out_taken_for_equal)) {
         return std::nullopt;
     }
     // The comparison found this object equal on both nodes. If it has not changed here since, the index still has the

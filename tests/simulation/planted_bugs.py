@@ -59,6 +59,8 @@ BUGS = {
 }
 
 FOUND = {
+    "left_out_taken_for_equal": ("objects that a peer has left out of a comparison count as equal", "repair"),
+    "difference_taken_for_contradiction": ("copies that differ in two comparisons count as contradictory before they were exchanged", "repair"),
     "life_taken_twice": ("after a clock was set back, two processes of a node use the same incarnation", "delta"),
     "greeted_in_earlier_life": ("a session belongs to an incarnation that was replaced during its handshake", "delta"),
     "later_life_untold": ("a node whose only link is to an overtaken node never learns of the later incarnation", "transfer"),
