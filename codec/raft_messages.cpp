@@ -33,20 +33,14 @@ void check_steps(const raft_steps& message) {
     std::uint64_t entries = 0;
     for (const raft_step& each : message.steps) {
         entries += each.entries;
-        if (each.kind < raft_kind::append_request || each.kind > raft_kind::read_reply) [[unlikely]] {
-            refuse("raft_steps.kind", "a kind from 1 to 9", static_cast<std::uint64_t>(each.kind));
+        if (each.kind < raft_kind::append_request || each.kind > raft_kind::change_request) [[unlikely]] {
+            refuse("raft_steps.kind", "a kind from 1 to 11", static_cast<std::uint64_t>(each.kind));
         }
     }
     if (entries != message.entries.size()) [[unlikely]] {
         refuse("raft_steps.entries", std::to_string(entries) + " entries, as the steps say",
                message.entries.size());
     }
-}
-
-void check_snapshot(const raft_snapshot& message) {
-    require_at_most("raft_snapshot.offset", message.total, message.offset);
-    require_at_most("raft_snapshot.data after its offset", message.total - message.offset,
-                    message.data.size());
 }
 
 [[nodiscard]] std::vector<std::byte> copy_of(std::span<const std::byte> bytes) {
@@ -120,27 +114,22 @@ raft_steps decode<raft_steps>(std::span<const std::byte> payload, const limits& 
 }
 
 frame encode(const raft_snapshot& message, const limits& bounds) {
-    check_snapshot(message);
     message_builder out(raft_snapshot::kind, bounds, message.data.size());
     const auto data = out.column(std::span(message.data));
     return out.finish(wire::CreateRaftSnapshot(out.flat(), message.group, message.from_disk, message.to_disk,
-                                               message.session, message.offset, message.total, data,
-                                               message.hash));
+                                               message.session, message.index, message.offset, data));
 }
 
 template <>
 raft_snapshot decode<raft_snapshot>(std::span<const std::byte> payload, const limits& bounds) {
     const auto& flat = verified<wire::RaftSnapshot>(raft_snapshot::kind, payload, bounds);
-    raft_snapshot message{.group = flat.group(),
-                          .from_disk = flat.from_disk(),
-                          .to_disk = flat.to_disk(),
-                          .session = flat.session(),
-                          .offset = flat.offset(),
-                          .total = flat.total(),
-                          .data = copy_of(detail::bytes(flat.data())),
-                          .hash = flat.hash()};
-    check_snapshot(message);
-    return message;
+    return {.group = flat.group(),
+            .from_disk = flat.from_disk(),
+            .to_disk = flat.to_disk(),
+            .session = flat.session(),
+            .index = flat.index(),
+            .offset = flat.offset(),
+            .data = copy_of(detail::bytes(flat.data()))};
 }
 
 frame encode(const raft_snapshot_ack& message, const limits& bounds) {

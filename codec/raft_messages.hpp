@@ -42,6 +42,8 @@ enum class raft_kind : std::uint8_t {
     proposal_refused = 7,
     read_request = 8,
     read_reply = 9,
+    transfer_request = 10,
+    change_request = 11,
 };
 
 /// A message of one group. The meaning of most fields depends on the kind.
@@ -91,18 +93,19 @@ struct raft_snapshot {
     std::uint64_t from_disk = 0;
     std::uint64_t to_disk = 0;
     std::uint64_t session = 0;
-    /// The position of `data`, and the size of the whole snapshot, in bytes.
+    /// The last entry that the snapshot contains. Snapshots of the same entry have equal bytes on all members.
+    std::uint64_t index = 0;
+    /// The position of `data` in the snapshot, in bytes.
     std::uint64_t offset = 0;
-    std::uint64_t total = 0;
     std::vector<std::byte> data = {};
-    /// A hash of the state. Snapshots with the same hash have equal bytes, even from different members.
-    std::uint64_t hash = 0;
 
     friend bool operator==(const raft_snapshot&, const raft_snapshot&) = default;
 };
 
 struct raft_snapshot_ack {
     static constexpr frame_kind kind = frame_kind::raft_snapshot_ack;
+    /// The value of `offset` if the receiver has all entries of the snapshot.
+    static constexpr std::uint64_t needs_nothing = ~std::uint64_t{0};
 
     std::uint64_t group = 0;
     std::uint64_t to_disk = 0;

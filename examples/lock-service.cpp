@@ -2,15 +2,14 @@
 //   lock-service 2 bob
 //   lock-service 3 carol
 //   lock-service 1 alice found       # creates the group: only at the first start
-// Each process tries to take the lock twice per second, and holds it for three seconds. If you kill one process, the
-// others continue. The fencing number increases with each holder, so a resource can refuse requests of former holders.
-#include <phoenix/crdt/bytes.hpp>
+// Each process asks for the lock twice per second, and holds it for three seconds. If you kill one process, the others
+// continue. The fencing number increases with each holder, so a resource can refuse requests of former holders.
 #include <phoenix/net/loop.hpp>
 #include <phoenix/net/signals.hpp>
 #include <phoenix/net/sleep.hpp>
 #include <phoenix/net/when_any.hpp>
-#include <phoenix/net/with_scope.hpp>
 #include <phoenix/replication/node.hpp>
+#include <phoenix/replication/raft/group/lease_table.hpp>
 #include <phoenix/replication/raft/group/raft_service.hpp>
 
 #include <iostream>
@@ -19,62 +18,62 @@ using namespace phoenix;
 using namespace std::chrono_literals;
 namespace raft = replication::raft;
 
-/// The state on which the nodes agree: the time at which the lock becomes free.
+/// The state on which the nodes agree. Each command asks for the lock; its result is 1 if the lock was free.
 class lock_state final : public raft::state_machine {
     std::vector<std::byte> apply(const raft::command& next) override {
-        const bool is_granted = next.time >= free_at_;
-        free_at_ = is_granted ? next.time + 3s : free_at_;
-        return {std::byte(is_granted ? 1 : 0)};
+        const bool is_free = !leases_.holder("lock");
+        if (is_free) {
+            leases_.acquire(next, leases_.grant(next, 3s), "lock");
+        }
+        return {std::byte(is_free ? 1 : 0)};
     }
 
-    void snapshot(crdt::byte_writer& out) const override { crdt::write_value(out, free_at_.count()); }
+    std::optional<std::chrono::microseconds> next_deadline() const override {
+        return leases_.next_deadline();
+    }
 
-    void restore(crdt::byte_reader& in) override { free_at_ = 1us * crdt::read_value<std::int64_t>(in); }
+    void pass_time(std::chrono::microseconds now) override { leases_.expire(now); }
 
-    std::chrono::microseconds free_at_{0};
+    void snapshot(crdt::byte_writer& out) const override { leases_.snapshot(out); }
+
+    void restore(crdt::byte_reader& in) override { leases_.restore(in); }
+
+    raft::lease_table leases_;
 };
 
-net::task<> take_locks(raft::group locks, bool founds, std::string name) {
+net::task<> take_locks(raft::group locks, std::string name, bool founds) {
     if (founds) {
-        co_await net::sleep_for(1s);
-        std::string failure = co_await locks.found();
-        for (const std::uint64_t other : {2, 3}) {
-            failure = co_await locks.add_member(other);
-        }
-        std::cout << (failure.empty() ? "all three are members" : failure) << std::endl;
+        co_await locks.found();
+        co_await locks.add_member(2, raft::member_kind::voter, 0, 60s);
+        co_await locks.add_member(3, raft::member_kind::voter, 0, 60s);
     }
-    for (;;) {
+    for (const std::vector<std::byte> command;;) {
+        const raft::outcome asked = co_await locks.propose(command);
+        if (!asked.is_committed()) {
+            std::cerr << to_text(asked.kind) << ": " << asked.reason << std::endl;
+        } else if (asked.result.front() == std::byte(1)) {
+            std::cout << name << " has the lock, with number " << asked.index.value << std::endl;
+        }
         co_await net::sleep_for(500ms);
-        const std::vector<std::byte> command; // empty, since all commands ask for the same lock
-        const raft::outcome found = co_await locks.propose(command);
-        if (found.is_committed() && found.result.front() == std::byte(1)) {
-            std::cout << name << " has the lock, with number " << found.index.value << std::endl;
-        }
     }
-}
-
-net::task<> serve(net::scope& children, replication::node* self, raft::raft_service* service) {
-    children.spawn(service->run());
-    children.spawn(self->run());
-    co_await children.join();
 }
 
 int main(int count, char** arguments) {
     if (count < 3) {
+        std::cerr << "usage: lock-service 1|2|3 NAME [found]\n";
         return 2;
     }
-    net::loop here;
     replication::node_options how;
     how.id = std::stoul(arguments[1]);
     how.cluster = "locks";
     how.secret = "read it from a file in your own program";
     how.listen = net::endpoint::parse("127.0.0.1:790" + std::to_string(how.id));
     how.peers = {"127.0.0.1:7901", "127.0.0.1:7902", "127.0.0.1:7903"};
+    net::loop here;
     lock_state state;
-    raft::raft_service service(here, how.id,
-                               {}); // with a directory in its options, the lock survives restarts
+    raft::raft_service service(here, how.id, {}); // with a directory, the lock would survive a restart of all
     replication::node self(here, {}, how);
     self.add(service);
-    here.spawn(take_locks(service.open("locks", state), count > 3, arguments[2]));
-    here.run(net::when_any(net::until_signal(), net::with_scope(&serve, &self, &service)));
+    net::task<> client = take_locks(service.open("locks", state), arguments[2], count > 3);
+    here.run(net::when_any(net::until_signal(), self.run(), service.run(), std::move(client)));
 }

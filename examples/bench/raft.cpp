@@ -64,12 +64,6 @@ private:
     replication::node self_;
 };
 
-void expect_success(const std::string& failure) {
-    if (!failure.empty()) {
-        throw std::runtime_error("the two nodes cannot form a group: " + failure);
-    }
-}
-
 net::task<> propose_all(client_run* run, raft::group* agreed, std::uint64_t number) {
     const std::vector<std::byte> command(run->wanted.bytes);
     const bool is_open_loop = run->wanted.rate > 0;
@@ -91,10 +85,8 @@ net::task<> propose_all(client_run* run, raft::group* agreed, std::uint64_t numb
 net::task<> lead(net::scope& children, client_run* run, member* self) {
     self->run_in(children);
     co_await catch_up_with_server(&self->node());
-    const std::string founding = co_await self->group().found();
-    expect_success(founding);
-    const std::string adding = co_await self->group().add_member(1);
-    expect_success(adding);
+    co_await self->group().found();
+    co_await self->group().add_member(1);
     for (std::uint64_t number = 0; number < run->wanted.parallel; ++number) {
         children.spawn(propose_all(run, &self->group(), number));
         ++run->ready;

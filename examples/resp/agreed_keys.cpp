@@ -165,20 +165,24 @@ void agreed_keys::pass_time(microseconds now) {
     }
 }
 
+std::optional<microseconds> agreed_keys::next_deadline() const {
+    return deadlines_.empty() ? std::nullopt : std::optional(deadlines_.begin()->first);
+}
+
 // --- Values.
 
 std::uint64_t agreed_keys::revision(std::string_view key) const {
-    const auto found = values_.find(key);
-    return found != values_.end() ? found->second.revision : 0;
+    const value* const found = values_.find(key);
+    return found != nullptr ? found->revision : 0;
 }
 
 template <class Content>
-Content* agreed_keys::find(std::string_view key) {
-    const auto found = values_.find(key);
-    if (found == values_.end()) {
+const Content* agreed_keys::find(std::string_view key) const {
+    const value* const found = values_.find(key);
+    if (found == nullptr) {
         return nullptr;
     }
-    Content* const content = std::get_if<Content>(&found->second.content);
+    const Content* const content = std::get_if<Content>(&found->content);
     if (content == nullptr) {
         refuse("WRONGTYPE Operation against a key holding the wrong kind of value");
     }
@@ -186,7 +190,7 @@ Content* agreed_keys::find(std::string_view key) {
 }
 
 agreed_keys::value& agreed_keys::change(std::string_view key, std::uint64_t index) {
-    value& changed = values_.try_emplace(std::string(key)).first->second;
+    value& changed = values_.edit(key);
     changed.revision = index;
     return changed;
 }
@@ -202,10 +206,10 @@ void agreed_keys::set_deadline(std::string_view key, value& of, microseconds dea
 }
 
 void agreed_keys::erase(std::string_view key) {
-    const auto found = values_.find(key);
-    if (found != values_.end()) {
-        set_deadline(key, found->second, microseconds(0));
-        values_.erase(found);
+    const value* const found = values_.find(key);
+    if (found != nullptr) {
+        deadlines_.erase({found->deadline, std::string(key)});
+        values_.erase(key);
     }
 }
 
@@ -261,7 +265,7 @@ void agreed_keys::run_set(const context& c) {
         const std::string* const found = find<std::string>(c[1]);
         old = found != nullptr ? std::optional(*found) : std::nullopt;
     }
-    const bool exists = values_.contains(c[1]);
+    const bool exists = values_.find(c[1]) != nullptr;
     const bool writes = exists ? !if_missing : !if_present;
     if (writes) {
         value& changed = change(c[1], c.index);
@@ -278,7 +282,7 @@ void agreed_keys::run_set(const context& c) {
 }
 
 void agreed_keys::run_setnx(const context& c) {
-    const bool writes = !values_.contains(c[1]);
+    const bool writes = values_.find(c[1]) == nullptr;
     if (writes) {
         change(c[1], c.index).content = std::string(c[2]);
     }
@@ -324,9 +328,9 @@ void agreed_keys::run_incrby(const context& c) {
 void agreed_keys::run_mget(const context& c) {
     c.reply.array(c.arguments.size() - 1);
     for (const std::string_view key : c.arguments.subspan(1)) {
-        const auto found = values_.find(key);
+        const value* const found = values_.find(key);
         const std::string* const text =
-            found != values_.end() ? std::get_if<std::string>(&found->second.content) : nullptr;
+            found != nullptr ? std::get_if<std::string>(&found->content) : nullptr;
         text != nullptr ? c.reply.bulk(*text) : c.reply.null();
     }
 }
@@ -348,29 +352,29 @@ void agreed_keys::run_mset(const context& c) {
 void agreed_keys::run_del(const context& c) {
     std::int64_t deleted = 0;
     for (const std::string_view key : c.arguments.subspan(1)) {
-        deleted += values_.contains(key) ? 1 : 0;
+        deleted += values_.find(key) != nullptr ? 1 : 0;
         erase(key);
     }
     c.reply.integer(deleted);
 }
 
 void agreed_keys::run_exists(const context& c) {
-    c.reply.integer(std::ranges::count_if(c.arguments.subspan(1),
-                                          [this](std::string_view key) { return values_.contains(key); }));
+    c.reply.integer(std::ranges::count_if(
+        c.arguments.subspan(1), [this](std::string_view key) { return values_.find(key) != nullptr; }));
 }
 
 void agreed_keys::run_type(const context& c) {
-    const auto found = values_.find(c[1]);
-    const bool is_text = found != values_.end() && std::holds_alternative<std::string>(found->second.content);
-    c.reply.simple(found == values_.end() ? "none" : is_text ? "string" : "hash");
+    const value* const found = values_.find(c[1]);
+    const bool is_text = found != nullptr && std::holds_alternative<std::string>(found->content);
+    c.reply.simple(found == nullptr ? "none" : is_text ? "string" : "hash");
 }
 
 void agreed_keys::run_expire(const context& c) {
     if (c.arguments.size() > 3) {
         refuse_option(c[3], "keys that begin with raft: have only one deadline, which the last command sets");
     }
-    const auto found = values_.find(c[1]);
-    if (found == values_.end()) {
+    const value* const found = values_.find(c[1]);
+    if (found == nullptr) {
         c.reply.integer(0);
         return;
     }
@@ -380,18 +384,17 @@ void agreed_keys::run_expire(const context& c) {
         erase(c[1]);
     } else {
         const std::string_view unit = is_absolute ? (is_short ? "pxat" : "exat") : (is_short ? "px" : "ex");
-        set_deadline(c[1], found->second, deadline_of(c, unit, c[2]));
-        found->second.revision = c.index;
+        const microseconds deadline = deadline_of(c, unit, c[2]);
+        set_deadline(c[1], change(c[1], c.index), deadline);
     }
     c.reply.integer(1);
 }
 
 void agreed_keys::run_persist(const context& c) {
-    const auto found = values_.find(c[1]);
-    const bool had_deadline = found != values_.end() && found->second.deadline != microseconds(0);
+    const value* const found = values_.find(c[1]);
+    const bool had_deadline = found != nullptr && found->deadline != microseconds(0);
     if (had_deadline) {
-        set_deadline(c[1], found->second, microseconds(0));
-        found->second.revision = c.index;
+        set_deadline(c[1], change(c[1], c.index), microseconds(0));
     }
     c.reply.integer(had_deadline ? 1 : 0);
 }
@@ -399,12 +402,12 @@ void agreed_keys::run_persist(const context& c) {
 void agreed_keys::run_ttl(const context& c) {
     const bool is_short = equals_nocase(c[0].substr(0, 1), "p");
     const bool is_absolute = c[0].size() > std::string_view("pttl").size();
-    const auto found = values_.find(c[1]);
-    if (found == values_.end() || found->second.deadline == microseconds(0)) {
-        c.reply.integer(found == values_.end() ? -2 : -1);
+    const value* const found = values_.find(c[1]);
+    if (found == nullptr || found->deadline == microseconds(0)) {
+        c.reply.integer(found == nullptr ? -2 : -1);
         return;
     }
-    const milliseconds left = std::chrono::ceil<milliseconds>(found->second.deadline - now_);
+    const milliseconds left = std::chrono::ceil<milliseconds>(found->deadline - now_);
     const milliseconds time = is_absolute ? c.since_1970 + left : left;
     c.reply.integer(is_short ? time.count() : std::chrono::round<seconds>(time).count());
 }
@@ -450,20 +453,18 @@ void agreed_keys::run_hgetall(const context& c) {
 }
 
 void agreed_keys::run_hdel(const context& c) {
-    fields* const all = find<fields>(c[1]);
     std::int64_t deleted = 0;
     for (const std::string_view name : c.arguments.subspan(2)) {
-        const auto found = all != nullptr ? all->find(name) : fields::iterator();
-        if (all != nullptr && found != all->end()) {
-            all->erase(found);
-            ++deleted;
+        const fields* const before = find<fields>(c[1]);
+        if (before == nullptr || !before->contains(name)) {
+            continue;
         }
-    }
-    if (deleted > 0) {
-        change(c[1], c.index);
-    }
-    if (all != nullptr && all->empty()) {
-        erase(c[1]);
+        ++deleted;
+        auto& all = std::get<fields>(change(c[1], c.index).content);
+        all.erase(all.find(name));
+        if (all.empty()) {
+            erase(c[1]);
+        }
     }
     c.reply.integer(deleted);
 }
@@ -488,46 +489,57 @@ void agreed_keys::run_hincrby(const context& c) {
 
 // --- Snapshots.
 
+void agreed_keys::value::write(phoenix::crdt::byte_writer& out) const {
+    out.write_varint(revision);
+    out.write_varint(static_cast<std::uint64_t>(deadline.count()));
+    const auto* const all = std::get_if<fields>(&content);
+    out.write_byte(all != nullptr ? 1 : 0);
+    if (all == nullptr) {
+        out.write_string(std::get<std::string>(content));
+        return;
+    }
+    write_count(out, all->size());
+    for (const auto& [name, text] : *all) {
+        out.write_string(name);
+        out.write_string(text);
+    }
+}
+
+agreed_keys::value agreed_keys::value::read(phoenix::crdt::byte_reader& in) {
+    value made;
+    made.revision = in.read_varint();
+    made.deadline = microseconds(in.read_varint());
+    if (in.read_byte() == 0) {
+        made.content = std::string(in.read_string());
+        return made;
+    }
+    auto& all = made.content.emplace<fields>();
+    for (std::size_t count = in.read_count(2, "fields"); count > 0; --count) {
+        std::string name(in.read_string());
+        all.emplace_hint(all.end(), std::move(name), in.read_string());
+    }
+    return made;
+}
+
 void agreed_keys::snapshot(phoenix::crdt::byte_writer& out) const {
     out.write_varint(static_cast<std::uint64_t>(now_.count()));
-    write_count(out, values_.size());
-    for (const auto& [key, each] : values_) {
-        out.write_string(key);
-        out.write_varint(each.revision);
-        out.write_varint(static_cast<std::uint64_t>(each.deadline.count()));
-        const auto* const all = std::get_if<fields>(&each.content);
-        out.write_byte(all != nullptr ? 1 : 0);
-        if (all == nullptr) {
-            out.write_string(std::get<std::string>(each.content));
-            continue;
-        }
-        write_count(out, all->size());
-        for (const auto& [name, text] : *all) {
-            out.write_string(name);
-            out.write_string(text);
-        }
-    }
+}
+
+std::unique_ptr<raft::snapshot_parts> agreed_keys::stream_parts() {
+    return values_.stream_parts();
 }
 
 void agreed_keys::restore(phoenix::crdt::byte_reader& in) {
     values_.clear();
     deadlines_.clear();
     now_ = microseconds(in.read_varint());
-    for (std::size_t left = in.read_count(4, "keys"); left > 0; --left) {
-        const std::string key(in.read_string());
-        value& made = values_[key];
-        made.revision = in.read_varint();
-        set_deadline(key, made, microseconds(in.read_varint()));
-        if (in.read_byte() == 0) {
-            made.content = std::string(in.read_string());
-            continue;
+}
+
+void agreed_keys::restore_part(phoenix::crdt::byte_reader& in) {
+    for (const auto& [key, each] : values_.restore_part(in)) {
+        if (each.deadline != microseconds(0)) {
+            deadlines_.emplace(each.deadline, key);
         }
-        fields all;
-        for (std::size_t count = in.read_count(2, "fields"); count > 0; --count) {
-            std::string name(in.read_string());
-            all.emplace(std::move(name), in.read_string());
-        }
-        made.content = std::move(all);
     }
 }
 

@@ -5,6 +5,7 @@
 //   // apply() returns the reply to the client
 #pragma once
 
+#include <phoenix/replication/raft/group/snapshot_map.hpp>
 #include <phoenix/replication/raft/group/state_machine.hpp>
 
 #include "protocol.hpp"
@@ -13,6 +14,8 @@
 #include <cstddef>
 #include <cstdint>
 #include <map>
+#include <memory>
+#include <optional>
 #include <set>
 #include <span>
 #include <string>
@@ -63,10 +66,11 @@ public:
     [[nodiscard]] std::vector<std::byte> apply(const raft::command& next) override;
     void pass_time(std::chrono::microseconds now) override;
 
-    [[nodiscard]] bool needs_time() const override { return !deadlines_.empty(); }
-
+    [[nodiscard]] std::optional<std::chrono::microseconds> next_deadline() const override;
     void snapshot(phoenix::crdt::byte_writer& out) const override;
     void restore(phoenix::crdt::byte_reader& in) override;
+    [[nodiscard]] std::unique_ptr<raft::snapshot_parts> stream_parts() override;
+    void restore_part(phoenix::crdt::byte_reader& in) override;
 
 private:
     using fields = std::map<std::string, std::string, std::less<>>;
@@ -76,6 +80,9 @@ private:
         std::uint64_t revision = 0;
         /// The group's time at which the key expires; 0 if it does not.
         std::chrono::microseconds deadline{0};
+
+        void write(phoenix::crdt::byte_writer& out) const;
+        [[nodiscard]] static value read(phoenix::crdt::byte_reader& in);
     };
 
     /// A command that is being executed.
@@ -94,7 +101,7 @@ private:
     void run(const context& c);
 
     template <class Content>
-    [[nodiscard]] Content* find(std::string_view key);
+    [[nodiscard]] const Content* find(std::string_view key) const;
     value& change(std::string_view key, std::uint64_t index);
     void set_deadline(std::string_view key, value& of, std::chrono::microseconds deadline);
     void erase(std::string_view key);
@@ -125,7 +132,7 @@ private:
     void run_hlen(const context& c);
     void run_hincrby(const context& c);
 
-    std::map<std::string, value, std::less<>> values_;
+    raft::snapshot_map<std::string, value> values_;
     std::set<std::pair<std::chrono::microseconds, std::string>> deadlines_;
     std::chrono::microseconds now_{0};
 };

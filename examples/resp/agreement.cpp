@@ -1,6 +1,7 @@
 #include "agreement.hpp"
 
 #include <phoenix/net/error.hpp>
+#include <phoenix/replication/core/error.hpp>
 
 #include "command.hpp"
 
@@ -79,6 +80,12 @@ net::task<> agreement::answer(client_state& client, std::span<const std::string_
         }
     } catch (const command_error& e) {
         refused = e.what();
+    } catch (const std::system_error& e) {
+        if (net::is_canceled(e.code())) {
+            throw;
+        }
+        refused = e.code() == replication::errc::unavailable ? unavailable(e.what())
+                                                             : "ERR " + std::string(e.what());
     }
     if (!refused.empty()) {
         reply.cut_back(begin);
@@ -87,12 +94,8 @@ net::task<> agreement::answer(client_state& client, std::span<const std::string_
 }
 
 net::task<> agreement::read(std::span<const std::string_view> request, reply_writer& reply) {
-    const std::string failure = co_await group_.catch_up();
-    if (failure.empty()) {
-        keys_.read(request, since_1970(), reply);
-    } else {
-        reply.error(unavailable(failure));
-    }
+    co_await group_.catch_up();
+    keys_.read(request, since_1970(), reply);
 }
 
 net::task<> agreement::write(agreed_request wanted, reply_writer& reply) {
@@ -103,10 +106,7 @@ net::task<> agreement::write(agreed_request wanted, reply_writer& reply) {
 
 net::task<> agreement::watch(client_state& client, std::span<const std::string_view> request,
                              reply_writer& reply) {
-    const std::string failure = co_await group_.catch_up();
-    if (!failure.empty()) {
-        refuse(unavailable(failure));
-    }
+    co_await group_.catch_up();
     for (const std::string_view key : request.subspan(1)) {
         client.watched.push_back({std::string(key), keys_.revision(key)});
     }
@@ -118,29 +118,27 @@ net::task<> agreement::watch(client_state& client, std::span<const std::string_v
 net::task<> agreement::administer(std::span<const std::string_view> request, reply_writer& reply) {
     const std::string_view wanted = request[1];
     const bool has_argument = request.size() == 3;
-    std::string failure;
     if (equals_nocase(wanted, "status") && request.size() == 2) {
         reply_status(reply);
         co_return;
     }
     if (equals_nocase(wanted, "found")) {
-        failure = co_await found(has_argument ? request[2] : std::string_view());
+        const std::string backup = has_argument ? backup_path(request[2]) : std::string();
+        co_await group_.found(backup);
     } else if (equals_nocase(wanted, "backup") && has_argument) {
-        failure = co_await back_up(request[2]);
+        co_await group_.backup(backup_path(request[2]));
     } else if (equals_nocase(wanted, "add") && has_argument) {
-        failure = co_await group_.add_member(node_argument(request[2]));
+        co_await group_.add_member(node_argument(request[2]));
     } else if (equals_nocase(wanted, "remove") && has_argument) {
-        failure = co_await group_.remove_member(node_argument(request[2]));
+        co_await group_.remove_member(node_argument(request[2]));
     } else if (equals_nocase(wanted, "transfer") && has_argument) {
-        failure = group_.transfer(node_argument(request[2]));
+        co_await group_.transfer(node_argument(request[2]));
     } else if (equals_nocase(wanted, "recover") && request.size() == 2) {
-        failure = group_.recover();
+        group_.recover();
     } else if (equals_nocase(wanted, "revision") && has_argument) {
-        failure = co_await group_.catch_up();
-        if (failure.empty()) {
-            reply.integer(static_cast<std::int64_t>(keys_.revision(request[2])));
-            co_return;
-        }
+        co_await group_.catch_up();
+        reply.integer(static_cast<std::int64_t>(keys_.revision(request[2])));
+        co_return;
     } else if (equals_nocase(wanted, "resolve") && has_argument) {
         co_await resolve(request[2], reply);
         co_return;
@@ -149,7 +147,7 @@ net::task<> agreement::administer(std::span<const std::string_view> request, rep
             "ERR expected PHOENIX.RAFT STATUS, FOUND [backup], ADD id, REMOVE id, TRANSFER id, BACKUP name, "
             "RECOVER, REVISION key or RESOLVE token");
     }
-    failure.empty() ? reply.ok() : reply.error("ERR " + failure);
+    reply.ok();
 }
 
 std::string agreement::backup_path(std::string_view name) const {
@@ -161,37 +159,6 @@ std::string agreement::backup_path(std::string_view name) const {
         refuse("ERR expected a name of letters, digits, _ and -, found " + std::string(name));
     }
     return backups_ + "/" + std::string(name) + ".raft";
-}
-
-net::task<std::string> agreement::found(std::string_view name) {
-    const std::string path = name.empty() ? std::string() : backup_path(name);
-    std::string failure;
-    try {
-        failure = co_await group_.found(path);
-    } catch (const std::system_error& e) {
-        if (net::is_canceled(e.code())) {
-            throw;
-        }
-        failure = e.what();
-    }
-    co_return failure;
-}
-
-net::task<std::string> agreement::back_up(std::string_view name) {
-    const std::string path = backup_path(name);
-    std::string failure = co_await group_.catch_up();
-    if (!failure.empty()) {
-        co_return failure;
-    }
-    try {
-        co_await group_.backup(path);
-    } catch (const std::system_error& e) {
-        if (net::is_canceled(e.code())) {
-            throw;
-        }
-        failure = e.what();
-    }
-    co_return failure;
 }
 
 net::task<> agreement::resolve(std::string_view token, reply_writer& reply) {
@@ -220,7 +187,7 @@ void agreement::reply_status(reply_writer& reply) const {
     };
     reply.map(13);
     reply.bulk("role");
-    reply.bulk(now.role);
+    reply.bulk(now.is_running ? to_text(now.role) : "starting");
     number("leader", now.leader.node);
     number("term", now.term.value);
     number("last_entry", now.last.value);
@@ -236,7 +203,7 @@ void agreement::reply_status(reply_writer& reply) const {
     reply.bulk("followers");
     reply.array(now.followers.size());
     for (const raft::group_status::follower& each : now.followers) {
-        reply.bulk(std::to_string(each.id.node) + " " + each.state + " " +
+        reply.bulk(std::to_string(each.id.node) + " " + std::string(to_text(each.state)) + " " +
                    std::to_string(each.matched.value));
     }
 }

@@ -35,9 +35,6 @@ private:
                                     reply_writer& reply);
     [[nodiscard]] net::task<> administer(std::span<const std::string_view> request, reply_writer& reply);
     [[nodiscard]] net::task<> resolve(std::string_view token, reply_writer& reply);
-    /// Creates the group, with the keys of a backup unless `name` is empty. Returns an error message, or an empty string.
-    [[nodiscard]] net::task<std::string> found(std::string_view name);
-    [[nodiscard]] net::task<std::string> back_up(std::string_view name);
     [[nodiscard]] std::string backup_path(std::string_view name) const;
     void reply_status(reply_writer& reply) const;
     [[nodiscard]] std::chrono::milliseconds since_1970() const;

@@ -40,6 +40,12 @@ public:
             return "the disk is full";
         case errc::storage_in_use:
             return "another process uses the folder";
+        case errc::unavailable:
+            return "the group is unavailable";
+        case errc::invalid_request:
+            return "invalid request";
+        case errc::compacted:
+            return "the entries are no longer in the log";
         }
         return "unknown error " + std::to_string(value);
     }
@@ -65,6 +71,9 @@ public:
         case errc::not_durable:
         case errc::unreadable_data:
         case errc::unsupported_format:
+        case errc::unavailable:
+        case errc::invalid_request:
+        case errc::compacted:
             break;
         }
         return false;

@@ -25,6 +25,9 @@ enum class errc : int {
     unsupported_format,  ///< a file was written by a later release, or by another program
     storage_full,        ///< there is no disk space for a change that must be durable
     storage_in_use,      ///< another process uses the folder
+    unavailable, ///< a Raft group has no leader or no quorum, or this node is not ready to take part in it
+    invalid_request, ///< a Raft group cannot do this in its present state, such as removing its last voter
+    compacted,       ///< the entries of a Raft group were replaced by a snapshot
 };
 
 [[nodiscard]] const std::error_category& category() noexcept;

@@ -61,6 +61,15 @@ void append_record(std::vector<std::byte>& to, const record_head& head,
     std::memcpy(to.data() + begin, &made, sizeof(made));
 }
 
+std::optional<std::size_t> record_size(std::span<const std::byte> header_bytes) noexcept {
+    if (header_bytes.size() < record_header_bytes) {
+        return std::nullopt;
+    }
+    header found;
+    std::memcpy(&found, header_bytes.data(), sizeof(found));
+    return found.header_crc == crc_of(found) ? std::optional(record_bytes(found.length)) : std::nullopt;
+}
+
 std::optional<record> read_record(std::span<const std::byte> segment, std::size_t at) noexcept {
     PHOENIX_ASSERT(at % 8 == 0, "records are aligned to 8 bytes", at);
     if (at > segment.size() || segment.size() - at < record_header_bytes) {

@@ -55,6 +55,9 @@ inline constexpr std::size_t record_header_bytes = 32;
 void append_record(std::vector<std::byte>& to, const record_head& head,
                    std::span<const std::span<const std::byte>> pieces);
 
+/// Returns the size of the whole record that begins with this header; nothing if the header is damaged.
+[[nodiscard]] std::optional<std::size_t> record_size(std::span<const std::byte> header_bytes) noexcept;
+
 /// Returns the record at the offset `at`, a multiple of 8. Returns nothing if there is no intact record.
 [[nodiscard]] std::optional<record> read_record(std::span<const std::byte> segment, std::size_t at) noexcept;
 

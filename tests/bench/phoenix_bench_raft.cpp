@@ -232,17 +232,17 @@ net::task<> run_clients(net::scope& children, raft::group* group, const run_plan
     how->seen->took = here.now() - began;
 }
 
+net::task<> found_with_all(raft::group* group) {
+    co_await group->found();
+    for (std::uint64_t id = 2; id <= nodes; ++id) {
+        co_await group->add_member(id);
+    }
+}
+
 /// Founds idle groups, waits until they are quiet, and then measures the CPU time that they still need.
 net::task<> lead_idle(std::vector<raft::group>* groups, const run_plan* how) {
-    co_await net::sleep_for(500ms);
     for (raft::group& each : *groups) {
-        std::string failure = co_await each.found();
-        for (std::uint64_t id = 2; id <= nodes && failure.empty(); ++id) {
-            failure = co_await each.add_member(id);
-        }
-        if (!failure.empty()) {
-            throw std::runtime_error("a group was not founded: " + failure);
-        }
+        co_await found_with_all(&each);
     }
     co_await net::sleep_for(4s);
     net::loop& here = co_await net::this_loop();
@@ -255,14 +255,7 @@ net::task<> lead_idle(std::vector<raft::group>* groups, const run_plan* how) {
 }
 
 net::task<> lead(raft::group* group, const run_plan* how) {
-    co_await net::sleep_for(500ms);
-    std::string failure = co_await group->found();
-    for (std::uint64_t id = 2; id <= nodes && failure.empty(); ++id) {
-        failure = co_await group->add_member(id);
-    }
-    if (!failure.empty()) {
-        throw std::runtime_error("the group was not founded: " + failure);
-    }
+    co_await found_with_all(group);
     co_await net::with_scope(&run_clients, group, how);
 }
 

@@ -333,7 +333,7 @@ inline raft_hello some(random_frames& from) {
     raft_steps made;
     for (std::size_t left = 1 + from.below(4); left > 0; --left) {
         raft_step next{.group = from.number(), .to_disk = from.number(), .term = from.number()};
-        next.kind = static_cast<raft_kind>(1 + from.below(9));
+        next.kind = static_cast<raft_kind>(1 + from.below(11));
         next.entries = static_cast<std::uint32_t>(from.below(3));
         made.steps.push_back(next);
         for (std::uint32_t count = next.entries; count > 0; --count) {
@@ -352,8 +352,7 @@ inline raft_snapshot some(random_frames& from) {
                        .session = from.number()};
     made.data = from.bytes(50);
     made.offset = from.below(1000);
-    made.total = made.offset + made.data.size() + from.below(1000);
-    made.hash = from.number();
+    made.index = from.number();
     return made;
 }
 

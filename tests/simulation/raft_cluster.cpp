@@ -1,54 +1,31 @@
 #include "raft_cluster.hpp"
 
+#include <phoenix/net/error.hpp>
+#include <phoenix/net/event.hpp>
+#include <phoenix/net/file.hpp>
 #include <phoenix/net/file_system.hpp>
 #include <phoenix/net/sleep.hpp>
 #include <phoenix/net/with_scope.hpp>
+#include <phoenix/replication/core/error.hpp>
+#include <phoenix/replication/core/scope_exit.hpp>
+#include <phoenix/replication/node.hpp>
+#include <phoenix/replication/node_status.hpp>
+#include <phoenix/replication/raft/group/raft_service.hpp>
 
 #include <algorithm>
 #include <chrono>
 #include <optional>
+#include <system_error>
 #include <utility>
 
 namespace phoenix::simulation {
 
 using namespace std::chrono_literals;
-using replication::raft::testing::operation_kind;
-using replication::raft::testing::register_operation;
 namespace raft = replication::raft;
 
 namespace {
 
-/// Takes the lock for lock_time, unless it is taken. The result is 1 if it was granted.
-constexpr auto take_lock = operation_kind{3};
-constexpr std::chrono::milliseconds lock_time = 300ms;
-
-/// A command: the kind of operation, the register, the value to write, and the value that a swap expects.
-struct register_command {
-    operation_kind kind;
-    std::uint64_t place;
-    std::uint64_t value;
-    std::uint64_t expected;
-
-    [[nodiscard]] std::vector<std::byte> encode() const {
-        crdt::byte_writer out;
-        out.write_byte(static_cast<std::uint8_t>(kind));
-        for (const std::uint64_t each : {place, value, expected}) {
-            out.write_varint(each);
-        }
-        return out.take();
-    }
-
-    [[nodiscard]] static register_command decode(std::span<const std::byte> from) {
-        crdt::byte_reader in(from);
-        register_command made{static_cast<operation_kind>(in.read_byte()), 0, 0, 0};
-        made.place = in.read_varint();
-        made.value = in.read_varint();
-        made.expected = in.read_varint();
-        return made;
-    }
-};
-
-/// Returns a text such as "1/a3 2/f0": the members' nodes with the last digits of their disk ids.
+/// Returns a text such as "1/43 2/70 ": the members' nodes with the last digits of their disk ids.
 [[nodiscard]] std::string names_of(const std::vector<raft::member>& members) {
     std::string text;
     for (const raft::member& each : members) {
@@ -57,81 +34,68 @@ struct register_command {
     return text.empty() ? "nobody " : text;
 }
 
+/// Runs a request that may fail. Returns its error.
+[[nodiscard]] net::task<std::error_code> attempt(net::task<> request) {
+    try {
+        co_await std::move(request);
+    } catch (const std::system_error& e) {
+        if (net::is_canceled(e.code())) {
+            throw;
+        }
+        co_return e.code();
+    }
+    co_return std::error_code();
+}
+
+[[nodiscard]] net::task<> remove_all_files() {
+    const std::vector<std::string> names = co_await net::list_directory("/");
+    for (const std::string& name : names) {
+        co_await net::remove_file("/" + name);
+    }
+    co_await net::sync_directory("/");
+}
+
 } // namespace
 
-class raft_cluster::register_file final : public raft::state_machine {
-public:
-    register_file(raft_cluster& all, std::uint64_t node) noexcept : all_(all), node_(node) {}
-
-    [[nodiscard]] std::vector<std::byte> apply(const raft::command& next) override {
-        const register_command wanted = register_command::decode(next.data);
-        if (wanted.kind == take_lock) {
-            const bool is_granted = next.time >= free_at_;
-            free_at_ = is_granted ? next.time + lock_time : free_at_;
-            hash_ = net::sim::random_source::mix(hash_ + static_cast<std::uint64_t>(free_at_.count()));
-            all_.note_applied(node_, next.index, hash_);
-            return {std::byte(is_granted ? 1 : 0)};
-        }
-        std::uint64_t& present = values.at(wanted.place);
-        const std::uint64_t before = present;
-        const bool writes = wanted.kind == operation_kind::write || present == wanted.expected;
-        present = writes ? wanted.value : present;
-        hash_ = net::sim::random_source::mix(hash_ + next.index.value + present + wanted.place);
-        all_.note_applied(node_, next.index, hash_);
-        crdt::byte_writer result;
-        result.write_varint(before);
-        return result.take();
-    }
-
-    void snapshot(crdt::byte_writer& out) const override {
-        out.write_fixed64(hash_);
-        out.write_varint(static_cast<std::uint64_t>(free_at_.count()));
-        for (const std::uint64_t each : values) {
-            out.write_varint(each);
-        }
-    }
-
-    void restore(crdt::byte_reader& in) override {
-        hash_ = in.read_fixed64();
-        free_at_ = std::chrono::microseconds(in.read_varint());
-        for (std::uint64_t& each : values) {
-            each = in.read_varint();
-        }
-    }
-
-    [[nodiscard]] std::uint64_t hash() const noexcept { return hash_; }
-
-    std::array<std::uint64_t, registers> values{};
-
-private:
-    raft_cluster& all_;
-    std::uint64_t node_;
-    std::uint64_t hash_ = 0;
-    std::chrono::microseconds free_at_{0};
-};
-
 struct raft_cluster::machine {
-    std::uint64_t id = 0;
     replication::node_options how;
     net::sim::node* node = nullptr;
+    /// Damage that is done at the next start.
     bool has_empty_disk = false;
-    /// Set while the process runs.
-    raft::raft_service* service = nullptr;
-    raft::group* group = nullptr;
-    register_file* state = nullptr;
-    replication::node* peer = nullptr;
+    bool has_changed_byte = false;
+    process* running = nullptr;
+};
+
+struct raft_cluster::process {
+    process(raft_cluster& all, net::loop& here, const replication::node_options& how)
+        : id(how.id), state(all.shape_.filler_bytes,
+                            [&all, node = how.id](raft::log_index index, std::uint64_t hash) {
+                                all.clients_.note_applied(node, index, hash);
+                            }),
+          service(here, id, all.shape_.service), group(service.open("registers", state)),
+          peer(here, {}, how) {
+        peer.add(service);
+    }
+
+    const std::uint64_t id;
+    register_file state;
+    raft::raft_service service;
+    raft::group group;
+    replication::node peer;
+    /// Set to make this process request a random change of the group.
+    net::event change_wanted;
 };
 
 raft_cluster::raft_cluster(std::uint64_t seed, const net::sim::plan& how, raft_shape shape,
                            net::sim::journal_sink journal)
-    : shape_(std::move(shape)), random_(seed, "raft"), world_(seed, how, std::move(journal)) {
+    : shape_(std::move(shape)), random_(seed, "raft"), clients_(world_),
+      world_(seed, how, std::move(journal)) {
     std::vector<std::string> addresses;
     for (std::size_t index = 1; index <= shape_.nodes; ++index) {
         addresses.push_back("10.0.0." + std::to_string(index) + ":7000");
     }
     for (std::size_t index = 1; index <= shape_.nodes; ++index) {
         machine& made = *machines_.emplace_back(std::make_unique<machine>());
-        made.id = index;
         made.how.id = index;
         made.how.cluster = "raft";
         made.how.secret = "a secret of some length";
@@ -145,186 +109,137 @@ raft_cluster::raft_cluster(std::uint64_t seed, const net::sim::plan& how, raft_s
 
 raft_cluster::~raft_cluster() = default;
 
-std::uint64_t raft_cluster::now() const noexcept {
-    return static_cast<std::uint64_t>(world_.elapsed().count()) + 1;
+const std::vector<raft_safety::member>& raft_cluster::running() const {
+    running_.clear();
+    for (const auto& each : machines_) {
+        if (each->running != nullptr && each->running->group.core() != nullptr) {
+            running_.push_back(each->running->group.core());
+        }
+    }
+    return running_;
 }
 
-void raft_cluster::note_applied(std::uint64_t node, raft::log_index index, std::uint64_t state) {
-    const auto [found, is_new] = applied_.emplace(index, state);
-    if (found->second != state && wrong_.empty()) {
-        wrong_ =
-            "node " + std::to_string(node) + " has another state after entry " + std::to_string(index.value);
+bool raft_cluster::run_until(const std::function<bool()>& done, net::nanoseconds at_most) {
+    const auto is_over = [&] {
+        if (violation_.empty()) {
+            violation_ = safety_.check(running());
+        }
+        return !violation_.empty() || done();
+    };
+    return world_.run_until(is_over, at_most) && violation_.empty();
+}
+
+void raft_cluster::run_for(net::nanoseconds time) {
+    const net::nanoseconds end = world_.elapsed() + time;
+    run_until([] { return false; }, time);
+    if (violation_.empty() && world_.elapsed() < end) {
+        world_.run_for(end - world_.elapsed()); // no event is left
     }
 }
 
 // --- Processes.
 
 net::task<> raft_cluster::run(net::sim::node* on, machine* self) {
-    if (std::exchange(self->has_empty_disk, false)) {
-        const std::vector<std::string> names = co_await net::list_directory("/");
-        for (const std::string& name : names) {
-            co_await net::remove_file("/" + name);
-        }
+    if (self->has_empty_disk) {
+        co_await remove_all_files();
+    } else if (self->has_changed_byte) {
+        co_await change_byte();
     }
-    register_file state(*this, self->id);
-    raft::raft_service service(on->here(), self->id, shape_.service);
-    raft::group group = service.open("registers", state);
-    replication::node peer(on->here(), {}, self->how);
-    peer.add(service);
-
-    struct presence {
-        ~presence() { *self = {self->id, self->how, self->node, self->has_empty_disk}; }
-
-        machine* self;
-    };
-
-    const presence here{self};
-    self->service = &service;
-    self->group = &group;
-    self->state = &state;
-    self->peer = &peer;
-    co_await net::with_scope(&raft_cluster::serve, this, self);
+    self->has_empty_disk = self->has_changed_byte = false;
+    process own(*this, on->here(), self->how);
+    self->running = &own;
+    const replication::scope_exit guard([self] { self->running = nullptr; });
+    co_await net::with_scope(&raft_cluster::serve, this, &own);
 }
 
-net::task<> raft_cluster::serve(net::scope& children, raft_cluster* all, machine* self) {
-    children.spawn(self->service->run());
-    children.spawn(self->peer->run());
-    children.spawn(all->administer(self));
-    for (std::size_t client = 0; client < 2; ++client) {
-        children.spawn(all->use(self, client));
-    }
+net::task<> raft_cluster::serve(net::scope& children, raft_cluster* all, process* own) {
+    children.spawn(own->service.run());
+    children.spawn(own->peer.run());
+    children.spawn(all->administer(own));
+    children.spawn(all->make_change(own));
+    children.spawn(all->clients_.use(own->group, &own->state, true));
+    children.spawn(all->clients_.use(own->group, &own->state, false));
+    children.spawn(all->clients_.watch(own->group));
     co_await children.join();
 }
 
-net::task<> raft_cluster::use(machine* self, std::size_t client) {
-    net::loop& here = co_await net::this_loop();
+net::task<> raft_cluster::administer(process* own) {
     for (;;) {
-        const auto pause =
-            static_cast<std::int64_t>(here.random() % static_cast<std::uint64_t>(shape_.write_every.count()));
-        co_await net::sleep_for(net::nanoseconds(pause + 1));
-        if (!is_running_ || !self->service->is_running()) {
-            continue;
+        co_await net::sleep_for(50ms);
+        if (own->id == 1 && !is_founded_) {
+            const std::error_code failure = co_await attempt(own->group.found());
+            is_founded_ = !failure || failure == replication::errc::invalid_request;
         }
-        ++operations_;
-        if (here.random() % 8 == 0) {
-            co_await lock(self);
-            continue;
-        }
-        const std::size_t place = here.random() % registers;
-        std::vector<register_operation>& history = histories_[place];
-        const std::size_t at = history.size();
-        history.push_back({.begin = now(), .kind = static_cast<operation_kind>(here.random() % 3)});
-        if (history[at].kind == operation_kind::read) {
-            const std::string failure = co_await self->group->catch_up(1s);
-            if (failure.empty()) {
-                history[at].value = self->state->values[place];
-                history[at].end = now();
+        for (std::uint64_t node = 1; node <= shape_.nodes && adds_members_; ++node) {
+            const raft::consensus* const core = own->group.core();
+            if (core != nullptr && core->leading() != nullptr &&
+                find_node(core->log().members().voters, node) == nullptr) {
+                co_await attempt(own->group.add_member(node, raft::member_kind::voter, 0, 500ms));
             }
-            continue;
-        }
-        history[at].value = ++last_value_;
-        history[at].expected = self->state->values[place];
-        const register_command wanted{history[at].kind, place, history[at].value, history[at].expected};
-        const std::vector<std::byte> encoded = wanted.encode();
-        raft::outcome found = co_await self->group->propose(encoded, 1s);
-        if (found.kind == raft::outcome_kind::unknown && client == 0) {
-            const raft::operation_id open = found.id;
-            found = co_await self->group->resolve(open, 1s);
-        }
-        if (found.is_committed()) {
-            history[at].end = now();
-            crdt::byte_reader result(found.result);
-            const std::uint64_t before = result.read_varint();
-            history[at].has_swapped = before == history[at].expected;
-            if (history[at].kind == operation_kind::swap && !history[at].has_swapped) {
-                // A swap that wrote nothing counts as a read of the value that it found.
-                history[at].kind = operation_kind::read;
-                history[at].value = before;
-            }
-        } else if (found.kind == raft::outcome_kind::rejected) {
-            // A rejected operation never takes effect, so drop its value from the history. If a client reads this
-            // value, the check fails.
-            history[at].kind = operation_kind::read;
-            history[at].value = 0;
         }
     }
 }
 
-net::task<> raft_cluster::lock(machine* self) {
-    const net::nanoseconds began = world_.elapsed();
-    const std::vector<std::byte> encoded = register_command{take_lock, 0, 0, 0}.encode();
-    const raft::outcome found = co_await self->group->propose(encoded, 1s);
-    if (!found.is_committed() || found.result.front() == std::byte(0)) {
-        co_return;
+net::task<> raft_cluster::make_change(process* own) {
+    for (;;) {
+        co_await own->change_wanted.wait();
+        const std::uint64_t node = 1 + random_.below(shape_.nodes);
+        const auto priority = static_cast<std::uint32_t>(random_.below(4) / 3);
+        const bool may_shrink = own->group.status().members.voters.size() > (shape_.nodes + 1) / 2;
+        const std::uint64_t luck = random_.below(may_shrink ? 6 : 4);
+        if (luck < 2) {
+            co_await attempt(own->group.transfer(node, 1s));
+        } else if (luck == 5) {
+            co_await attempt(own->group.remove_member(node, 1s));
+        } else {
+            const raft::member_kind kind = luck == 4 ? raft::member_kind::learner : raft::member_kind::voter;
+            co_await attempt(own->group.add_member(node, kind, priority, 1s));
+        }
+        own->change_wanted.reset();
     }
-    locks_[found.index] = {began, world_.elapsed()};
+}
+
+net::task<> raft_cluster::change_byte() {
+    const std::vector<std::string> names = co_await net::list_directory("/");
+    net::file_options how;
+    how.access = net::file_access::read_write;
+    net::file file = co_await net::file::open("/" + names.at(random_.below(names.size())), how);
+    const std::uint64_t size = co_await file.size();
+    std::vector<std::byte> content(size);
+    co_await file.read_at(0, content);
+    while (!content.empty() && content.back() == std::byte(0)) {
+        content.pop_back(); // unused space
+    }
+    if (!content.empty()) {
+        const std::size_t at = random_.below(content.size());
+        content[at] ^= std::byte(1);
+        co_await file.write_at(at, std::span(content).subspan(at, 1));
+        co_await file.sync_data();
+    }
 }
 
 // --- Events.
 
-net::task<> raft_cluster::administer(machine* self) {
-    for (;;) {
-        co_await net::sleep_for(50ms);
-        if (!self->service->is_running()) {
-            continue;
-        }
-        if (self->id == 1 && !is_founded_) {
-            const std::string failure = co_await self->group->found();
-            is_founded_ = is_founded_ || failure.empty() || failure == "the group exists already";
-        }
-        if (!adds_members_) {
-            continue;
-        }
-        const raft::group_status status = self->group->status();
-        for (std::uint64_t node = 1; node <= shape_.nodes && status.role == "leader"; ++node) {
-            if (!std::ranges::any_of(status.members.voters,
-                                     [&](const auto& each) { return each.id.node == node; })) {
-                [[maybe_unused]] const std::string failure = co_await self->group->add_member(node, 2s);
-                break;
-            }
-        }
-    }
-}
-
-bool raft_cluster::is_complete() const {
-    return std::ranges::any_of(machines_, [&](const auto& each) {
-        return each->service != nullptr && each->service->is_running() &&
-               each->group->status().role == "leader" &&
-               each->group->status().members.voters.size() == shape_.nodes;
-    });
+raft_cluster::machine& raft_cluster::any_machine() {
+    return *machines_[random_.below(machines_.size())];
 }
 
 void raft_cluster::disturb_members() {
-    for (const auto& each : machines_) {
-        if (each->group == nullptr || each->group->status().role != "leader") {
-            continue;
-        }
-        const std::uint64_t node = 1 + random_.below(shape_.nodes);
-        const std::uint64_t luck = random_.below(3);
-        if (luck == 0) {
-            [[maybe_unused]] const std::string failure = each->group->transfer(node);
-            return;
-        }
-        const auto change = [](machine* on, std::uint64_t which, bool is_member) -> net::task<> {
-            if (is_member) {
-                [[maybe_unused]] const std::string failure = co_await on->group->add_member(which, 1s);
-            } else {
-                [[maybe_unused]] const std::string failure = co_await on->group->remove_member(which, 1s);
-            }
-        };
-        const bool may_remove = each->group->status().members.voters.size() > (shape_.nodes + 1) / 2;
-        each->node->here().spawn(change(each.get(), node, luck == 1 || !may_remove));
-        return;
+    if (const machine& chosen = any_machine(); chosen.running != nullptr) {
+        chosen.running->change_wanted.set();
     }
 }
 
-void raft_cluster::lose_disk() {
-    machine& victim = *machines_[random_.below(machines_.size())];
-    if (!shape_.has_disks || !is_settled()) {
-        return;
+void raft_cluster::damage_disk(bool loses_all) {
+    if (run_until([this] { return is_settled(); }, 100ms)) {
+        machine& victim = any_machine();
+        world_.lose_power(*victim.node);
+        (loses_all ? victim.has_empty_disk : victim.has_changed_byte) = true;
     }
-    world_.lose_power(*victim.node);
-    victim.has_empty_disk = true;
+}
+
+void raft_cluster::stop_one() {
+    world_.stop(*any_machine().node);
 }
 
 void raft_cluster::start_all() {
@@ -333,78 +248,82 @@ void raft_cluster::start_all() {
     }
 }
 
-// --- Judging.
+// --- Observations.
 
-bool raft_cluster::has_leader() const {
-    return std::ranges::any_of(machines_, [](const auto& each) {
-        return each->service != nullptr && each->service->is_running() &&
-               each->group->status().role == "leader";
+bool raft_cluster::is_complete() const {
+    return std::ranges::any_of(running(), [&](raft_safety::member each) {
+        const raft::entry_log& log = each->log();
+        return each->leading() != nullptr && log.members().voters.size() == shape_.nodes &&
+               !log.members().is_joint() && log.committed() >= log.members_since();
     });
 }
 
-bool raft_cluster::is_settled() {
-    std::optional<std::uint64_t> state;
+raft_cluster::link_traffic raft_cluster::received_bytes() const {
+    link_traffic found;
     for (const auto& each : machines_) {
-        if (each->service == nullptr || !each->service->is_running()) {
-            return false;
+        if (each->running != nullptr && each->running->service.is_running()) {
+            const replication::node_status status = each->running->peer.status();
+            for (const replication::link_status& link : status.links) {
+                found[{each->how.id, link.peer.node}] = link.received_bytes;
+            }
         }
-        const raft::group_status status = each->group->status();
-        if (!status.leader || status.applied != status.last || status.members.voters.size() != shape_.nodes ||
-            (state && *state != each->state->hash())) {
-            return false;
-        }
-        state = each->state->hash();
     }
-    return state.has_value();
+    return found;
 }
 
-std::string raft_cluster::judge() const {
-    if (!wrong_.empty()) {
-        return wrong_;
-    }
-    const held_lock* last = nullptr;
-    for (const auto& [index, each] : locks_) {
-        // The previous holder got the lock after `asked`, and the next holder got it before `learned`. The clocks of
-        // leaders may be fast by 2 %.
-        if (last != nullptr && each.learned < last->asked + lock_time * 97 / 100) {
-            return "the lock was granted at entry " + std::to_string(index.value) +
-                   ", while another client held it";
-        }
-        last = &each;
-    }
-    for (std::size_t place = 0; place < registers; ++place) {
-        if (!raft::testing::is_linearizable(histories_[place])) {
-            const register_operation found = raft::testing::first_contradiction(histories_[place]);
-            constexpr std::array names{"read", "write", "swap"};
-            return "register " + std::to_string(place) + " was not linearizable: the " +
-                   names.at(static_cast<std::size_t>(found.kind)) + " of " + std::to_string(found.value) +
-                   " from " + std::to_string(found.begin) + " to " + std::to_string(found.end) +
-                   " ns contradicts what clients had seen before";
-        }
-    }
-    return {};
+bool raft_cluster::has_healed(const link_traffic& before) const {
+    const link_traffic now = received_bytes();
+    return now.size() == shape_.nodes * (shape_.nodes - 1) &&
+           std::ranges::none_of(now, [&](const auto& each) {
+               const auto earlier = before.find(each.first);
+               return earlier != before.end() && earlier->second == each.second;
+           });
+}
+
+bool raft_cluster::has_leader() const {
+    const std::vector<raft_safety::member>& all = running();
+    return std::ranges::any_of(all, [&](raft_safety::member leader) {
+        return leader->leading() != nullptr &&
+               leader->log().members().has_quorum([&](const raft::member_id& id) {
+                   const auto voter = std::ranges::find(all, id, &raft::consensus::self);
+                   return voter != all.end() && (*voter)->leader() == leader->self();
+               });
+    });
+}
+
+bool raft_cluster::is_settled() const {
+    return running().size() == shape_.nodes && is_complete() &&
+           std::ranges::all_of(machines_, [&](const auto& each) {
+               const raft::consensus& core = *each->running->group.core();
+               const process& first = *machines_.front()->running;
+               return core.leader() && core.log().members().is_voter(core.self()) &&
+                      !core.log().members().is_joint() &&
+                      each->running->group.applied() == core.log().last() &&
+                      core.log().last() == first.group.applied() &&
+                      each->running->state.hash == first.state.hash;
+           });
 }
 
 std::string raft_cluster::describe() const {
     std::string text;
     for (const auto& each : machines_) {
-        text += "node " + std::to_string(each->id);
-        if (each->service == nullptr || !each->service->is_running()) {
+        text += "node " + std::to_string(each->how.id);
+        if (each->running == nullptr || !each->running->service.is_running()) {
             text += " is down; ";
             continue;
         }
-        const raft::group_status status = each->group->status();
-        text += "/" + std::to_string(status.self.disk % 100) + " " + status.role + " of term " +
-                std::to_string(status.term.value) + ", led by " + std::to_string(status.leader.node) +
-                ", applied " + std::to_string(status.applied.value) + " of " +
-                std::to_string(status.last.value) + ", " + names_of(status.members.voters) + "vote " +
-                (status.members.is_joint() ? "after " + names_of(status.members.old_voters) : "") + "and " +
-                names_of(status.members.learners) + "learn";
+        const raft::group_status status = each->running->group.status();
+        text += "/" + std::to_string(status.self.disk % 100) + " " + std::string(to_text(status.role)) +
+                " of term " + std::to_string(status.term.value) + ", led by " +
+                std::to_string(status.leader.node) + ", applied " + std::to_string(status.applied.value) +
+                " of " + std::to_string(status.last.value) + ", " + names_of(status.members.voters) +
+                "vote " + (status.members.is_joint() ? "after " + names_of(status.members.old_voters) : "") +
+                "and " + names_of(status.members.learners) + "learn";
         for (const raft::group_status::follower& other : status.followers) {
-            text += ", node " + std::to_string(other.id.node) + " is " + other.state + " after entry " +
-                    std::to_string(other.matched.value);
+            text += ", node " + std::to_string(other.id.node) + " is " + std::string(to_text(other.state)) +
+                    " after entry " + std::to_string(other.matched.value);
         }
-        text += "; ";
+        text += (status.failure.empty() ? "" : ", " + status.failure) + "; ";
     }
     return text;
 }

@@ -1,37 +1,34 @@
-// Nodes in a simulated world that agree on registers through a Raft group, and clients that use them on every node.
-//
-// Each register must look linearizable to all clients together, and all nodes must apply the same entries.
+// Nodes in a simulated world that form a Raft group, with clients on every node.
 #pragma once
 
 #include <phoenix/net/sim/random.hpp>
 #include <phoenix/net/sim/world.hpp>
 #include <phoenix/net/task.hpp>
-#include <phoenix/replication/node.hpp>
-#include <phoenix/replication/raft/group/raft_service.hpp>
+#include <phoenix/replication/raft/group/service_options.hpp>
 
-#include "../replication/raft/linearizable.hpp"
+#include "raft_clients.hpp"
+#include "raft_safety.hpp"
 
-#include <array>
 #include <cstddef>
 #include <cstdint>
+#include <functional>
 #include <map>
 #include <memory>
 #include <string>
+#include <utility>
 #include <vector>
 
 namespace phoenix::simulation {
 
 struct raft_shape {
     std::size_t nodes = 3;
-    bool has_disks = true;
-    net::nanoseconds write_every = std::chrono::milliseconds(20);
+    /// See register_file.
+    std::size_t filler_bytes = 0;
     replication::raft::service_options service = {};
 };
 
 class raft_cluster {
 public:
-    static constexpr std::size_t registers = 4;
-
     raft_cluster(std::uint64_t seed, const net::sim::plan& how, raft_shape shape,
                  net::sim::journal_sink journal);
 
@@ -41,65 +38,75 @@ public:
 
     [[nodiscard]] net::sim::world& world() noexcept { return world_; }
 
-    /// True if all nodes are voters.
-    [[nodiscard]] bool is_complete() const;
+    [[nodiscard]] raft_clients& clients() noexcept { return clients_; }
+
+    /// Like world::run_until(), but checks the safety properties after each step, and stops at the first violation.
+    bool run_until(const std::function<bool()>& done, net::nanoseconds at_most);
+
+    void run_for(net::nanoseconds time);
+
+    /// The first violation of a safety property, or an empty string.
+    [[nodiscard]] const std::string& violation() const noexcept { return violation_; }
+
+    // --- Events.
 
     /// Sets whether the leader adds all nodes that are not voters.
     void add_members(bool is_wanted) noexcept { adds_members_ = is_wanted; }
 
-    /// Removes a node from the group, adds it again, or transfers the leadership.
+    /// Asks a random node to remove a member, add one, change its kind or priority, or transfer the leadership.
     void disturb_members();
 
-    /// Removes all data of a node, which must then join the group again. Does nothing unless all nodes are up and
-    /// members.
-    void lose_disk();
+    /// Removes all data of a node, or changes one byte of it. Does nothing unless is_settled().
+    void damage_disk(bool loses_all);
+
+    /// Stops a random node in an orderly way.
+    void stop_one();
 
     void start_all();
 
-    void stop_clients() noexcept { is_running_ = false; }
+    // --- Observations.
 
+    /// True if a leader has all nodes as voters.
+    [[nodiscard]] bool is_complete() const;
+
+    /// The bytes that each node has received on its present link to each other node.
+    using link_traffic = std::map<std::pair<std::uint64_t, std::uint64_t>, std::uint64_t>;
+
+    [[nodiscard]] link_traffic received_bytes() const;
+
+    /// True if all processes run, and each link has delivered something since `before`. After a fault, a connection can
+    /// stay silent for seconds, until it retransmits or is replaced.
+    [[nodiscard]] bool has_healed(const link_traffic& before) const;
+
+    /// True if a majority follows one leader.
     [[nodiscard]] bool has_leader() const;
 
-    /// True if all nodes are members again, and have applied the same entries.
-    [[nodiscard]] bool is_settled();
-
-    /// Returns the first violation, or an empty string.
-    [[nodiscard]] std::string judge() const;
+    /// True if all nodes are voters, and have applied the same entries.
+    [[nodiscard]] bool is_settled() const;
 
     [[nodiscard]] std::string describe() const;
 
-    [[nodiscard]] std::uint64_t operations() const noexcept { return operations_; }
-
 private:
-    struct held_lock {
-        net::nanoseconds asked;
-        net::nanoseconds learned;
-    };
-
+    struct process;
     struct machine;
-    class register_file;
 
     [[nodiscard]] net::task<> run(net::sim::node* on, machine* self);
-    [[nodiscard]] static net::task<> serve(net::scope& children, raft_cluster* all, machine* self);
+    [[nodiscard]] static net::task<> serve(net::scope& children, raft_cluster* all, process* own);
     /// Founds the group on the first node, and adds the others.
-    [[nodiscard]] net::task<> administer(machine* self);
-    [[nodiscard]] net::task<> use(machine* self, std::size_t client);
-    [[nodiscard]] net::task<> lock(machine* self);
-    [[nodiscard]] std::uint64_t now() const noexcept;
-    void note_applied(std::uint64_t node, replication::raft::log_index index, std::uint64_t state);
+    [[nodiscard]] net::task<> administer(process* own);
+    [[nodiscard]] net::task<> make_change(process* own);
+    [[nodiscard]] net::task<> change_byte();
+    [[nodiscard]] machine& any_machine();
+    /// Returns the members whose service is running.
+    [[nodiscard]] const std::vector<raft_safety::member>& running() const;
 
     raft_shape shape_;
     net::sim::random_source random_;
     std::vector<std::unique_ptr<machine>> machines_;
-    std::array<std::vector<replication::raft::testing::register_operation>, registers> histories_;
-    /// The state after each entry, as a hash.
-    std::map<replication::raft::log_index, std::uint64_t> applied_;
-    std::string wrong_;
-    /// The clients that got the lock, by the index of their command.
-    std::map<replication::raft::log_index, held_lock> locks_;
-    std::uint64_t last_value_ = 0;
-    std::uint64_t operations_ = 0;
-    bool is_running_ = true;
+    raft_clients clients_;
+    raft_safety safety_;
+    std::string violation_;
+    mutable std::vector<raft_safety::member> running_;
     bool is_founded_ = false;
     bool adds_members_ = true;
     net::sim::world world_;

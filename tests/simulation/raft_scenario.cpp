@@ -3,73 +3,123 @@
 #include "raft_cluster.hpp"
 #include "scenarios.hpp"
 
-#include <algorithm>
+#include <array>
 #include <chrono>
+#include <string>
 
 namespace phoenix::simulation {
 
 using namespace std::chrono_literals;
 
-net::sim::outcome run_raft(const net::sim::run_options& how) {
-    constexpr net::nanoseconds faulty = 10s;
-    net::sim::random_source random(how.seed, "raft scenario");
+namespace {
+
+constexpr net::nanoseconds faulty = 10s;
+
+/// The events of a run beside the random faults. A group survives the loss of one member's data at a time, but not while
+/// it is shrinking, so these are not combined.
+enum class theme : std::uint8_t { plain, changing_members, lost_disks, changed_bytes, orderly_stops };
+
+constexpr std::array theme_texts{"", ", changing members", ", losing disks", ", changing bytes on disks",
+                                 ", orderly stops"};
+
+[[nodiscard]] raft_shape draw_shape(net::sim::random_source& random) {
     raft_shape shape;
     shape.nodes = 3 + 2 * random.below(3);
-    shape.has_disks = random.below(8) != 0;
-    shape.service.directory = shape.has_disks ? "/" : "";
-    shape.service.journal.segment_bytes = 4096 * random.between(1, 16);
-    shape.service.snapshot_after_entries = random.between(10, 500);
-    shape.service.group.trailing_entries = random.between(0, 200);
-    shape.service.group.uses_leases = random.below(2) == 0;
+    shape.filler_bytes = random.below(8) == 0 ? 4000 : 0;
+    replication::raft::service_options& how = shape.service;
+    how.directory = random.below(8) != 0 ? "/" : "";
+    how.log.journal.segment_bytes = 4096 * random.between(1, 16);
+    how.log.checkpoint_after_bytes = random.between(2'000, 100'000);
+    how.snapshot_after_entries = random.between(10, 500);
+    how.group.trailing_entries = random.between(0, 200);
+    how.group.uses_leases = random.below(2) == 0;
+    if (random.below(3) == 0) {
+        how.group.append_bytes_max = 1; // one entry per message
+        how.group.in_flight_messages_max = random.between(2, 16);
+    }
+    return shape;
+}
 
-    net::sim::plan plan = net::sim::plan::drawn_from(how.seed, faulty);
+[[nodiscard]] net::sim::plan draw_plan(std::uint64_t seed, const raft_shape& shape) {
+    net::sim::plan plan = net::sim::plan::drawn_from(seed, faulty);
     plan.restart_after = 500ms;
+    // No algorithm survives silent damage on all disks at once. See theme::changed_bytes.
     plan.disk.corrupt_rate = plan.disk.misdirect_rate = 0;
-    plan.disk.capacity_bytes = 0;
-    plan.faults.clock_drift = std::min<std::uint32_t>(plan.faults.clock_drift, 20'000);
-    plan.faults.down_max = static_cast<std::uint32_t>(shape.has_disks ? shape.nodes : (shape.nodes - 1) / 2);
-    if (!shape.has_disks) {
-        // Without a disk, a restarted member would have forgotten its votes and its log. So the simulator never
-        // kills a member or cuts its power.
+    plan.faults.down_max = static_cast<std::uint32_t>(shape.nodes);
+    if (shape.service.directory.empty()) {
+        // Without disks, each restart loses a member's data. See theme::lost_disks.
         plan.faults.kills = plan.faults.power_losses = {};
     }
-    const bool changes_members = random.below(2) == 0;
-    const bool loses_disks = !changes_members && random.below(2) == 0;
+    return plan;
+}
 
-    raft_cluster nodes(how.seed, how.adjusted(plan), shape, how.journal);
-    static_cast<void>(nodes.world().run_until([&] { return nodes.is_complete(); }, 10s));
-    nodes.add_members(!changes_members);
+void disturb(raft_cluster& nodes, theme chosen, net::sim::random_source& random) {
+    nodes.add_members(chosen != theme::changing_members);
     const net::nanoseconds end = nodes.world().elapsed() + faulty;
-    while (nodes.world().elapsed() < end) {
-        nodes.world().run_for(std::chrono::milliseconds(random.between(50, 500)));
-        if (changes_members) {
+    while (nodes.world().elapsed() < end && nodes.violation().empty()) {
+        nodes.run_for(std::chrono::milliseconds(random.between(20, 300)));
+        if (chosen == theme::changing_members) {
             nodes.disturb_members();
-        } else if (loses_disks && random.below(4) == 0) {
-            nodes.lose_disk();
+        } else if (chosen == theme::orderly_stops && random.below(4) == 0) {
+            nodes.stop_one();
+        } else if ((chosen == theme::lost_disks || chosen == theme::changed_bytes) && random.below(4) == 0) {
+            nodes.damage_disk(chosen == theme::lost_disks);
         }
         if (random.below(4) == 0) {
             nodes.start_all();
         }
     }
-    std::string wrong;
+}
+
+/// Ends all faults, and returns what goes wrong afterwards.
+[[nodiscard]] std::string recover(raft_cluster& nodes, const raft_shape& shape) {
     nodes.world().calm();
-    nodes.start_all();
     nodes.add_members(true);
-    if (!nodes.world().run_until([&] { return nodes.has_leader(); }, 20s)) {
-        wrong = "no leader 20 s after all faults had ended: " + nodes.describe();
+    const raft_cluster::link_traffic traffic = nodes.received_bytes();
+    while (!nodes.has_healed(traffic) && nodes.violation().empty()) {
+        if (nodes.world().calm_for() > 20s) {
+            return "some nodes are not linked 20 s after all faults had ended";
+        }
+        nodes.start_all();
+        nodes.run_for(20ms);
     }
-    nodes.world().run_for(1s);
-    nodes.stop_clients();
-    if (wrong.empty() && !nodes.world().run_until([&] { return nodes.is_settled(); }, 20s)) {
-        wrong = "the nodes did not reach the same state: " + nodes.describe();
+    if (!nodes.run_until([&] { return nodes.has_leader(); }, 3 * shape.service.group.election_timeout)) {
+        return "no leader within three election timeouts after all links worked again";
     }
-    if (wrong.empty()) {
-        wrong = nodes.judge();
+    const std::uint64_t before = nodes.clients().operations();
+    if (!nodes.run_until([&] { return nodes.clients().operations() >= before + 100; }, 20s)) {
+        return "the clients make no progress";
+    }
+    nodes.clients().stop();
+    nodes.run_for(100ms);
+    return nodes.run_until([&] { return nodes.is_settled(); }, 20s)
+               ? ""
+               : "the nodes did not reach the same state";
+}
+
+} // namespace
+
+net::sim::outcome run_raft(const net::sim::run_options& how) {
+    net::sim::random_source random(how.seed, "raft scenario");
+    const raft_shape shape = draw_shape(random);
+    const bool has_disks = !shape.service.directory.empty();
+    const auto chosen =
+        random.below(3) == 0 ? theme::changing_members : static_cast<theme>(random.below(has_disks ? 5 : 3));
+    raft_cluster nodes(how.seed, how.adjusted(draw_plan(how.seed, shape)), shape, how.journal);
+    nodes.run_until([&] { return nodes.is_complete(); }, 10s);
+    disturb(nodes, chosen, random);
+    std::string wrong = recover(nodes, shape);
+    if (!nodes.violation().empty()) {
+        wrong = nodes.violation();
+    } else if (const std::string seen = nodes.clients().judge(); !seen.empty()) {
+        wrong = seen;
+    } else if (!wrong.empty()) {
+        wrong += ": " + nodes.describe();
     }
     net::sim::outcome found = net::sim::conclude(nodes.world(), std::move(wrong));
-    found.about = std::to_string(shape.nodes) + " nodes" + (shape.has_disks ? "" : " without disks") +
-                  (changes_members ? ", changing members" : "") + (loses_disks ? ", losing disks" : "");
-    found.operations = nodes.operations();
+    found.about = std::to_string(shape.nodes) + " nodes" + (has_disks ? "" : " without disks") +
+                  theme_texts.at(static_cast<std::size_t>(chosen));
+    found.operations = nodes.clients().operations();
     return found;
 }
 

@@ -52,6 +52,29 @@ void check_list(const std::vector<member>& members, const std::string& name) {
 
 } // namespace
 
+void place_member(std::vector<member>& in, const member& added) {
+    remove_node(in, added.id.node);
+    in.insert(std::ranges::upper_bound(in, added.id, {}, &member::id), added);
+}
+
+void remove_node(std::vector<member>& from, std::uint64_t node) {
+    std::erase_if(from, [node](const member& each) { return each.id.node == node; });
+}
+
+const member* find_node(const std::vector<member>& in, std::uint64_t node) noexcept {
+    const auto found = std::ranges::find(in, node, [](const member& each) { return each.id.node; });
+    return found != in.end() ? &*found : nullptr;
+}
+
+configuration configuration::promoting(member learner) const {
+    configuration next = *this;
+    next.old_voters = voters;
+    learner.is_joining = false;
+    remove_node(next.learners, learner.id.node);
+    place_member(next.voters, learner);
+    return next;
+}
+
 std::vector<member> configuration::all() const {
     std::vector<member> found;
     for (const std::vector<member>* const list : std::array{&voters, &old_voters, &learners}) {
@@ -86,6 +109,19 @@ void configuration::write(crdt::byte_writer& out) const {
     write_members(out, voters);
     write_members(out, old_voters);
     write_members(out, learners);
+}
+
+shared_bytes configuration::encoded() const {
+    crdt::byte_writer out;
+    write(out);
+    return shared_bytes::copy_of(out.bytes());
+}
+
+configuration configuration::decode(const shared_bytes& from) {
+    crdt::byte_reader in(from.bytes());
+    configuration made = read(in);
+    in.expect_end();
+    return made;
 }
 
 configuration configuration::read(crdt::byte_reader& in) {

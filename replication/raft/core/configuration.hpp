@@ -6,6 +6,7 @@
 
 #include <phoenix/config.hpp>
 #include <phoenix/crdt/core/byte_stream.hpp>
+#include <phoenix/replication/raft/core/entry.hpp>
 #include <phoenix/replication/raft/core/ids.hpp>
 
 #include <algorithm>
@@ -26,6 +27,15 @@ struct member {
 
     friend bool operator==(const member&, const member&) = default;
 };
+
+/// Inserts a member into a list that is sorted by id, and removes all other members on its node.
+void place_member(std::vector<member>& in, const member& added);
+
+/// Removes all members on a node from a list.
+void remove_node(std::vector<member>& from, std::uint64_t node);
+
+/// Returns the first member on a node; null if there is none.
+[[nodiscard]] const member* find_node(const std::vector<member>& in, std::uint64_t node) noexcept;
 
 struct configuration {
     static constexpr std::size_t members_max = 32;
@@ -73,7 +83,16 @@ struct configuration {
     /// Throws errc::invalid_options with the reason if a group cannot have these members.
     void validate() const;
 
+    /// Returns the joint configuration in which a learner becomes a voter. It replaces any other voter on its node.
+    [[nodiscard]] configuration promoting(member learner) const;
+
     void write(crdt::byte_writer& out) const;
+
+    /// Returns the data of an entry with this configuration.
+    [[nodiscard]] shared_bytes encoded() const;
+
+    /// Reads the result of encoded(). Throws crdt::decode_error.
+    [[nodiscard]] static configuration decode(const shared_bytes& from);
 
     /// Throws crdt::decode_error.
     [[nodiscard]] static configuration read(crdt::byte_reader& in);

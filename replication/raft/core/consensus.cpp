@@ -4,6 +4,7 @@
 
 #include <algorithm>
 #include <iterator>
+#include <system_error>
 #include <utility>
 #include <variant>
 
@@ -14,6 +15,7 @@ consensus::consensus(const member_id& self, saved_state before, const raft_optio
     : options_(how), log_(std::move(before.snapshot), std::move(before.entries)), out_(self, before.vote),
       timer_(options_.election_timeout, seed, now) {
     options_.validate();
+    adopt_snapshot_term(now);
     restart_timer(now);
 }
 
@@ -49,9 +51,23 @@ void consensus::receive(net::monotonic_time now, const message& from, const appe
     }
 }
 
-void consensus::receive(net::monotonic_time now, const message& /*from*/,
-                        const campaign_request& /*request*/) {
+void consensus::receive(net::monotonic_time now, const message& /*from*/, const campaign_request& request) {
+    cause_ = request.cause;
     start_election(now, true);
+}
+
+void consensus::receive(net::monotonic_time now, const message& /*from*/, const transfer_request& request) {
+    if (leading_) {
+        leading_->transfer(now, request.node, election_cause::requested);
+    }
+}
+
+void consensus::receive(net::monotonic_time now, const message& from, const change_request& request) {
+    if (leading_) {
+        leading_->change(now, from.from, request);
+    } else {
+        out_.send(from.from, proposal_refused{request.id, refusal::no_leader});
+    }
 }
 
 void consensus::receive(net::monotonic_time now, const message& from, const proposal& offered) {
@@ -83,8 +99,11 @@ void consensus::receive(net::monotonic_time /*now*/, const message& /*from*/, co
 
 void consensus::refuse(const message& from, const append_request& request) {
     append_reply reply;
-    reply.session = request.session;
-    reply.round = request.round;
+    // Sessions and rounds are numbered anew in each term, and the sender of an old request may be the leader again.
+    if (from.term == vote().term) {
+        reply.session = request.session;
+        reply.round = request.round;
+    }
     reply.is_refused = true;
     reply.index = request.previous;
     reply.hint = std::max(log_.last_within(request.previous, request.previous_term), log_.committed());
@@ -99,6 +118,7 @@ void consensus::receive(net::monotonic_time now, const message& from, const appe
     }
     timer_.hear_leader(now);
     restart_timer(now);
+    cause_ = election_cause::leader_silent;
     // All logs are equal up to the commit index.
     const bool is_common = request.previous <= log_.committed();
     if (!is_common && log_.term_at(request.previous) != request.previous_term) {
@@ -167,16 +187,36 @@ void consensus::read(net::monotonic_time now, std::uint64_t id) {
 }
 
 void consensus::change(net::monotonic_time now, std::uint64_t id, configuration wanted) {
+    wanted.old_voters.clear();
+    try {
+        wanted.validate();
+    } catch (const std::system_error&) {
+        out_.out.refused.push_back({id, refusal::invalid_members});
+        return;
+    }
+    const change_request request{id, log_.committed(), wanted.encoded()};
     if (leading_) {
-        leading_->change(now, id, std::move(wanted));
+        leading_->change(now, self(), request);
+    } else if (leader_) {
+        wake(now);
+        out_.send(leader_, request);
     } else {
         out_.out.refused.push_back({id, refusal::no_leader});
     }
 }
 
-void consensus::transfer(net::monotonic_time now, const member_id& to) {
+void consensus::transfer(net::monotonic_time now, std::uint64_t node) {
     if (leading_) {
-        leading_->transfer(now, to);
+        leading_->transfer(now, node, election_cause::requested);
+    } else if (leader_) {
+        wake(now);
+        out_.send(leader_, transfer_request{node});
+    }
+}
+
+void consensus::resign(net::monotonic_time now) {
+    if (leading_) {
+        leading_->resign(now, election_cause::leader_stopping);
     }
 }
 
@@ -211,6 +251,7 @@ void consensus::installed(net::monotonic_time now, const member_id& from, std::u
     }
     if (point.index > log_.committed()) {
         log_.install(std::move(point));
+        adopt_snapshot_term(now);
     }
     if (leader_ == from) {
         timer_.hear_leader(now);
@@ -223,6 +264,12 @@ void consensus::installed(net::monotonic_time now, const member_id& from, std::u
     check();
 }
 
+void consensus::adopt_snapshot_term(net::monotonic_time now) {
+    if (log_.snapshot().term > vote().term) {
+        follow(now, log_.snapshot().term, {});
+    }
+}
+
 void consensus::snapshot_ended(const snapshot_task& task) noexcept {
     if (leading_) {
         leading_->snapshot_ended(task);
@@ -233,6 +280,7 @@ void consensus::lost(net::monotonic_time now, const member_id& peer) {
     if (leading_) {
         leading_->lost(now, peer);
     } else if (leader_ == peer) {
+        cause_ = election_cause::connection_lost;
         for (const std::uint64_t each : std::exchange(forwarded_reads_, {})) {
             out_.out.reads.push_back({each, {}, refusal::leader_changed});
         }
@@ -246,21 +294,24 @@ net::monotonic_time consensus::next_tick() const noexcept {
     if (leading_) {
         return leading_->next_tick();
     }
-    return is_quiet_ || !can_lead() ? net::no_deadline : timer_.due();
+    return is_quiet_ || (!leader_ && !can_lead()) ? net::no_deadline : timer_.due();
+}
+
+void consensus::flush_leader(net::monotonic_time now) {
+    if (leading_ && !leading_->flush(now)) {
+        cause_ = election_cause::quorum_lost;
+        follow(now, vote().term, {});
+    }
 }
 
 void consensus::tick(net::monotonic_time now, output& out) {
-    if (leading_) {
-        if (!leading_->flush(now)) {
-            follow(now, vote().term, {});
-        }
-    } else if (now >= timer_.due() && !is_quiet_) {
+    if (!leading_ && now >= timer_.due() && !is_quiet_) {
+        // A learner cannot campaign, but it must also stop sending its requests to a leader that has failed.
+        set_leader({});
         restart_timer(now);
         campaign(now);
-        if (leading_ && !leading_->flush(now)) {
-            follow(now, vote().term, {});
-        }
     }
+    flush_leader(now);
     out.clear();
     std::swap(out, out_.out);
     if (out_.has_unwritten() || log_.has_unwritten()) {

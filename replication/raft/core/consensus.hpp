@@ -7,7 +7,7 @@
 //   // Then do the work in `out`: send, write, apply.
 //   group.written(now, out.write);                    // once the write is durable
 //
-// It has no socket, clock, disk or random device, so a test can drive it with any schedule. Proposals and reads can be
+// It has no socket, clock, disk or random device, so a test can drive it with any schedule. Requests can be
 // made on any member, which forwards them to the leader. A forwarded proposal can get lost with its message, and is
 // never repeated: only entries in the log are certain.
 //
@@ -57,13 +57,17 @@ public:
     void propose(net::monotonic_time now, const proposal& offered);
 
     /// Begins a linearizable read. output::reads reports the index that must be applied before the state is read.
+    /// Within a term, `id` must differ from the ids of all earlier reads, including those before a restart.
     void read(net::monotonic_time now, std::uint64_t id);
 
-    /// Replaces voters and learners. Only the leader can do this. `wanted.old_voters` is ignored.
+    /// Replaces voters and learners. Only a refusal is reported, in output::refused. `wanted.old_voters` is ignored.
     void change(net::monotonic_time now, std::uint64_t id, configuration wanted);
 
-    /// Makes another voter the leader, if this member is the leader. Gives up after two election timeouts.
-    void transfer(net::monotonic_time now, const member_id& to);
+    /// Makes the voter on a node the leader. The present leader gives up after two election timeouts.
+    void transfer(net::monotonic_time now, std::uint64_t node);
+
+    /// Hands over to another voter if this member is the leader, because its process is about to end.
+    void resign(net::monotonic_time now);
 
     /// Makes this member the only one, and commits its whole log. Only for a group that has lost its majority for good:
     /// entries that other members had committed may be missing. `founding` makes it a new group, so that a former member
@@ -137,11 +141,17 @@ private:
     void receive(net::monotonic_time now, const message& from, const proposal_refused& reply);
     void receive(net::monotonic_time now, const message& from, const read_request& request);
     void receive(net::monotonic_time now, const message& from, const read_reply& reply);
+    void receive(net::monotonic_time now, const message& from, const transfer_request& request);
+    void receive(net::monotonic_time now, const message& from, const change_request& request);
     void append_missing(const append_request& request);
     void refuse(const message& from, const append_request& request);
 
     /// Becomes a follower in `present`, which is the current term or a later one.
     void follow(net::monotonic_time now, term present, const member_id& leader);
+    /// Enters the term of the snapshot if it is later. A snapshot can arrive before any message of its term.
+    void adopt_snapshot_term(net::monotonic_time now);
+    /// Sends the leader's messages, and steps down if necessary.
+    void flush_leader(net::monotonic_time now);
     /// True if this member may start an election.
     [[nodiscard]] bool can_lead() const noexcept;
     void start_trial(net::monotonic_time now);
@@ -170,6 +180,8 @@ private:
     /// Set if and only if role_ is leader.
     std::optional<leadership> leading_;
     std::vector<received_vote> votes_;
+    /// The reason for the next election that this member starts.
+    election_cause cause_ = election_cause::no_leader_known;
     /// True if the leader has announced that it sends no heartbeats for now.
     bool is_quiet_ = false;
     bool is_restoring_ = false;

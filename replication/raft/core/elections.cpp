@@ -23,12 +23,13 @@ void consensus::receive(net::monotonic_time now, const message& from, const vote
         timer_.hear_leader(now);
         restart_timer(now);
     }
-    if (!request.is_transfer && is_bound(now)) {
-        return;
+    const bool is_refused = !request.is_transfer && is_bound(now);
+    if (is_refused && !request.is_trial) {
+        return; // without adopting the term, which would depose the leader
     }
     const bool is_complete = log_.is_covered_by(request.last, request.last_term);
     if (request.is_trial) {
-        const bool is_granted = is_complete && from.term > vote().term;
+        const bool is_granted = !is_refused && is_complete && from.term > vote().term;
         out_.send_in(is_granted ? from.term : vote().term, from.from, vote_reply{true, is_granted});
         return;
     }
@@ -99,10 +100,8 @@ void consensus::recover(net::monotonic_time now, std::uint64_t founding) {
     configuration alone;
     alone.founding = founding;
     alone.voters = {member{self()}};
-    crdt::byte_writer encoded;
-    alone.write(encoded);
-    log_.append(
-        {vote().term, log_.last_time(), entry_kind::configuration, shared_bytes::copy_of(encoded.bytes())});
+    log_.append({vote().term, log_.last_time(), entry_kind::configuration, alone.encoded()});
+    cause_ = election_cause::recovery;
     start_election(now, false);
     check();
 }
@@ -144,7 +143,7 @@ void consensus::ask_for_votes(net::monotonic_time now, term wanted, bool is_tran
 void consensus::lead(net::monotonic_time now) {
     role_ = raft::role::leader;
     set_leader(self());
-    leading_.emplace(log_, options_, out_, now);
+    leading_.emplace(log_, options_, out_, cause_, now);
 }
 
 void consensus::follow(net::monotonic_time now, term present, const member_id& leader) {

@@ -43,7 +43,7 @@ private:
 
 /// Kinds from first_group_kind on mean nothing to the consensus algorithm.
 enum class entry_kind : std::uint8_t {
-    no_op = 0,         ///< begins a term
+    no_op = 0,         ///< begins a term. Its data is the election_cause, and the leader's node
     configuration = 1, ///< the members of the group, active from the moment when the entry is appended
 };
 

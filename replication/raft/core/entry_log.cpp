@@ -40,14 +40,9 @@ log_index entry_log::append(entry added) {
     uncommitted_bytes_ += added.cost();
     entries_.push_back(std::move(added));
     if (entries_.back().kind == entry_kind::configuration) {
-        note_configuration(entries_.back());
+        configurations_.push_back({last(), configuration::decode(entries_.back().data)});
     }
     return last();
-}
-
-void entry_log::note_configuration(const entry& added) {
-    crdt::byte_reader in(added.data.bytes());
-    configurations_.push_back({last(), configuration::read(in)});
 }
 
 void entry_log::truncate(log_index from) {
@@ -127,15 +122,16 @@ void entry_log::compact(snapshot_point point, log_index keep_after) {
 void entry_log::install(snapshot_point point) {
     PHOENIX_ASSERT(point.index > committed_, "a snapshot is installed only if it is ahead", point.index.value,
                    committed_.value);
+    if (PHOENIX_PLANTED(snapshot_without_members)) {
+        point.members = members();
+    }
     const bool continues = term_at(point.index) == point.term;
     const auto gone = continues ? static_cast<std::ptrdiff_t>(point.index.value - base_.value)
                                 : static_cast<std::ptrdiff_t>(entries_.size());
     entries_.erase(entries_.begin(), entries_.begin() + gone);
     std::erase_if(configurations_,
                   [&](const placed_configuration& each) { return !continues || each.index <= point.index; });
-    if (!PHOENIX_PLANTED(snapshot_without_members) || configurations_.empty()) {
-        configurations_.insert(configurations_.begin(), {point.index, point.members});
-    }
+    configurations_.insert(configurations_.begin(), {point.index, point.members});
     if (!continues) {
         limit_written(point.index);
     }

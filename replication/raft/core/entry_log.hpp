@@ -148,8 +148,6 @@ private:
         log_index last;
     };
 
-    /// Adds the configuration in the entry that was just appended.
-    void note_configuration(const entry& added);
     /// Forgets that entries after `end` were written.
     void limit_written(log_index end) noexcept;
     void check() const noexcept;

@@ -1,36 +1,28 @@
 #include <phoenix/replication/raft/core/leadership.hpp>
 
 #include <phoenix/config.hpp>
-#include <phoenix/replication/core/error.hpp>
 
 #include <algorithm>
-#include <system_error>
 #include <utility>
 
 namespace phoenix::replication::raft {
 
-leadership::leadership(entry_log& log, const raft_options& how, outbox& out, net::monotonic_time now)
+leadership::leadership(entry_log& log, const raft_options& how, outbox& out, election_cause cause,
+                       net::monotonic_time now)
     : log_(log), options_(how), out_(out), began_(now),
-      time_before_(log.last_time() +
-                   (PHOENIX_PLANTED(lease_ends_early) ? std::chrono::seconds(1) : std::chrono::seconds(0))),
-      first_(log.last().next()), heartbeat_due_(now), worked_at_(now) {
-    update_peers(now, first_);
-    append(entry_kind::no_op, {}, now);
+      time_before_(log.last_time() + std::chrono::seconds(PHOENIX_PLANTED(lease_ends_early) ? 1 : 0)),
+      first_(log.last().next()), rounds_(how.election_timeout / 100 * (100 - how.clock_drift_percent)),
+      heartbeat_due_(now), worked_at_(now) {
+    add_peers(now, first_);
+    crdt::byte_writer data;
+    data.write_byte(static_cast<std::uint8_t>(cause));
+    data.write_varint(out_.self().node);
+    append(entry_kind::no_op, shared_bytes::copy_of(data.bytes()), now);
 }
 
 replica_progress* leadership::find(const member_id& id) noexcept {
     const auto found = std::ranges::find(peers_, id, &replica_progress::id);
     return found != peers_.end() ? &*found : nullptr;
-}
-
-void leadership::update_peers(net::monotonic_time now, log_index next) {
-    const configuration& members = log_.members();
-    std::erase_if(peers_, [&](const replica_progress& each) { return !members.has(each.id); });
-    for (const member& each : members.all()) {
-        if (each.id != out_.self() && find(each.id) == nullptr) {
-            peers_.emplace_back(each.id, next, now);
-        }
-    }
 }
 
 void leadership::wake(net::monotonic_time now) noexcept {
@@ -69,58 +61,18 @@ void leadership::append(entry_kind kind, shared_bytes data, net::monotonic_time 
     if (log_.durable() == log_.last()) {
         unwritten_since_ = now;
     }
-    const auto led = std::chrono::duration_cast<std::chrono::microseconds>(now - began_);
-    log_.append({out_.vote().term, time_before_ + led, kind, std::move(data)});
-}
-
-void leadership::append(const configuration& members, net::monotonic_time now) {
-    crdt::byte_writer encoded;
-    members.write(encoded);
-    append(entry_kind::configuration, shared_bytes::copy_of(encoded.bytes()), now);
-    update_peers(now, log_.last());
-}
-
-void leadership::change(net::monotonic_time now, std::uint64_t id, configuration wanted) {
-    wake(now);
-    const configuration& present = log_.members();
-    if (transfer_ || log_.committed() < std::max(first_, log_.members_since()) || present.is_joint()) {
-        refuse(out_.self(), id, refusal::change_pending);
-        return;
-    }
-    const bool has_same_voters =
-        std::ranges::equal(wanted.voters, present.voters, {}, &member::id, &member::id);
-    wanted.founding = present.founding;
-    wanted.old_voters = has_same_voters ? std::vector<member>() : present.voters;
-    bool is_valid = true;
-    try {
-        wanted.validate();
-    } catch (const std::system_error&) {
-        is_valid = false;
-    }
-    if (is_valid) {
-        append(wanted, now);
-    } else {
-        refuse(out_.self(), id, refusal::invalid_members);
-    }
-}
-
-void leadership::transfer(net::monotonic_time now, const member_id& to) {
-    if (!transfer_ && to != out_.self() && log_.members().is_voter(to)) {
-        wake(now);
-        transfer_ = handover{to, net::later(now, 2 * options_.election_timeout)};
-    }
+    log_.append({out_.vote().term, time(now), kind, std::move(data)});
 }
 
 // --- Reads.
 
 void leadership::read(net::monotonic_time now, const member_id& from, std::uint64_t id) {
     wake(now);
-    const bool has_lease = options_.uses_leases && !has_given_up_lease_ && now < lease_end_;
-    if (has_lease && is_ready_to_read()) {
-        answer({from, id, round_}, log_.committed(), {});
-        return;
+    if (options_.uses_leases && rounds_.has_lease(now) && is_ready_to_read()) {
+        answer({from, id}, log_.committed(), {});
+    } else {
+        rounds_.add({from, id});
     }
-    reads_.push_back({from, id, round_ + 1});
 }
 
 bool leadership::is_ready_to_read() const noexcept {
@@ -129,7 +81,7 @@ bool leadership::is_ready_to_read() const noexcept {
     return log_.committed() >= first_ || PHOENIX_PLANTED(read_before_no_op);
 }
 
-void leadership::answer(const waiting_read& asked, log_index index, refusal why) {
+void leadership::answer(const read_rounds::read& asked, log_index index, refusal why) {
     if (asked.from == out_.self()) {
         out_.out.reads.push_back({asked.id, index, why});
     } else {
@@ -138,26 +90,21 @@ void leadership::answer(const waiting_read& asked, log_index index, refusal why)
 }
 
 void leadership::confirm_reads() {
-    const std::uint64_t answered = log_.members().reached([&](const member_id& id) {
+    rounds_.confirm(log_.members().reached([&](const member_id& id) {
         const replica_progress* const peer = find(id);
-        return peer != nullptr ? peer->answered_round : id == out_.self() ? round_ : 0;
-    });
-    for (; !rounds_.empty() && rounds_.front().number <= answered; rounds_.pop_front()) {
-        const net::nanoseconds length =
-            options_.election_timeout / 100 * (100 - options_.clock_drift_percent);
-        lease_end_ = net::later(rounds_.front().at, length);
-    }
+        return peer != nullptr ? peer->answered_round : id == out_.self() ? rounds_.latest() : 0;
+    }));
     if (!is_ready_to_read()) {
         return;
     }
-    for (; !reads_.empty() && reads_.front().round <= answered; reads_.pop_front()) {
-        answer(reads_.front(), log_.committed(), {});
+    while (const std::optional<read_rounds::read> next = rounds_.take_confirmed()) {
+        answer(*next, log_.committed(), {});
     }
 }
 
 void leadership::end() {
-    for (const waiting_read& each : std::exchange(reads_, {})) {
-        answer(each, {}, refusal::leader_changed);
+    while (const std::optional<read_rounds::read> next = rounds_.take()) {
+        answer(*next, {}, refusal::leader_changed);
     }
 }
 
@@ -167,6 +114,9 @@ void leadership::receive(net::monotonic_time now, const member_id& from, const a
     replica_progress* const peer = find(from);
     if (peer == nullptr) {
         return;
+    }
+    if (is_quiet_ && (reply.is_refused || is_silent(*peer, now))) {
+        wake(now); // the group became quiet without this member
     }
     peer->heard_at = now;
     peer->answered_round = std::max(peer->answered_round, reply.round);
@@ -227,33 +177,6 @@ void leadership::update_commit(net::monotonic_time now) {
     advance_members(now);
 }
 
-void leadership::advance_members(net::monotonic_time now) {
-    if (log_.committed() < std::max(log_.members_since(), first_)) {
-        return;
-    }
-    configuration next = log_.members();
-    if (next.is_joint()) {
-        next.old_voters.clear();
-        append(next, now);
-        return;
-    }
-    const auto ready = std::ranges::find_if(next.learners, [&](const member& each) {
-        const replica_progress* const peer = find(each.id);
-        return each.is_joining && peer != nullptr && peer->state() == replication_state::replicating &&
-               peer->matched() >= log_.members_since();
-    });
-    if (ready == next.learners.end() || transfer_) {
-        return;
-    }
-    member promoted = *ready;
-    promoted.is_joining = false;
-    next.old_voters = next.voters;
-    next.learners.erase(ready);
-    std::erase_if(next.voters, [&](const member& each) { return each.id.node == promoted.id.node; });
-    next.voters.insert(std::ranges::upper_bound(next.voters, promoted.id, {}, &member::id), promoted);
-    append(next, now);
-}
-
 log_index leadership::needed_from() const noexcept {
     log_index needed = log_.last();
     for (const replica_progress& each : peers_) {
@@ -264,43 +187,10 @@ log_index leadership::needed_from() const noexcept {
     return needed;
 }
 
-// --- Handing over.
-
-void leadership::check_own_fitness(net::monotonic_time now) {
-    if (transfer_) {
-        return;
-    }
-    const bool has_stalled =
-        unwritten_since_ != net::no_deadline && now - unwritten_since_ >= options_.disk_timeout;
-    const bool is_settled = now - began_ >= 10 * options_.election_timeout;
-    const std::uint32_t own = log_.members().priority_of(out_.self());
-    for (const replica_progress& each : peers_) {
-        const bool is_ready =
-            each.state() == replication_state::replicating && each.matched() >= log_.committed();
-        const bool is_preferred = is_settled && log_.members().priority_of(each.id) > own;
-        if (is_ready && (has_stalled || is_preferred)) {
-            transfer(now, each.id);
-        }
-    }
-}
-
-void leadership::advance_transfer(net::monotonic_time now) {
-    if (!transfer_) {
-        return;
-    }
-    const replica_progress* const target = find(transfer_->to);
-    if (target == nullptr || now >= transfer_->deadline) {
-        transfer_.reset();
-    } else if (!transfer_->has_asked && target->matched() == log_.last()) {
-        transfer_->has_asked = has_given_up_lease_ = true;
-        out_.send(transfer_->to, campaign_request());
-    }
-}
-
 // --- Sending.
 
 bool leadership::is_idle(net::monotonic_time now) const noexcept {
-    return now - worked_at_ >= options_.quiet_after && reads_.empty() && !transfer_ &&
+    return now - worked_at_ >= options_.quiet_after && !rounds_.has_reads() && !transfer_ &&
            log_.committed() == log_.last() && log_.durable() == log_.last() &&
            std::ranges::all_of(peers_, [&](const replica_progress& each) {
                return is_silent(each, now) ||
@@ -324,9 +214,8 @@ bool leadership::flush(net::monotonic_time now) {
     const bool is_beat = now >= heartbeat_due_;
     is_quiet_ = is_beat && is_idle(now);
     std::uint64_t round = 0;
-    if (is_beat || (!reads_.empty() && reads_.back().round > round_)) {
-        round = ++round_;
-        rounds_.push_back({round, now});
+    if (is_beat || rounds_.needs_round()) {
+        round = rounds_.begin(now);
         heartbeat_due_ = net::later(now, options_.heartbeat_interval);
     }
     for (replica_progress& each : peers_) {
@@ -337,11 +226,17 @@ bool leadership::flush(net::monotonic_time now) {
             send_heartbeat(each, round);
         }
     }
+    drop_former_peers(now);
+    if (log_.committed() >= log_.members_since() && !log_.members().is_voter(out_.self())) {
+        if (const replica_progress* const next = successor(now)) {
+            out_.send(next->id, campaign_request{election_cause::leader_removed});
+        }
+        return false;
+    }
     advance_transfer(now);
     update_commit(now);
     confirm_reads();
-    const bool is_removed = log_.committed() >= log_.members_since() && !log_.members().is_voter(out_.self());
-    return !is_removed;
+    return true;
 }
 
 bool leadership::is_silent(const replica_progress& peer, net::monotonic_time now) const noexcept {

@@ -10,10 +10,11 @@
 #include <phoenix/replication/raft/core/message.hpp>
 #include <phoenix/replication/raft/core/outbox.hpp>
 #include <phoenix/replication/raft/core/raft_options.hpp>
+#include <phoenix/replication/raft/core/read_rounds.hpp>
 #include <phoenix/replication/raft/core/replica_progress.hpp>
 
+#include <chrono>
 #include <cstdint>
-#include <deque>
 #include <optional>
 #include <vector>
 
@@ -22,14 +23,18 @@ namespace phoenix::replication::raft {
 class leadership {
 public:
     /// Begins the term in outbox::vote() with an entry of kind no_op. The other objects must outlive this one.
-    leadership(entry_log& log, const raft_options& how, outbox& out, net::monotonic_time now);
+    leadership(entry_log& log, const raft_options& how, outbox& out, election_cause cause,
+               net::monotonic_time now);
 
     // --- Requests. `from` is the member that receives the answer, if one is needed.
 
     void propose(net::monotonic_time now, const member_id& from, const proposal& offered);
     void read(net::monotonic_time now, const member_id& from, std::uint64_t id);
-    void change(net::monotonic_time now, std::uint64_t id, configuration wanted);
-    void transfer(net::monotonic_time now, const member_id& to);
+    void change(net::monotonic_time now, const member_id& from, const change_request& request);
+    /// Hands over to the voter on a node. Does nothing while another transfer runs.
+    void transfer(net::monotonic_time now, std::uint64_t node, election_cause cause);
+    /// Hands over to the voter with the longest log, if any voter answers.
+    void resign(net::monotonic_time now, election_cause cause);
 
     // --- Events.
 
@@ -57,39 +62,37 @@ public:
 
     [[nodiscard]] bool is_quiet() const noexcept { return is_quiet_; }
 
-    /// The time until which no other member can be elected.
-    [[nodiscard]] net::monotonic_time lease_end() const noexcept { return lease_end_; }
+    /// The entry::time of an entry that is appended now.
+    [[nodiscard]] std::chrono::microseconds time(net::monotonic_time now) const noexcept {
+        return time_before_ + std::chrono::duration_cast<std::chrono::microseconds>(now - began_);
+    }
 
     /// The lowest index that followers still need in the log while a snapshot is on its way to them.
     [[nodiscard]] log_index needed_from() const noexcept;
 
 private:
-    struct waiting_read {
-        member_id from;
-        std::uint64_t id;
-        /// The read is confirmed when a quorum has answered this round or a later one.
-        std::uint64_t round;
-    };
-
-    struct started_round {
-        std::uint64_t number;
-        net::monotonic_time at;
-    };
-
     struct handover {
         member_id to;
+        election_cause cause;
         net::monotonic_time deadline;
         bool has_asked = false;
     };
 
     [[nodiscard]] replica_progress* find(const member_id& id) noexcept;
     void refuse(const member_id& to, std::uint64_t id, refusal why);
-    void answer(const waiting_read& asked, log_index index, refusal why);
+    void answer(const read_rounds::read& asked, log_index index, refusal why);
     void append(entry_kind kind, shared_bytes data, net::monotonic_time now);
     void append(const configuration& members, net::monotonic_time now);
-    /// Adds a replica_progress for each new member, which first gets the entry `next`, and removes those of former
-    /// members.
-    void update_peers(net::monotonic_time now, log_index next);
+    /// Adds a replica_progress for each new member, which first gets the entry `next`.
+    void add_peers(net::monotonic_time now, log_index next);
+    /// Stops replicating to former members, once they know of their removal or no longer answer.
+    void drop_former_peers(net::monotonic_time now);
+    [[nodiscard]] std::optional<refusal> check_change(net::monotonic_time now, log_index base,
+                                                      const configuration& wanted) const;
+    /// True if the member takes new entries, and has answered recently.
+    [[nodiscard]] bool is_responsive(const replica_progress& peer, net::monotonic_time now) const noexcept;
+    /// Returns the responsive voter with the longest log; null if there is none.
+    [[nodiscard]] const replica_progress* successor(net::monotonic_time now) const noexcept;
     /// Commits the entries that a quorum has.
     void update_commit(net::monotonic_time now);
     /// Ends a joint configuration once it is committed. Turns waiting learners into voters once they have the log.
@@ -119,18 +122,12 @@ private:
     const log_index first_;
 
     std::vector<replica_progress> peers_;
-    std::uint64_t round_ = 0;
-    /// Rounds that no quorum has answered yet.
-    std::deque<started_round> rounds_;
-    std::deque<waiting_read> reads_;
-    net::monotonic_time lease_end_;
+    read_rounds rounds_;
     net::monotonic_time heartbeat_due_;
     net::monotonic_time worked_at_;
     /// When the oldest entry that is not durable here was appended.
     net::monotonic_time unwritten_since_ = net::no_deadline;
     std::optional<handover> transfer_;
-    /// Set once a follower was asked to start an election: it may do so at any later time, even before the lease ends.
-    bool has_given_up_lease_ = false;
     bool is_quiet_ = false;
 };
 

@@ -1,6 +1,7 @@
 // The messages between the members of a group.
 #pragma once
 
+#include <phoenix/replication/raft/core/election_cause.hpp>
 #include <phoenix/replication/raft/core/entry.hpp>
 #include <phoenix/replication/raft/core/ids.hpp>
 
@@ -61,7 +62,23 @@ struct append_reply {
 };
 
 /// Tells the receiver to start an election at once, because the leader wants to hand over to it.
-struct campaign_request {};
+struct campaign_request {
+    election_cause cause = election_cause::requested;
+};
+
+/// Asks the leader to hand over to the voter on this node.
+struct transfer_request {
+    std::uint64_t node = 0;
+};
+
+/// Asks the leader to change the members. `id` is chosen by the sender.
+struct change_request {
+    std::uint64_t id = 0;
+    /// The sender's commit index. The request is refused if the members have changed after this entry.
+    log_index base;
+    /// An encoded configuration without old voters.
+    shared_bytes wanted;
+};
 
 /// Asks the leader to append an entry, or to confirm a read. `id` is chosen by the sender.
 struct proposal {
@@ -79,6 +96,7 @@ enum class refusal : std::uint8_t {
     too_much,        ///< too many bytes wait to be committed
     change_pending,  ///< another change of members is not complete, or the leader is too new for one
     invalid_members, ///< the group cannot have these members
+    no_new_quorum,   ///< too few of the new voters answer, so the change would stop the group
 };
 
 [[nodiscard]] std::string_view to_text(refusal why) noexcept;
@@ -105,7 +123,7 @@ struct message {
     /// The sender's term. In a trial vote_request, and in a reply that grants it, the term that would begin.
     raft::term term;
     std::variant<append_request, append_reply, vote_request, vote_reply, campaign_request, proposal,
-                 proposal_refused, read_request, read_reply>
+                 proposal_refused, read_request, read_reply, transfer_request, change_request>
         body;
 };
 

@@ -9,6 +9,7 @@
 #include <cstddef>
 #include <cstdint>
 #include <deque>
+#include <string_view>
 
 namespace phoenix::replication::raft {
 
@@ -18,6 +19,8 @@ enum class replication_state : std::uint8_t {
     restoring,   ///< waits until the member has installed a snapshot
     unreliable,  ///< the member has lost durable entries, and gets nothing more
 };
+
+[[nodiscard]] std::string_view to_text(replication_state state) noexcept;
 
 class replica_progress {
 public:

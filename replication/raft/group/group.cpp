@@ -1,10 +1,10 @@
 #include <phoenix/replication/raft/group/group.hpp>
 
-#include <phoenix/replication/core/error.hpp>
-#include <phoenix/replication/raft/group/raft_service.hpp>
+#include <phoenix/replication/raft/group/detail/hosted_group.hpp>
+#include <phoenix/replication/raft/group/detail/member_changes.hpp>
+#include <phoenix/replication/raft/group/detail/snapshot_store.hpp>
 
 #include <algorithm>
-#include <array>
 #include <string>
 #include <utility>
 
@@ -12,17 +12,36 @@ namespace phoenix::replication::raft {
 
 namespace {
 
-constexpr const char* is_starting = "this node is still starting, or its disk has failed";
+// The tasks of a group take the hosted_group as an argument, so that they do not depend on the life of the handle.
 
-[[nodiscard]] net::task<std::string> starting() {
-    co_return is_starting;
+[[nodiscard]] net::task<outcome> propose_at_leader(hosted_group* to, std::vector<std::byte> command,
+                                                   net::nanoseconds timeout) {
+    const member_id leader = to->is_running() ? to->core().leader() : member_id();
+    if (leader && leader == to->core().self()) {
+        co_return co_await to->run(command_entry, std::move(command), timeout);
+    }
+    outcome refused{.kind = outcome_kind::rejected, .leader = leader.node};
+    refused.reason = leader ? "node " + std::to_string(leader.node) + " leads the group"
+                            : std::string("the group has no leader at the moment");
+    co_return refused;
 }
 
-[[nodiscard]] net::task<outcome> redirected(std::uint64_t leader) {
-    outcome refused{.kind = outcome_kind::rejected, .leader = leader};
-    refused.reason = leader == 0 ? "the group has no leader at the moment"
-                                 : "node " + std::to_string(leader) + " leads the group";
-    co_return refused;
+[[nodiscard]] net::task<outcome> settle_operation(hosted_group* in, operation_id which,
+                                                  net::nanoseconds timeout) {
+    outcome fence = co_await in->run(fence_entry, encode_fence(which), timeout);
+    if (fence.is_committed()) {
+        co_return decode_verdict(which, fence.result);
+    }
+    fence.kind = outcome_kind::unknown;
+    fence.id = which;
+    co_return fence;
+}
+
+[[nodiscard]] net::task<> until_complete(hosted_group* of, net::nanoseconds timeout) {
+    const hosted_group::obstacle restoring = [of] {
+        return of->is_restoring() ? "this node is restoring a snapshot" : "";
+    };
+    co_await of->wait_while(restoring, "reading", timeout);
 }
 
 } // namespace
@@ -32,102 +51,60 @@ net::task<outcome> group::propose(std::vector<std::byte> command, net::nanosecon
 }
 
 net::task<outcome> group::propose_if_leading(std::vector<std::byte> command, net::nanoseconds timeout) {
-    if (!hosted_->is_started()) {
-        return redirected(0);
-    }
-    const consensus& core = hosted_->core();
-    return core.leading() == nullptr ? redirected(core.leader().node) : propose(std::move(command), timeout);
+    return propose_at_leader(hosted_, std::move(command), timeout);
 }
 
 net::task<outcome> group::resolve(operation_id which, net::nanoseconds timeout) {
-    const outcome fence = co_await hosted_->run(fence_entry, encode_fence(which), timeout);
-    if (fence.is_committed()) {
-        co_return decode_verdict(which, fence.result);
-    }
-    outcome open = fence;
-    open.kind = outcome_kind::unknown;
-    open.id = which;
-    co_return open;
+    return settle_operation(hosted_, which, timeout);
 }
 
-net::task<std::string> group::catch_up(net::nanoseconds timeout) {
+net::task<> group::catch_up(net::nanoseconds timeout) {
     return hosted_->catch_up(timeout);
+}
+
+net::task<> group::allow_stale_read(net::nanoseconds timeout) {
+    return until_complete(hosted_, timeout);
+}
+
+log_index group::applied() const noexcept {
+    return hosted_->applied();
 }
 
 raft::watch group::watch(log_index from) {
     return {*hosted_, std::max(from, log_index(1))};
 }
 
-net::task<std::string> group::found(std::string backup) {
-    return service_->found(*hosted_, std::move(backup));
+net::task<> group::found(std::string backup) {
+    return found_group(hosted_, std::move(backup));
+}
+
+net::task<> group::add_member(std::uint64_t node, member_kind kind, std::uint32_t priority,
+                              net::nanoseconds timeout) {
+    return add_to_group(hosted_, node, kind == member_kind::voter, priority, timeout);
+}
+
+net::task<> group::remove_member(std::uint64_t node, net::nanoseconds timeout) {
+    return remove_from_group(hosted_, node, timeout);
+}
+
+net::task<> group::transfer(std::uint64_t node, net::nanoseconds timeout) {
+    return transfer_leadership(hosted_, node, timeout);
 }
 
 net::task<> group::backup(std::string to) {
-    return service_->backup(*hosted_, std::move(to));
+    return write_backup(hosted_, std::move(to), default_timeout);
 }
 
-net::task<std::string> group::add_member(std::uint64_t node, net::nanoseconds timeout) {
-    return hosted_->is_started() ? hosted_->change_members(node, true, timeout) : starting();
-}
-
-net::task<std::string> group::remove_member(std::uint64_t node, net::nanoseconds timeout) {
-    return hosted_->is_started() ? hosted_->change_members(node, false, timeout) : starting();
-}
-
-std::string group::recover() {
-    return hosted_->is_started() ? hosted_->recover() : is_starting;
-}
-
-std::string group::transfer(std::uint64_t node) {
-    return hosted_->is_started() ? hosted_->transfer(node) : is_starting;
+void group::recover() {
+    recover_alone(*hosted_);
 }
 
 group_status group::status() const {
-    group_status now;
-    now.name = hosted_->name();
-    now.self = service_->self();
-    if (!hosted_->is_started()) {
-        now.role = "starting";
-        return now;
-    }
-    const consensus& core = hosted_->core();
-    now.role = to_text(core.role());
-    now.leader = core.leader();
-    now.term = core.vote().term;
-    now.last = core.log().last();
-    now.durable = core.log().durable();
-    now.committed = core.log().committed();
-    now.applied = hosted_->state().index();
-    now.snapshot = core.log().snapshot().index;
-    now.members = core.log().members();
-    now.failure = hosted_->failure();
-    if (core.leading() != nullptr) {
-        constexpr std::array names{"probing", "replicating", "restoring", "unreliable"};
-        for (const replica_progress& each : core.leading()->peers()) {
-            now.followers.push_back(
-                {each.id, names.at(static_cast<std::size_t>(each.state())), each.matched()});
-        }
-    }
-    return now;
+    return hosted_->status();
 }
 
-net::task<change> watch::next() {
-    for (;;) {
-        co_await group_->until_applied(next_);
-        const entry_log& log = group_->core().log();
-        if (next_ <= log.base()) {
-            throw_error(errc::limit_exceeded,
-                        "watching group " + group_->name() + " from entry " + std::to_string(next_.value) +
-                            ": the log begins with entry " + std::to_string(log.base().next().value) +
-                            ": read the state, and watch from there on");
-        }
-        const entry& found = log.at(next_);
-        const log_index index = std::exchange(next_, next_.next());
-        if (found.kind == command_entry) {
-            const std::span<const std::byte> data = operation::decode(found.data.bytes()).data;
-            co_return change{index, found.time, {data.begin(), data.end()}};
-        }
-    }
+const consensus* group::core() const noexcept {
+    return hosted_->is_running() ? &hosted_->core() : nullptr;
 }
 
 } // namespace phoenix::replication::raft

@@ -3,17 +3,20 @@
 //   const raft::outcome sold = co_await stock.propose(encode(order));
 //   if (!sold.is_committed()) { ... sold.kind, sold.reason ... }
 //
-//   const std::string missing = co_await stock.catch_up();     // then read the state machine: nothing is stale
+//   co_await stock.catch_up();          // then read the state machine, before the next co_await: nothing is stale
 //
-// All functions except add_member(), remove_member() and transfer() work on every node of the group. Requests reach the
-// leader, and go to the next one if it fails. Use a group only on the loop's thread, and only while raft_service::run()
-// is active.
+// All functions work on every member. Requests are passed to the leader, and to the next one if it fails. They can be
+// cancelled. If a majority does not answer, they end within two election timeouts, and name the missing nodes.
+//
+// A group is a handle that can be copied. Use it only on the loop's thread, and only while its raft_service exists.
 #pragma once
 
 #include <phoenix/net/task.hpp>
 #include <phoenix/net/time.hpp>
-#include <phoenix/replication/raft/core/configuration.hpp>
+#include <phoenix/replication/raft/core/ids.hpp>
+#include <phoenix/replication/raft/group/group_status.hpp>
 #include <phoenix/replication/raft/group/outcome.hpp>
+#include <phoenix/replication/raft/group/watch.hpp>
 
 #include <chrono>
 #include <cstddef>
@@ -23,111 +26,95 @@
 
 namespace phoenix::replication::raft {
 
+class consensus;
 class hosted_group;
-class raft_service;
 
-struct group_status {
-    struct follower {
-        member_id id;
-        std::string state;
-        log_index matched;
-    };
+inline constexpr net::nanoseconds default_timeout = std::chrono::seconds(5);
 
-    std::string name;
-    std::string role;
-    member_id self;
-    /// 0 if no leader is known.
-    member_id leader;
-    raft::term term;
-    log_index last;
-    log_index durable;
-    log_index committed;
-    log_index applied;
-    log_index snapshot;
-    configuration members;
-    /// The reason why this node applies no further entries; empty if all is well.
-    std::string failure;
-    /// Empty unless this node leads the group.
-    std::vector<follower> followers;
-};
+/// The size of the largest command, in bytes.
+inline constexpr std::size_t command_bytes_max = 512UL * 1024;
 
-/// An applied change. `data` is a copy.
-struct change {
-    log_index index;
-    std::chrono::microseconds time{0};
-    std::vector<std::byte> data;
-};
-
-/// Returns the commands of a group in the order of the log, each once, whatever happens to its leaders.
-class watch {
-public:
-    watch(hosted_group& of, log_index from) noexcept : group_(&of), next_(from) {}
-
-    /// Waits for the next command. Throws errc::limit_exceeded if it is no longer in the log: then read the state, and
-    /// watch from there on.
-    [[nodiscard]] net::task<change> next();
-
-private:
-    hosted_group* group_;
-    log_index next_;
+enum class member_kind : std::uint8_t {
+    voter,
+    learner, ///< has the state and serves clients, but neither votes nor counts for a majority
 };
 
 class group {
 public:
-    group(raft_service& service, hosted_group& hosted) noexcept : service_(&service), hosted_(&hosted) {}
+    explicit group(hosted_group& hosted) noexcept : hosted_(&hosted) {}
 
-    /// Proposes a command. It is applied at most once, even if the leader fails meanwhile.
+    // --- Writing.
+
+    /// Proposes a command, and waits until this node has applied it. It is applied at most once, even if the leader fails
+    /// meanwhile. A cancelled command may still be applied.
     [[nodiscard]] net::task<outcome> propose(std::vector<std::byte> command,
-                                             net::nanoseconds timeout = std::chrono::seconds(5));
+                                             net::nanoseconds timeout = default_timeout);
 
     /// Like propose(), but rejects the command if another node leads the group. outcome::leader then names that node, so
     /// that the client can send its commands there.
     [[nodiscard]] net::task<outcome> propose_if_leading(std::vector<std::byte> command,
-                                                        net::nanoseconds timeout = std::chrono::seconds(5));
+                                                        net::nanoseconds timeout = default_timeout);
 
     /// Settles a proposal of unknown outcome, which any node may have made. Afterwards, the proposal either has been
     /// applied or never will be. The outcome is `unknown` only if the group does not answer in time.
-    [[nodiscard]] net::task<outcome> resolve(operation_id which,
-                                             net::nanoseconds timeout = std::chrono::seconds(5));
+    [[nodiscard]] net::task<outcome> resolve(operation_id which, net::nanoseconds timeout = default_timeout);
 
-    /// Waits until this node's state contains everything that was committed on any node before the call. Returns the
-    /// reason if that is not possible in time, or an empty string.
-    [[nodiscard]] net::task<std::string> catch_up(net::nanoseconds timeout = std::chrono::seconds(5));
+    // --- Reading. The state machine is incomplete while a snapshot is restored, so read it only right after one of the
+    // next two calls, or after a committed proposal.
+
+    /// Prepares a linearizable read: waits until this node's state contains everything that was committed on any node
+    /// before the call. Throws errc::unavailable with the reason.
+    [[nodiscard]] net::task<> catch_up(net::nanoseconds timeout = default_timeout);
+
+    /// Prepares a read that needs no other node, and may be stale by any amount. Waits only while this node starts or
+    /// restores a snapshot. Throws errc::unavailable with the reason.
+    [[nodiscard]] net::task<> allow_stale_read(net::nanoseconds timeout = default_timeout);
+
+    /// The index of the last entry in this node's state.
+    [[nodiscard]] log_index applied() const noexcept;
 
     /// Returns a watch that begins at index `from` of the log. The first index of a group is 1.
     [[nodiscard]] raft::watch watch(log_index from);
 
-    /// Creates the group, with this node as its only member. Do this once for each group, on one node. If the service is
-    /// starting, waits until it has read its data. Returns an error message, for example if the group already exists, or
-    /// an empty string.
-    ///
-    /// With the path of a backup, the group begins with that state, and with higher indexes than before. Also throws the
-    /// errors of net::file.
-    [[nodiscard]] net::task<std::string> found(std::string backup = {});
+    // --- Administration. These functions throw errc::invalid_request if they are refused, and errc::unavailable if they
+    // do not complete in time. A change that has timed out may still complete.
 
-    /// Replaces the file `to` by a backup of this node's state. Call catch_up() before, to include all commands that were
-    /// committed on any node. Throws the errors of net::file, and errc::stopping if the service is not running.
+    /// Creates the group, with this node as its only member. Do this once for each group, on one node. Refused if this
+    /// node already belongs to the group.
+    ///
+    /// With the path of a backup, the group begins with that state, and with higher indexes than before. Then also throws
+    /// errc::unreadable_data and the errors of net::file.
+    [[nodiscard]] net::task<> found(std::string backup = {});
+
+    /// Adds a node, or changes its kind or priority. A new voter first receives the state as a learner. Of the voters with
+    /// a complete log, one with the highest priority becomes the leader.
+    [[nodiscard]] net::task<> add_member(std::uint64_t node, member_kind kind = member_kind::voter,
+                                         std::uint32_t priority = 0,
+                                         net::nanoseconds timeout = default_timeout);
+
+    /// Removes a node. Refused for the last voter, and if too few of the remaining voters answer.
+    [[nodiscard]] net::task<> remove_member(std::uint64_t node, net::nanoseconds timeout = default_timeout);
+
+    /// Makes a voter the leader.
+    [[nodiscard]] net::task<> transfer(std::uint64_t node, net::nanoseconds timeout = default_timeout);
+
+    /// Replaces the file `to` by a backup with all commands that were committed before the call. Also throws the errors of
+    /// net::file.
     [[nodiscard]] net::task<> backup(std::string to);
 
-    /// Lets this node go on alone after the majority of the members was lost for good. Commands that only lost members had
-    /// are gone. Refuses, with the reason, while a majority answers. Add other nodes afterwards; former members first need
-    /// empty directories. Do this only on the survivor with the most entries (group_status::last).
-    [[nodiscard]] std::string recover();
+    /// Lets this node go on alone after the majority of the voters was lost for good. Commands that only lost members had
+    /// are gone, so do this on the survivor with the highest group_status::last_term and `last`. Refused while a majority
+    /// is linked. Add other nodes afterwards; former members first need empty directories.
+    void recover();
 
-    /// Makes a linked node a voter as soon as it has the log. Only the leader can do this. Returns an error message, or an
-    /// empty string.
-    [[nodiscard]] net::task<std::string> add_member(std::uint64_t node,
-                                                    net::nanoseconds timeout = std::chrono::seconds(10));
-    [[nodiscard]] net::task<std::string> remove_member(std::uint64_t node,
-                                                       net::nanoseconds timeout = std::chrono::seconds(10));
-
-    /// Asks another voter to become the leader. Only the leader can do this. Returns an error message, or an empty string.
-    [[nodiscard]] std::string transfer(std::uint64_t node);
+    // --- Inspection.
 
     [[nodiscard]] group_status status() const;
 
+    /// This node's part in the algorithm, for tests and diagnostics. Null unless the service is running.
+    [[nodiscard]] const consensus* core() const noexcept;
+
 private:
-    raft_service* service_;
     hosted_group* hosted_;
 };
 

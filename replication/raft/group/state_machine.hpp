@@ -7,14 +7,21 @@
 //   };
 //
 // apply() must depend on nothing but the commands so far. It must not read clocks or random numbers, nor anything else
-// that differs between nodes. command::time may be used instead of a clock.
+// that differs between nodes. command::time may be used instead of a clock. All functions are called on the loop's thread.
+//
+// snapshot() writes its output at once. If the state has more than a megabyte or so, keep the bulk of it in a
+// snapshot_map, and override stream_parts() and restore_part(). It is then saved, sent and restored in small parts, and
+// is never held twice in memory.
 #pragma once
 
 #include <phoenix/crdt/core/byte_stream.hpp>
 #include <phoenix/replication/raft/core/ids.hpp>
+#include <phoenix/replication/raft/log/snapshot_parts.hpp>
 
 #include <chrono>
 #include <cstddef>
+#include <memory>
+#include <optional>
 #include <span>
 #include <vector>
 
@@ -25,6 +32,7 @@ struct command {
     log_index index;
     /// The group's time, which runs while the group has a leader, and never goes back (raft::entry::time).
     std::chrono::microseconds time;
+    /// Valid until apply() returns.
     std::span<const std::byte> data;
 };
 
@@ -35,20 +43,36 @@ public:
     state_machine& operator=(const state_machine&) = delete;
     virtual ~state_machine() = default;
 
-    /// Applies a committed command, and returns its result for the caller of propose(). Must not throw.
+    /// Applies a committed command, and returns its result for the caller of propose(). If this throws, the node applies
+    /// no further commands of the group. So report an invalid command in the result.
     [[nodiscard]] virtual std::vector<std::byte> apply(const command& next) = 0;
 
-    /// Called between commands, with the group's time, at least once per second while needs_time() is true.
-    virtual void pass_time(std::chrono::microseconds /*now*/) {}
-
-    /// True while something in the state ends at a certain time, such as a lease.
-    [[nodiscard]] virtual bool needs_time() const { return false; }
-
-    /// Writes the whole state. Equal states must write equal bytes.
+    /// Writes the state, except for the data of stream_parts(). Equal states must write equal bytes.
     virtual void snapshot(crdt::byte_writer& out) const = 0;
 
-    /// Replaces the state by one that snapshot() has written.
+    /// Replaces the whole state by the one that snapshot() has written. Calls of restore_part() follow.
     virtual void restore(crdt::byte_reader& in) = 0;
+
+    // --- For states with leases or other deadlines.
+
+    /// Tells the group's time before each command, and when next_deadline() has passed.
+    virtual void pass_time(std::chrono::microseconds /*now*/) {}
+
+    /// Returns the earliest time at which something in the state ends. While there is one, the leader commits the time at
+    /// least once per second, so that a new leader continues from nearly the same time.
+    [[nodiscard]] virtual std::optional<std::chrono::microseconds> next_deadline() const {
+        return std::nullopt;
+    }
+
+    // --- For large states.
+
+    /// Returns the rest of the state as it is now, or null if there is none. Called right after snapshot(). Commands are
+    /// applied while the parts are written, and several results may exist at a time. They are all destroyed before
+    /// restore() is called.
+    [[nodiscard]] virtual std::unique_ptr<snapshot_parts> stream_parts() { return nullptr; }
+
+    /// Adds a part that stream_parts() has written. The parts arrive in order, and no command is applied meanwhile.
+    virtual void restore_part(crdt::byte_reader& /*in*/) {}
 };
 
 } // namespace phoenix::replication::raft

@@ -1,9 +1,9 @@
 #include <phoenix/replication/raft/log/disk_id.hpp>
 
-#include <phoenix/config.hpp>
 #include <phoenix/crdt/bytes.hpp>
 #include <phoenix/net/file.hpp>
 #include <phoenix/net/file_system.hpp>
+#include <phoenix/replication/journal/patient_read.hpp>
 
 #include <cstddef>
 #include <system_error>
@@ -30,7 +30,7 @@ constexpr std::size_t id_bytes = 24;
     std::vector<std::byte> content(id_bytes + 1);
     try {
         const net::file from = co_await net::file::open(std::move(path));
-        const std::size_t found = co_await from.read_at(0, content);
+        const std::size_t found = co_await read_patiently(from, 0, content);
         content.resize(found);
     } catch (const std::system_error& e) {
         if (e.code() != std::errc::no_such_file_or_directory) {
@@ -43,7 +43,7 @@ constexpr std::size_t id_bytes = 24;
 
 } // namespace
 
-net::task<std::uint64_t> read_disk_id(std::string folder, std::uint64_t fresh, bool* is_fresh) {
+net::task<std::optional<std::uint64_t>> read_disk_id(std::string folder) {
     // A former process may have ended before the name of the file was durable.
     co_await net::sync_directory(folder);
     const std::vector<std::byte> content = co_await read_content(path_in(folder));
@@ -56,10 +56,7 @@ net::task<std::uint64_t> read_disk_id(std::string folder, std::uint64_t fresh, b
             co_return id;
         }
     }
-    *is_fresh = true;
-    const std::uint64_t id = PHOENIX_PLANTED(lost_disk_votes) ? 1 : fresh;
-    co_await write_disk_id(std::move(folder), id);
-    co_return id;
+    co_return std::nullopt;
 }
 
 net::task<> write_disk_id(std::string folder, std::uint64_t id) {

@@ -1,19 +1,21 @@
 // The id of a data directory. With the id of its node, it identifies a member of a Raft group.
+//
+// The file with the id also records its own inode and creation time, so a copy of the directory is recognized.
 #pragma once
 
 #include <phoenix/net/task.hpp>
 
 #include <cstdint>
+#include <optional>
 #include <string>
 
 namespace phoenix::replication::raft {
 
-/// Returns the id of a directory. If it has none, or is a copy of another directory, it gets the id `fresh`, and
-/// `is_fresh` is set. The node then joins its groups as a new member, since the old member may have made promises that
-/// are not recorded in this directory.
-[[nodiscard]] net::task<std::uint64_t> read_disk_id(std::string folder, std::uint64_t fresh, bool* is_fresh);
+/// Returns nothing if the directory has no id, or is a copy of another directory. The node must then join its groups as a
+/// new member, since the old member may have made promises that are not recorded in this directory.
+[[nodiscard]] net::task<std::optional<std::uint64_t>> read_disk_id(std::string folder);
 
-/// Gives the directory another id.
+/// Gives the directory a new id.
 [[nodiscard]] net::task<> write_disk_id(std::string folder, std::uint64_t id);
 
 } // namespace phoenix::replication::raft

@@ -1,64 +1,53 @@
 // A snapshot that arrives record by record.
 //
-// The records are kept in a file, which is complete only once it gets its final name. So half a snapshot is never taken
-// for a state, and after an interruption only the missing records are sent.
+// The records are kept in a file, which gets the name of a snapshot only when it is complete and intact. So half a
+// snapshot is never taken for a state, and after an interruption only the missing records are sent.
 #pragma once
 
-#include <phoenix/net/file.hpp>
 #include <phoenix/net/task.hpp>
-#include <phoenix/replication/raft/log/snapshot_file.hpp>
+#include <phoenix/replication/raft/log/record_file.hpp>
+#include <phoenix/replication/raft/log/snapshot_stream.hpp>
 
 #include <cstddef>
 #include <cstdint>
+#include <memory>
 #include <optional>
-#include <span>
 #include <string>
-#include <utility>
+#include <vector>
 
 namespace phoenix::replication::raft {
-
-/// Identifies an incomplete snapshot in a directory.
-struct partial_name {
-    std::uint64_t group;
-    /// group_snapshot::hash()
-    std::uint64_t hash;
-
-    friend bool operator==(const partial_name&, const partial_name&) = default;
-
-    [[nodiscard]] std::string path_in(const std::string& folder) const;
-
-    /// Returns nothing for names of other files.
-    [[nodiscard]] static std::optional<partial_name> parse(std::string_view name);
-};
 
 class partial_snapshot {
 public:
     /// Continues after the intact records in the file at `path`, which is created if it is missing. If `path` is empty,
-    /// keeps the records in memory only.
+    /// keeps the records in memory.
     [[nodiscard]] static net::task<partial_snapshot> open(std::string path);
-
-    /// The position of the snapshot in the log. Precondition: the first record has arrived.
-    [[nodiscard]] const snapshot_point& point() const noexcept { return content_.point(); }
 
     /// The total size of the records that have arrived.
     [[nodiscard]] std::uint64_t size() const noexcept { return size_; }
 
-    /// Adds the next record. Ignores it if it is damaged.
-    [[nodiscard]] net::task<> add(std::span<const std::byte> record);
+    [[nodiscard]] bool is_complete() const noexcept { return decoder_.is_complete(); }
 
-    /// Removes the file.
-    [[nodiscard]] net::task<> remove();
+    /// Precondition: size() > 0.
+    [[nodiscard]] const snapshot_point& point() const noexcept { return decoder_.point(); }
 
-    /// Returns the snapshot, if it is complete and intact. Then the file is durable, and has the name `path`. Otherwise,
-    /// removes the file. Call this once.
-    [[nodiscard]] net::task<std::optional<group_snapshot>> finish(std::string path);
+    /// Adds the next record. Throws like snapshot_decoder::take(), and the errors of net::file.
+    [[nodiscard]] net::task<> add(std::vector<std::byte> record);
+
+    /// Makes the file durable under the name `path`, and returns its records. Precondition: is_complete().
+    [[nodiscard]] net::task<std::unique_ptr<record_source>> commit(std::string path);
 
 private:
     partial_snapshot() = default;
 
-    snapshot_decoder content_;
+    /// Passes the intact records of an existing file to the decoder.
+    [[nodiscard]] net::task<> read_back(std::string path);
+
+    snapshot_decoder decoder_;
     std::uint64_t size_ = 0;
-    std::optional<net::file> file_;
+    std::optional<record_writer> file_;
+    /// The records, if there is no file.
+    memory_records records_;
 };
 
 } // namespace phoenix::replication::raft

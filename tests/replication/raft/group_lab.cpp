@@ -175,26 +175,32 @@ void group_lab::complete_write(lab_member& which) {
     }
 }
 
+lab_member* group_lab::receiver(const member_id& from, const member_id& to) {
+    const auto found = hosts.find(to.node);
+    const bool is_running = found != hosts.end() && found->second.id == to && found->second.core;
+    return is_running && !cut_links.contains({from.node, to.node}) ? &found->second : nullptr;
+}
+
 void group_lab::deliver(const message& arrived) {
-    const auto found = hosts.find(arrived.to.node);
-    if (found == hosts.end() || found->second.id != arrived.to || !found->second.core) {
+    lab_member* const to = receiver(arrived.from, arrived.to);
+    if (to == nullptr) {
         return;
     }
     if (on_message) {
         on_message(arrived);
     }
-    found->second.core->step(found->second.now, arrived);
+    to->core->step(to->now, arrived);
 }
 
 void group_lab::deliver(const pending_snapshot& arrived) {
     if (lab_member& sender = hosts.at(arrived.from.node); sender.core) {
         sender.core->snapshot_ended(arrived.task);
     }
-    const auto found = hosts.find(arrived.task.to.node);
-    if (found == hosts.end() || found->second.id != arrived.task.to || !found->second.core) {
+    lab_member* const found = receiver(arrived.from, arrived.task.to);
+    if (found == nullptr) {
         return;
     }
-    lab_member& to = found->second;
+    lab_member& to = *found;
     // A journal makes the snapshot durable after all earlier writes.
     while (!to.writes.empty()) {
         complete_write(to);
@@ -234,9 +240,9 @@ void group_lab::read(lab_member& which, std::uint64_t id) {
     which.core->read(which.now, id);
 }
 
-void group_lab::settle() {
+void group_lab::settle(const std::function<bool()>& is_done) {
     std::uint64_t rounds = 0;
-    for (bool is_busy = true; is_busy;) {
+    for (bool is_busy = true; is_busy && !(is_done && is_done());) {
         is_busy = false;
         if (++rounds > 1000) {
             fail("the members never stop sending messages");

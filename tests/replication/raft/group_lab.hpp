@@ -15,6 +15,7 @@
 #include <map>
 #include <memory>
 #include <optional>
+#include <set>
 #include <string>
 #include <utility>
 #include <vector>
@@ -78,14 +79,16 @@ public:
     void take_snapshot(lab_member& which);
     void read(lab_member& which, std::uint64_t id);
 
-    /// Delivers all messages and completes all writes until there are none.
-    void settle();
+    /// Delivers all messages and completes all writes until there are none, or until `is_done` returns true after a round.
+    void settle(const std::function<bool()>& is_done = {});
 
     void fail(const std::string& what);
 
     std::map<std::uint64_t, lab_member> hosts;
     std::deque<message> network;
     std::deque<pending_snapshot> snapshots;
+    /// Pairs of a sending and a receiving node. Their messages and snapshots are lost on delivery.
+    std::set<std::pair<std::uint64_t, std::uint64_t>> cut_links;
     std::vector<read_outcome> reads;
     std::vector<proposal_refused> refused;
     std::vector<member_id> unreliable;
@@ -105,6 +108,8 @@ private:
         std::uint64_t state;
     };
 
+    /// Returns the running process that a message reaches; null if the message is lost.
+    [[nodiscard]] lab_member* receiver(const member_id& from, const member_id& to);
     void apply(lab_member& which, index_range range);
     void check_leader(const lab_member& which);
     void check_appended(const lab_member& which, index_range range);

@@ -195,7 +195,7 @@ private:
             change_members();
         } else if (luck < 995) {
             if (lab_member* const chosen = any_running()) {
-                chosen->core->transfer(chosen->now, any().id);
+                chosen->core->transfer(chosen->now, any().id.node);
                 lab_.turn(*chosen);
             }
         } else if (luck < 997) {

@@ -1,9 +1,9 @@
 #include "script.hpp"
 
 #include "group_lab.hpp"
+#include "script_text.hpp"
 
 #include <algorithm>
-#include <array>
 #include <chrono>
 #include <functional>
 #include <map>
@@ -11,7 +11,6 @@
 #include <sstream>
 #include <stdexcept>
 #include <utility>
-#include <variant>
 #include <vector>
 
 namespace phoenix::replication::raft::testing {
@@ -19,72 +18,6 @@ namespace phoenix::replication::raft::testing {
 namespace {
 
 using words = std::vector<std::string>;
-
-[[nodiscard]] std::string number(std::uint64_t value) {
-    return std::to_string(value);
-}
-
-/// "index/term"
-[[nodiscard]] std::string place(log_index index, term in) {
-    return number(index.value) + "/" + number(in.value);
-}
-
-struct body_text {
-    std::string operator()(const append_request& body) const {
-        return "append after " + place(body.previous, body.previous_term) + " entries " +
-               number(body.entries.size()) + " commit " + number(body.committed.value) +
-               (body.round != 0 ? " round " + number(body.round) : "") + (body.is_last ? " last" : "");
-    }
-
-    std::string operator()(const append_reply& body) const {
-        return body.is_refused
-                   ? "refused after " + number(body.index.value) + " hint " + place(body.hint, body.hint_term)
-                   : "accepted " + number(body.index.value) +
-                         (body.round != 0 ? " round " + number(body.round) : "");
-    }
-
-    std::string operator()(const vote_request& body) const {
-        return std::string(body.is_trial ? "trial vote?" : "vote?") + " last " +
-               place(body.last, body.last_term) + (body.is_transfer ? " transfer" : "");
-    }
-
-    std::string operator()(const vote_reply& body) const {
-        return std::string(body.is_trial ? "trial vote " : "vote ") +
-               (body.is_granted ? "granted" : "refused");
-    }
-
-    std::string operator()(const campaign_request& /*body*/) const { return "campaign"; }
-
-    std::string operator()(const proposal& body) const { return "proposal " + number(body.id); }
-
-    std::string operator()(const proposal_refused& body) const {
-        return "proposal " + number(body.id) + " refused: " + std::string(to_text(body.why));
-    }
-
-    std::string operator()(const read_request& body) const { return "read " + number(body.id); }
-
-    std::string operator()(const read_reply& body) const {
-        return "read " + number(body.id) + " at " + number(body.index.value);
-    }
-};
-
-/// The first word of body_text selects messages in `deliver` and `drop`.
-[[nodiscard]] std::string text_of(const message& from) {
-    return number(from.from.node) + "->" + number(from.to.node) + " t" + number(from.term.value) + " " +
-           std::visit(body_text(), from.body);
-}
-
-[[nodiscard]] std::string text_of(const configuration& from) {
-    std::string text = "voters";
-    for (const auto& [name, list] : {std::pair("", &from.voters), std::pair(" old", &from.old_voters),
-                                     std::pair(" learners", &from.learners)}) {
-        text += list->empty() ? "" : name;
-        for (const member& each : *list) {
-            text += " " + number(each.id.node);
-        }
-    }
-    return text;
-}
 
 class interpreter {
 public:
@@ -142,18 +75,38 @@ private:
         }
     }
 
-    /// Reads "1 2 3 learners 4".
-    [[nodiscard]] static configuration members_in(const words& given, std::size_t from = 0) {
-        std::array<std::vector<std::uint64_t>, 2> lists;
-        std::size_t list = 0;
+    /// Reads "1 2 3:9 learners 4", where 9 is a priority. A node stands for the member on its present disk.
+    [[nodiscard]] configuration members_in(const words& given, std::size_t from = 0) const {
+        configuration made;
+        std::vector<member>* list = &made.voters;
         for (; from < given.size(); ++from) {
             if (given[from] == "learners") {
-                list = 1;
-            } else {
-                lists[list].push_back(value(given, from));
+                list = &made.learners;
+                continue;
             }
+            const std::uint64_t id = value(given, from);
+            member added{lab_ && lab_->hosts.contains(id) ? lab_->at(id).id : member_id(id, 1)};
+            if (const std::size_t colon = given[from].find(':'); colon != std::string::npos) {
+                added.priority = static_cast<std::uint32_t>(std::stoul(given[from].substr(colon + 1)));
+            }
+            list->push_back(added);
         }
-        return members(lists[0], lists[1]);
+        return made;
+    }
+
+    void set_option(const words& given) {
+        const std::map<std::string, std::size_t*> limits{
+            {"append_bytes_max", &options_.append_bytes_max},
+            {"in_flight_messages_max", &options_.in_flight_messages_max},
+            {"in_flight_bytes_max", &options_.in_flight_bytes_max},
+            {"uncommitted_bytes_max", &options_.uncommitted_bytes_max},
+            {"trailing_entries", &options_.trailing_entries},
+        };
+        const auto found = limits.find(given.at(0));
+        if (found == limits.end()) {
+            throw std::invalid_argument("unknown option: " + given.at(0));
+        }
+        *found->second = value(given, 1);
     }
 
     /// Takes the messages that match "1->2 append 3": a link, the first word of the text, and a maximum number.
@@ -165,7 +118,7 @@ private:
             count = each.find_first_not_of("0123456789") == std::string::npos ? std::stoull(each) : count;
         }
         for (message& each : lab_->network) {
-            const std::string text = " " + text_of(each) + " ";
+            const std::string text = " " + message_text(each) + " ";
             const bool matches = std::ranges::all_of(wanted, [&](const std::string& word) {
                 return word.find_first_not_of("0123456789") == std::string::npos ||
                        text.find(" " + word + (word.ends_with("->") ? "" : " ")) != std::string::npos;
@@ -178,42 +131,6 @@ private:
         }
         lab_->network = std::move(left);
         return taken;
-    }
-
-    void print_status(const lab_member& of) {
-        if (!of.core) {
-            print(number(of.id.node) + " down, log ends at " +
-                  number(of.disk.snapshot.index.value + of.disk.entries.size()));
-            return;
-        }
-        const entry_log& log = of.core->log();
-        print(number(of.id.node) + " " + std::string(to_text(of.core->role())) + " t" +
-              number(of.core->vote().term.value) + " voted " + number(of.core->vote().voted_for.node) +
-              " leader " + number(of.core->leader().node) + " log " + place(log.last(), log.last_term()) +
-              " durable " + number(log.durable().value) + " commit " + number(log.committed().value) +
-              " applied " + number(of.applied.value) + " " + text_of(log.members()));
-        if (of.core->leading() != nullptr) {
-            constexpr std::array names{"probing", "replicating", "restoring", "unreliable"};
-            for (const replica_progress& each : of.core->leading()->peers()) {
-                print("  " + number(each.id.node) + " " + names.at(static_cast<std::size_t>(each.state())) +
-                      " matched " + number(each.matched().value) + " next " + number(each.next().value));
-            }
-        }
-    }
-
-    void print_log(const lab_member& of) {
-        const entry_log& log = of.core->log();
-        for (log_index at = log.base().next(); at <= log.last(); at = at.next()) {
-            const entry& each = log.at(at);
-            const std::span<const std::byte> data = each.data.bytes();
-            std::string text(reinterpret_cast<const char*>(data.data()), data.size());
-            if (each.kind == entry_kind::no_op) {
-                text = "(no-op)";
-            } else if (each.kind == entry_kind::configuration) {
-                text = "(" + text_of(log.members_at(at)) + ")";
-            }
-            print("  " + place(at, each.term) + " " + text);
-        }
     }
 
     void wait(const words& given) {
@@ -230,6 +147,46 @@ private:
         }
     }
 
+    /// Lets time pass at all nodes in small steps, and settles after each one.
+    void run_for(const words& given) {
+        constexpr std::uint64_t step_ms = 10;
+        for (std::uint64_t passed = 0; passed < value(given, 0); passed += step_ms) {
+            wait({number(step_ms)});
+            lab_->settle();
+        }
+    }
+
+    /// Runs an election, and stops before the winner's first turn as the leader.
+    void elect(lab_member& candidate) {
+        candidate.core->campaign(candidate.now);
+        lab_->settle([&] { return candidate.core->leading() != nullptr; });
+    }
+
+    /// Cuts the links from the first node to the other given nodes, or to all nodes. "1->2" cuts one direction only.
+    void cut(const words& given) {
+        const std::uint64_t from = value(given, 0);
+        if (const std::size_t arrow = given[0].find("->"); arrow != std::string::npos) {
+            lab_->cut_links.emplace(from, std::stoull(given[0].substr(arrow + 2)));
+            return;
+        }
+        each_host(words(given.begin() + 1, given.end()), [&](lab_member& each) {
+            lab_->cut_links.insert({{from, each.id.node}, {each.id.node, from}});
+        });
+    }
+
+    /// Restarts a node with an empty disk, and therefore as a new member.
+    void wipe(lab_member& which) {
+        lab_->crash(which, 0);
+        ++which.id.disk;
+        which.disk = {};
+        which.saved_state_hash = 0;
+        lab_->start(which);
+    }
+
+    void print_each(const words& given, std::string (*text)(const lab_member&)) {
+        each_host(given, [&](const lab_member& each) { print(text(each)); });
+    }
+
     void each_host(const words& given, const std::function<void(lab_member&)>& call) {
         for (auto& [id, each] : lab_->hosts) {
             if (given.empty() || std::ranges::find(given, number(id)) != given.end()) {
@@ -240,7 +197,8 @@ private:
 
     void propose(const words& given) {
         lab_member& at = node(given);
-        const std::string& text = given.at(1);
+        std::string text = given.at(1);
+        text.resize(given.size() > 2 ? value(given, 2) : text.size(), '.');
         at.core->propose(at.now, {++proposals_, first_group_kind,
                                   shared_bytes::copy_of(std::as_bytes(std::span(text.data(), text.size())))});
     }
@@ -248,12 +206,13 @@ private:
     std::string out_;
     raft_options options_;
     std::unique_ptr<group_lab> lab_;
+    std::vector<message> held_;
     std::uint64_t proposals_ = 0;
 
     const std::map<std::string, command> commands_{
-        {"trailing",
+        {"set",
          [this](const words& given) {
-             options_.trailing_entries = value(given, 0);
+             set_option(given);
          }},
         {"leases",
          [this](const words& /*given*/) {
@@ -261,6 +220,8 @@ private:
          }},
         {"members",
          [this](const words& given) {
+             lab_.reset();
+             held_.clear();
              lab_ = std::make_unique<group_lab>(members_in(given), options_);
          }},
         {"add",
@@ -270,6 +231,10 @@ private:
         {"wait",
          [this](const words& given) {
              wait(given);
+         }},
+        {"run",
+         [this](const words& given) {
+             run_for(given);
          }},
         {"turn",
          [this](const words& given) {
@@ -287,6 +252,13 @@ private:
                  }
              });
          }},
+        {"write_next",
+         [this](const words& given) {
+             if (node(given).writes.empty()) {
+                 throw std::invalid_argument("expected a queued write, found none");
+             }
+             lab_->complete_write(node(given));
+         }},
         {"settle",
          [this](const words& /*given*/) {
              lab_->settle();
@@ -294,25 +266,56 @@ private:
         {"deliver",
          [this](const words& given) {
              for (const message& each : take(given)) {
-                 print(text_of(each));
+                 print(message_text(each));
+                 lab_->deliver(each);
+             }
+         }},
+        {"pass",
+         [this](const words& given) {
+             for (const message& each : take(given)) {
                  lab_->deliver(each);
              }
          }},
         {"drop",
          [this](const words& given) {
              for (const message& each : take(given)) {
-                 print(text_of(each));
+                 print(message_text(each));
              }
+         }},
+        {"hold",
+         [this](const words& given) {
+             for (message& each : take(given)) {
+                 print("held: " + message_text(each));
+                 held_.push_back(std::move(each));
+             }
+         }},
+        {"release",
+         [this](const words& /*given*/) {
+             for (const message& each : std::exchange(held_, {})) {
+                 lab_->deliver(each);
+             }
+         }},
+        {"cut",
+         [this](const words& given) {
+             cut(given);
+         }},
+        {"heal",
+         [this](const words& /*given*/) {
+             lab_->cut_links.clear();
          }},
         {"network",
          [this](const words& /*given*/) {
              for (const message& each : lab_->network) {
-                 print(text_of(each));
+                 print(message_text(each));
              }
          }},
         {"campaign",
          [this](const words& given) {
              node(given).core->campaign(node(given).now);
+         }},
+        {"elect",
+         [this](const words& given) {
+             elect(node(given));
          }},
         {"propose",
          [this](const words& given) {
@@ -328,7 +331,11 @@ private:
          }},
         {"transfer",
          [this](const words& given) {
-             node(given).core->transfer(node(given).now, node(given, 1).id);
+             node(given).core->transfer(node(given).now, value(given, 1));
+         }},
+        {"resign",
+         [this](const words& given) {
+             node(given).core->resign(node(given).now);
          }},
         {"lost",
          [this](const words& given) {
@@ -342,6 +349,10 @@ private:
          [this](const words& given) {
              lab_->start(node(given));
          }},
+        {"wipe",
+         [this](const words& given) {
+             wipe(node(given));
+         }},
         {"forget",
          [this](const words& given) {
              std::vector<entry>& entries = node(given).disk.entries;
@@ -350,6 +361,10 @@ private:
         {"snapshot",
          [this](const words& given) {
              lab_->take_snapshot(node(given));
+         }},
+        {"restoring",
+         [this](const words& given) {
+             node(given).core->set_restoring(true);
          }},
         {"restore",
          [this](const words& /*given*/) {
@@ -361,11 +376,22 @@ private:
          }},
         {"status",
          [this](const words& given) {
-             each_host(given, [&](lab_member& each) { print_status(each); });
+             print_each(given, status_text);
+         }},
+        {"roles",
+         [this](const words& given) {
+             print_each(given, role_text);
+         }},
+        {"disk",
+         [this](const words& given) {
+             print_each(given, disk_text);
          }},
         {"log",
          [this](const words& given) {
-             print_log(node(given));
+             const entry_log& log = node(given).core->log();
+             for (log_index at = log.base().next(); at <= log.last(); at = at.next()) {
+                 print("  " + entry_text(log, at));
+             }
          }},
         {"applied",
          [this](const words& given) {

@@ -1,28 +1,29 @@
-// Nodes with a Raft group on simulated machines. The group agrees on a list of texts.
+// Nodes with Raft groups on simulated machines. Each group agrees on a list of texts.
 //
-//   service_lab here(3);
-//   here.found();
-//   const raft::outcome added = here.propose(2, "tea");
-//   BOOST_TEST(here.at(1).texts() == std::vector<std::string>{"tea"});
+//   service_lab here({.nodes = 3});
+//   here.write(2, "tea");
+//   BOOST_TEST(here.has_converged());
+//   here.await(1, here.group(1).transfer(3));
 #pragma once
 
-#include <phoenix/net/file_system.hpp>
 #include <phoenix/net/sim/world.hpp>
-#include <phoenix/net/with_scope.hpp>
 #include <phoenix/replication/node.hpp>
+#include <phoenix/replication/raft/group/lease_table.hpp>
 #include <phoenix/replication/raft/group/raft_service.hpp>
+#include <phoenix/replication/raft/group/snapshot_map.hpp>
 
-#include "../node/sim_lab.hpp"
-
-#include <algorithm>
-#include <array>
 #include <chrono>
 #include <cstdint>
+#include <deque>
+#include <exception>
 #include <functional>
-#include <list>
 #include <map>
+#include <memory>
 #include <optional>
 #include <string>
+#include <string_view>
+#include <system_error>
+#include <type_traits>
 #include <utility>
 #include <vector>
 
@@ -30,289 +31,177 @@ namespace phoenix::replication::raft::testing {
 
 using namespace std::chrono_literals;
 
-[[nodiscard]] inline std::vector<std::byte> bytes_of(const std::string& text) {
-    const std::span<const std::byte> bytes = std::as_bytes(std::span(text));
-    return {bytes.begin(), bytes.end()};
-}
+using texts = std::vector<std::string>;
 
-/// Appends each command to a list, and returns the new length as text.
+/// The content of each file on a disk, by name.
+using disk_image = std::map<std::string, std::vector<std::byte>>;
+
+[[nodiscard]] std::vector<std::byte> bytes_of(std::string_view text);
+
+/// Appends each command to a list, and returns the new length as text. The command "lease" also takes the key "lock" for
+/// five seconds, and "throw" throws.
 class text_list final : public state_machine {
 public:
-    [[nodiscard]] std::vector<std::byte> apply(const command& next) override {
-        texts.emplace_back(reinterpret_cast<const char*>(next.data.data()), next.data.size());
-        return bytes_of(std::to_string(texts.size()));
+    [[nodiscard]] std::vector<std::byte> apply(const command& next) override;
+
+    void pass_time(std::chrono::microseconds now) override { leases.expire(now); }
+
+    [[nodiscard]] std::optional<std::chrono::microseconds> next_deadline() const override {
+        return leases.next_deadline();
     }
 
-    void snapshot(crdt::byte_writer& out) const override {
-        out.write_varint(texts.size());
-        for (const std::string& each : texts) {
-            out.write_string(each);
-        }
-    }
+    void snapshot(crdt::byte_writer& out) const override { leases.snapshot(out); }
 
-    void restore(crdt::byte_reader& in) override {
-        texts.clear();
-        for (std::size_t left = in.read_count(1, "texts"); left > 0; --left) {
-            texts.emplace_back(in.read_string());
-        }
-    }
+    void restore(crdt::byte_reader& in) override;
 
-    std::vector<std::string> texts;
+    [[nodiscard]] std::unique_ptr<snapshot_parts> stream_parts() override { return list.stream_parts(); }
+
+    void restore_part(crdt::byte_reader& in) override;
+
+    [[nodiscard]] texts all() const;
+
+    snapshot_map<std::uint64_t, std::string> list;
+    lease_table leases;
+    /// The size of the largest part that restore_part() has got.
+    std::size_t largest_part = 0;
 };
 
-class lab_peer {
-public:
-    [[nodiscard]] bool is_running() const noexcept { return service_ != nullptr && service_->is_running(); }
+struct lab_options {
+    std::uint64_t nodes = 3;
+    bool has_disks = true;
+    /// If true, the first group is founded on node 1, and has all nodes as voters.
+    bool is_founded = true;
+    std::size_t groups = 1;
+    /// If not 0, groups save a snapshot after so many entries, and keep only 5 entries before it.
+    std::uint64_t snapshot_after = 0;
+    std::function<void(service_options&)> adjust = {};
+    std::uint64_t seed = 1;
+};
 
-    /// True from the start of the process. is_running() becomes true later, when the data on disk has been read.
-    [[nodiscard]] bool has_begun() const noexcept { return service_ != nullptr; }
+struct lab_node {
+    /// The objects of a running process.
+    struct process {
+        process(net::loop& here, const lab_node& of);
 
-    [[nodiscard]] group_status status() const { return group_->status(); }
-
-    [[nodiscard]] bool is_leader() const { return is_running() && status().role == "leader"; }
-
-    [[nodiscard]] const std::vector<std::string>& texts() const { return machine_->texts; }
-
-    [[nodiscard]] raft::group& group() const { return *group_; }
-
-    /// Changes the state behind the back of the group, as a defect in memory would.
-    void damage_state() { machine_->texts.emplace_back("damage"); }
-
-    net::sim::node* machine = nullptr;
-    service_options how;
-    node_options node_how;
-    /// If true, all files are removed at the next start.
-    bool has_empty_disk = false;
-    /// If true, a byte in the middle of the first segment is changed at the next start.
-    bool has_changed_byte = false;
-    /// The content of each file when copy_disk() was called. If `is_reset` is true, the next start restores it.
-    std::map<std::string, std::vector<std::byte>> copied_disk;
-    bool is_reset = false;
-    /// Texts of all log records from level info on.
-    std::vector<std::string> said;
-
-private:
-    friend class service_lab;
-
-    struct presence {
-        presence(lab_peer& of, raft_service& service, raft::group& agreed, text_list& list) : of(of) {
-            of.service_ = &service;
-            of.group_ = &agreed;
-            of.machine_ = &list;
-        }
-
-        presence(const presence&) = delete;
-        presence& operator=(const presence&) = delete;
-
-        ~presence() {
-            of.service_ = nullptr;
-            of.group_ = nullptr;
-            of.machine_ = nullptr;
-        }
-
-        lab_peer& of;
+        std::deque<text_list> states;
+        raft_service service;
+        std::vector<raft::group> groups;
+        node self;
     };
 
-    [[nodiscard]] static net::task<> change_byte() {
-        const std::vector<std::string> names = co_await net::list_directory("/");
-        const auto segment =
-            std::ranges::find_if(names, [](const std::string& each) { return is_segment_name(each); });
-        net::file_options how;
-        how.access = net::file_access::read_write;
-        net::file changed = co_await net::file::open("/" + *segment, how);
-        constexpr std::uint64_t place = 300;
-        std::array<std::byte, 1> byte{};
-        co_await changed.read_at(place, byte);
-        byte[0] ^= std::byte(1);
-        co_await changed.write_at(place, byte);
-        co_await changed.sync_data();
+    [[nodiscard]] bool is_running() const noexcept {
+        return running != nullptr && running->service.is_running();
     }
 
-    [[nodiscard]] static net::task<> clear_disk() {
-        const std::vector<std::string> names = co_await net::list_directory("/");
-        for (const std::string& name : names) {
-            co_await net::remove_file("/" + name);
-        }
-    }
+    [[nodiscard]] bool has_said(std::string_view text) const;
 
-    [[nodiscard]] static net::task<> reset_disk(lab_peer* peer) {
-        co_await clear_disk();
-        net::file_options how;
-        how.access = net::file_access::read_write;
-        how.creation = net::file_creation::if_missing;
-        for (const auto& [name, content] : peer->copied_disk) {
-            net::file made = co_await net::file::open("/" + name, how);
-            co_await made.write_at(0, content);
-            co_await made.sync_data();
-        }
-        co_await net::sync_directory("/");
-    }
-
-    [[nodiscard]] static net::task<> serve(net::scope& children, node* self, raft_service* service) {
-        children.spawn(service->run());
-        children.spawn(self->run());
-        co_await children.join();
-    }
-
-    [[nodiscard]] static net::task<> run(net::sim::node& machine, lab_peer& peer) {
-        if (std::exchange(peer.has_empty_disk, false)) {
-            co_await clear_disk();
-        }
-        if (std::exchange(peer.is_reset, false)) {
-            co_await reset_disk(&peer);
-        }
-        if (std::exchange(peer.has_changed_byte, false)) {
-            co_await change_byte();
-        }
-        text_list list;
-        raft_service service(machine.here(), peer.node_how.id, peer.how);
-        raft::group agreed = service.open("texts", list);
-        node self(machine.here(), {}, peer.node_how);
-        self.add(service);
-        const presence here(peer, service, agreed, list);
-        co_await net::with_scope(&lab_peer::serve, &self, &service);
-    }
-
-    raft_service* service_ = nullptr;
-    raft::group* group_ = nullptr;
-    text_list* machine_ = nullptr;
+    net::sim::node* machine = nullptr;
+    process* running = nullptr;
+    service_options how;
+    node_options node_how;
+    std::size_t groups = 1;
+    /// If set, it replaces the content of the disk at the next start.
+    std::optional<disk_image> next_disk;
+    /// The texts of all log records from level info on.
+    texts said;
 };
 
 class service_lab {
 public:
-    /// Starts `count` nodes. With a disk, they keep their data there.
-    explicit service_lab(std::uint64_t count, bool has_disk = true, std::uint64_t seed = 1) : all(seed) {
-        for (std::uint64_t id = 1; id <= count; ++id) {
-            addresses_.push_back("10.0.0." + std::to_string(id) + ":7000");
-        }
-        for (std::uint64_t id = 1; id <= count; ++id) {
-            add(id, has_disk);
-        }
-        all.run_for(2s);
+    explicit service_lab(const lab_options& how = {});
+
+    [[nodiscard]] lab_node& at(std::uint64_t id) { return nodes_.at(id - 1); }
+
+    [[nodiscard]] net::sim::node& machine(std::uint64_t id) { return *at(id).machine; }
+
+    // The next three need a process on the node.
+
+    [[nodiscard]] raft::group& group(std::uint64_t id, std::size_t which = 0) {
+        return at(id).running->groups.at(which);
     }
 
-    [[nodiscard]] lab_peer& at(std::uint64_t id) {
-        return *std::next(peers_.begin(), static_cast<std::ptrdiff_t>(id - 1));
+    [[nodiscard]] text_list& state(std::uint64_t id, std::size_t which = 0) {
+        return at(id).running->states.at(which);
     }
 
-    [[nodiscard]] std::list<lab_peer>& peers() noexcept { return peers_; }
+    [[nodiscard]] group_status status(std::uint64_t id) { return group(id).status(); }
 
-    /// Founds the group on node 1, and adds all other nodes.
-    void found() {
-        call(1, [](lab_peer& on, std::string* result) { return founded(&on, result); });
-        for (std::uint64_t id = 2; id <= peers_.size(); ++id) {
-            call(1, [id](lab_peer& on, std::string* result) { return added(&on, id, result); });
-        }
+    /// Founds a group on node 1, and adds all other nodes.
+    void found(std::size_t which = 0);
+
+    void kill(std::uint64_t id) { all.kill(machine(id)); }
+
+    /// Starts a node, after killing its process if it has one, and waits until the new process has read its disk.
+    void restart(std::uint64_t id, std::optional<disk_image> with = {});
+
+    /// Returns the content of a node's disk. The node must have a process.
+    [[nodiscard]] disk_image copy_disk(std::uint64_t id);
+
+    /// Starts a task on a node. Its result is stored in `*result`; a failure is ignored.
+    template <class Result>
+    void begin(std::uint64_t on, net::task<Result> work, std::optional<Result>* result) {
+        machine(on).here().spawn(store(std::move(work), result));
     }
 
-    /// Runs a coroutine on a node, and returns the result that the coroutine writes to its second argument.
-    template <class Result = std::string, class Call>
-    Result call(std::uint64_t on, Call make) {
-        std::optional<Result> result;
-        begin<Result>(on, make, &result);
-        if (!all.run_until([&] { return result.has_value(); }, 30s)) {
-            throw std::runtime_error("a call on node " + std::to_string(on) + " did not end");
-        }
-        return *result;
-    }
-
-    template <class Result, class Call>
-    void begin(std::uint64_t on, Call make, std::optional<Result>* result) {
-        at(on).machine->here().spawn(keep(make, &at(on), result));
-    }
-
-    outcome propose(std::uint64_t on, const std::string& text) {
-        return call<outcome>(on,
-                             [&](lab_peer& peer, outcome* result) { return proposed(&peer, text, result); });
-    }
-
-    /// Returns the id of the leader; 0 if there is none within a few seconds.
-    std::uint64_t leader() {
-        std::uint64_t found = 0;
-        static_cast<void>(all.run_until(
-            [&] {
-                found = 0;
-                for (const lab_peer& each : peers_) {
-                    found = each.is_leader() ? each.node_how.id : found;
-                }
-                return found != 0;
-            },
-            5s));
-        return found;
-    }
-
-    [[nodiscard]] static net::task<> proposed(lab_peer* on, std::string text, outcome* result) {
-        *result = co_await on->group().propose(bytes_of(text));
-    }
-
-    /// Fills lab_peer::copied_disk.
-    [[nodiscard]] static net::task<> copied(lab_peer* on, std::string* result) {
-        const std::vector<std::string> names = co_await net::list_directory("/");
-        for (const std::string& name : names) {
-            const net::file from = co_await net::file::open("/" + name);
-            const std::uint64_t size = co_await from.size();
-            std::vector<std::byte>& content = on->copied_disk[name];
-            content.resize(size);
-            co_await from.read_at(0, content);
-        }
-        result->clear();
-    }
-
-    [[nodiscard]] static net::task<> watched(lab_peer* on, std::vector<std::string>* seen) {
-        raft::watch changes = on->group().watch(log_index(1));
-        for (;;) {
-            const change next = co_await changes.next();
-            seen->emplace_back(reinterpret_cast<const char*>(next.data.data()), next.data.size());
+    /// Runs a task on a node, and returns its result or throws its exception.
+    template <class Result>
+    Result await(std::uint64_t on, net::task<Result> work) {
+        if constexpr (std::is_void_v<Result>) {
+            run_to_end(on, std::move(work));
+        } else {
+            std::optional<Result> result;
+            run_to_end(on, store(std::move(work), &result));
+            return std::move(*result);
         }
     }
 
-    [[nodiscard]] static net::task<> resolved(lab_peer* on, operation_id which, outcome* result) {
-        *result = co_await on->group().resolve(which);
+    /// Runs a task that must fail, and returns its error.
+    [[nodiscard]] std::system_error failure_of(std::uint64_t on, net::task<> work);
+
+    outcome propose(std::uint64_t on, std::string_view text) {
+        return await(on, group(on).propose(bytes_of(text)));
     }
 
-    [[nodiscard]] static net::task<> caught_up(lab_peer* on, std::string* result) {
-        *result = co_await on->group().catch_up();
-    }
+    /// Proposes a text, and does not wait. The result is set when the proposal ends.
+    std::optional<outcome>& offer(std::uint64_t on, std::string_view text);
 
-    [[nodiscard]] static net::task<> founded(lab_peer* on, std::string* result) {
-        *result = co_await on->group().found();
-    }
+    /// Proposes texts that must be committed, and adds them to `written`.
+    void write(std::uint64_t on, const std::string& text, int count = 1);
 
-    [[nodiscard]] static net::task<> added(lab_peer* on, std::uint64_t node, std::string* result) {
-        *result = co_await on->group().add_member(node);
-    }
+    /// Collects the commands that a watch on this node returns. If the watch fails, its error is the last text.
+    [[nodiscard]] const texts& watch(std::uint64_t on, log_index from = log_index(1));
 
-    [[nodiscard]] static net::task<> removed(lab_peer* on, std::uint64_t node, std::string* result) {
-        *result = co_await on->group().remove_member(node);
-    }
+    /// Returns the node that leads the first group; 0 if there is none within a few seconds.
+    std::uint64_t leader();
+
+    /// Returns true if all nodes soon are voters with the written texts, and no others.
+    [[nodiscard]] bool has_converged();
+
+    /// Returns the simulated time that a function takes.
+    [[nodiscard]] net::nanoseconds time_of(const std::function<void()>& work);
+
+    texts written;
 
 private:
-    template <class Result, class Call>
-    static net::task<> keep(Call make, lab_peer* on, std::optional<Result>* result) {
-        Result made;
-        co_await make(*on, &made);
-        *result = std::move(made);
+    template <class Result>
+    static net::task<> store(net::task<Result> work, std::optional<Result>* result) {
+        *result = co_await std::move(work);
     }
 
-    void add(std::uint64_t id, bool has_disk) {
-        lab_peer& added = peers_.emplace_back();
-        added.node_how = replication::testing::sim_lab::options(id, addresses_);
-        added.how.directory = has_disk ? "/" : "";
-        added.how.journal.segment_bytes = 65'536;
-        net::loop_options logged;
-        logged.log.sink = [&added](const net::log_record& each) {
-            added.said.emplace_back(each.message);
-        };
-        added.machine = &all.add_node(
-            [&added](net::sim::node& machine) { return lab_peer::run(machine, added); }, logged);
-    }
+    void run_to_end(std::uint64_t on, net::task<> work);
 
-    std::vector<std::string> addresses_;
-    // Declared before `all`, because the simulated nodes use the peers until `all` is destroyed.
-    std::list<lab_peer> peers_;
+    // Declared before `all`, because the simulated nodes use them until `all` is destroyed.
+    std::deque<lab_node> nodes_;
+    std::deque<std::optional<outcome>> offers_;
+    std::deque<texts> watches_;
 
 public:
     net::sim::world all;
 };
+
+/// Returns true if `text` contains `part`.
+[[nodiscard]] inline bool mentions(std::string_view text, std::string_view part) noexcept {
+    return text.find(part) != std::string_view::npos;
+}
 
 } // namespace phoenix::replication::raft::testing

@@ -1,251 +1,353 @@
-// Raft groups on whole nodes, with simulated networks and disks.
+// Proposals, reads, watches and leases of Raft groups, on whole nodes with simulated networks and disks.
+#include <phoenix/net/connect.hpp>
+#include <phoenix/net/deadline.hpp>
+#include <phoenix/net/listener.hpp>
+#include <phoenix/replication/core/error.hpp>
+#include <phoenix/replication/raft/group/detail/applied_state.hpp>
+
 #include "service_lab.hpp"
 
 #include <boost/test/unit_test.hpp>
 
 #include <algorithm>
+#include <optional>
 #include <string>
 #include <vector>
 
 namespace phoenix::replication::raft::testing {
 
-BOOST_AUTO_TEST_SUITE(raft_service_test)
+BOOST_AUTO_TEST_SUITE(raft_requests)
+
+namespace {
+
+constexpr net::nanoseconds election_timeout = raft_options().election_timeout;
+
+/// Answers one connection to port 9000 with a linearizable read.
+net::task<texts> answer_read(lab_node* on) {
+    net::listener door(on->machine->here(), net::endpoint::any_v4(9000));
+    const net::stream client = co_await door.accept();
+    co_await on->running->groups.front().catch_up();
+    co_return on->running->states.front().all();
+}
+
+net::task<> propose_briefly(raft::group to) {
+    const std::vector<std::byte> command = bytes_of("milk");
+    [[maybe_unused]] const outcome ended = co_await net::with_deadline(to.propose(command), 50us);
+}
+
+/// Puts an entry into the leader's log, as another process or a later release would.
+void inject(service_lab& here, entry_kind kind, std::span<const std::byte> data = {}) {
+    const std::uint64_t leader = here.leader();
+    const_cast<consensus*>(here.group(leader).core())
+        ->propose(here.machine(leader).here().now(), {0, kind, shared_bytes::copy_of(data)});
+}
+
+} // namespace
+
+// --- Proposals.
 
 BOOST_AUTO_TEST_CASE(every_node_takes_commands_and_all_apply_them_in_the_same_order) {
-    for (const bool has_disk : {false, true}) {
-        service_lab here(3, has_disk);
-        here.found();
-        for (int number = 0; number < 9; ++number) {
-            const std::uint64_t on = 1 + static_cast<std::uint64_t>(number) % 3;
-            const outcome added = here.propose(on, std::to_string(number));
+    for (const bool has_disks : {false, true}) {
+        service_lab here({.has_disks = has_disks});
+        for (std::uint64_t number = 0; number < 9; ++number) {
+            const outcome added =
+                here.propose(1 + number % 3, here.written.emplace_back(std::to_string(number)));
             BOOST_TEST(added.is_committed(), added.reason);
             BOOST_TEST((added.result == bytes_of(std::to_string(number + 1))));
         }
-        here.all.run_for(1s);
-        for (const lab_peer& each : here.peers()) {
-            BOOST_TEST(each.texts() ==
-                       (std::vector<std::string>{"0", "1", "2", "3", "4", "5", "6", "7", "8"}));
+        BOOST_TEST(here.has_converged());
+        BOOST_TEST(here.status(2).counters.committed == 3U);
+    }
+}
+
+BOOST_AUTO_TEST_CASE(a_proposal_caught_by_the_death_of_the_leader_ends_within_an_election) {
+    for (std::uint64_t seed = 1; seed <= 10; ++seed) {
+        service_lab here({.seed = seed});
+        here.write(2, "tea");
+        const std::optional<outcome>& caught = here.offer(2, here.written.emplace_back("milk"));
+        here.all.run_for(seed * 60us);
+        here.kill(1);
+        here.leader();
+        BOOST_TEST(here.all.run_until([&] { return caught.has_value(); }, 30ms), "seed " << seed);
+        BOOST_TEST(caught->is_committed());
+        here.restart(1);
+        BOOST_TEST(here.has_converged());
+    }
+}
+
+BOOST_AUTO_TEST_CASE(a_proposal_to_the_frozen_leader_of_a_quiet_group_goes_to_the_next_one) {
+    for (std::uint64_t seed = 1; seed <= 10; ++seed) {
+        service_lab here({.seed = seed});
+        here.write(2, "tea");
+        here.all.run_for(5s);
+        here.all.pause(here.machine(1), 10s);
+        const outcome added = here.propose(2, "milk");
+        BOOST_TEST(added.is_committed(), "seed " << seed << ": " << added.reason);
+    }
+}
+
+BOOST_AUTO_TEST_CASE(a_proposal_that_is_lost_with_its_connection_is_repeated) {
+    service_lab here;
+    here.write(2, "tea");
+    const std::optional<outcome>& lost = here.offer(2, "milk");
+    BOOST_TEST(here.all.reset_connection(here.machine(1), here.machine(2)));
+    BOOST_TEST(here.all.run_until([&] { return lost && lost->is_committed(); }, 1s));
+}
+
+BOOST_AUTO_TEST_CASE(without_a_quorum_requests_end_within_two_election_timeouts_and_name_the_missing_nodes) {
+    for (const std::uint64_t survivor : {1, 3}) {
+        for (const net::nanoseconds idle : {0s, 5s}) {
+            service_lab here;
+            here.write(survivor, "tea");
+            here.all.run_for(idle);
+            here.all.pause(here.machine(2), 60s);
+            here.all.pause(here.machine(4 - survivor), 60s);
+            const std::string missing =
+                survivor == 1 ? "no answer from node 2, 3" : "no answer from node 1, 2";
+            BOOST_TEST((here.time_of([&] {
+                const outcome refused = here.propose(survivor, "milk");
+                BOOST_TEST(!refused.is_committed());
+                BOOST_TEST(mentions(refused.reason, missing), refused.reason);
+            }) <= 2 * election_timeout + 15ms));
+            BOOST_TEST((here.time_of([&] {
+                const std::system_error refused = here.failure_of(survivor, here.group(survivor).catch_up());
+                BOOST_TEST((refused.code() == errc::unavailable));
+                BOOST_TEST(mentions(refused.what(), missing), refused.what());
+            }) <= 2 * election_timeout + 15ms));
+            BOOST_TEST((here.propose(survivor, "honey").kind == outcome_kind::rejected));
+            here.await(survivor, here.group(survivor).allow_stale_read());
+            BOOST_TEST(here.state(survivor).all() == here.written);
         }
     }
 }
 
-BOOST_AUTO_TEST_CASE(a_group_can_be_founded_while_the_service_starts) {
-    service_lab here(1);
-    here.all.kill(*here.at(1).machine);
-    here.all.start(*here.at(1).machine);
-    BOOST_TEST_REQUIRE(here.all.run_until([&] { return here.at(1).has_begun(); }, 1s));
-    BOOST_TEST(!here.at(1).is_running());
-    BOOST_TEST(here.call(1, [](lab_peer& on, std::string* result) {
-        return service_lab::founded(&on, result);
-    }) == "");
-    BOOST_TEST(here.propose(1, "tea").is_committed());
-}
-
-BOOST_AUTO_TEST_CASE(a_group_survives_the_loss_of_power_on_all_nodes) {
-    service_lab here(3);
-    here.found();
-    BOOST_TEST(here.propose(2, "tea").is_committed());
-    for (lab_peer& each : here.peers()) {
-        here.all.lose_power(*each.machine);
-    }
-    here.all.run_for(1s);
-    for (lab_peer& each : here.peers()) {
-        here.all.start(*each.machine);
-    }
-    here.all.run_for(5s);
-    BOOST_TEST(here.propose(3, "milk").is_committed());
-    here.all.run_for(1s);
-    for (const lab_peer& each : here.peers()) {
-        BOOST_TEST(each.texts() == (std::vector<std::string>{"tea", "milk"}));
-    }
-}
-
-BOOST_AUTO_TEST_CASE(a_proposal_caught_by_the_death_of_the_leader_goes_to_the_next_one) {
-    service_lab here(3);
-    here.found();
-    BOOST_TEST(here.propose(1, "tea").is_committed());
-    const std::uint64_t first = here.leader();
-    const std::uint64_t other = first == 1 ? 2 : 1;
-    here.all.kill(*here.at(first).machine);
-    const auto before = here.at(other).machine->here().now();
-    const outcome added = here.propose(other, "milk");
-    BOOST_TEST(added.is_committed(), added.reason);
-    BOOST_TEST((here.at(other).machine->here().now() - before < 1s));
-    here.all.run_for(1s);
-    BOOST_TEST(here.at(other).texts() == (std::vector<std::string>{"tea", "milk"}));
-}
-
-BOOST_AUTO_TEST_CASE(without_a_quorum_requests_end_soon_and_name_the_missing_nodes) {
-    service_lab here(3);
-    here.found();
-    BOOST_TEST(here.propose(1, "tea").is_committed());
-    here.all.kill(*here.at(2).machine);
-    here.all.kill(*here.at(3).machine);
-    here.all.run_for(1s);
-    const auto before = here.at(1).machine->here().now();
-    const outcome refused = here.propose(1, "milk");
-    BOOST_TEST((refused.kind == outcome_kind::rejected));
-    BOOST_TEST(refused.reason.find("no answer from node 2, 3") != std::string::npos, refused.reason);
-    BOOST_TEST((here.at(1).machine->here().now() - before <= 2 * raft_options().election_timeout + 10ms));
-}
-
-BOOST_AUTO_TEST_CASE(a_node_whose_directory_was_emptied_is_replaced_without_help) {
-    service_lab here(3);
-    here.found();
-    BOOST_TEST(here.propose(1, "tea").is_committed());
-    here.all.kill(*here.at(3).machine);
-    here.at(3).has_empty_disk = true;
-    BOOST_TEST(here.propose(1, "milk").is_committed());
-    here.all.start(*here.at(3).machine);
-    const auto is_back = [&] {
-        return here.at(3).is_running() && here.at(3).texts().size() == 2 &&
-               here.at(1).status().members.voters.size() == 3;
-    };
-    BOOST_TEST(here.all.run_until(is_back, 10s));
-}
-
-/// A changed byte in the middle of a file is noticed, and the data fetched again.
-BOOST_AUTO_TEST_CASE(trap_corrupt_middle) {
-    service_lab here(3);
-    here.found();
-    for (int number = 0; number < 20; ++number) {
-        BOOST_TEST(here.propose(1, std::to_string(number)).is_committed());
-    }
-    here.all.run_for(1s);
-    here.all.kill(*here.at(3).machine);
-    here.at(3).has_changed_byte = true;
-    here.at(3).said.clear();
-    here.all.start(*here.at(3).machine);
-    const auto is_back = [&] {
-        return here.at(3).is_running() && here.at(3).texts().size() == 20 &&
-               here.at(3).status().members.is_voter(here.at(3).status().self);
-    };
-    BOOST_TEST(here.all.run_until(is_back, 10s));
-    BOOST_TEST(std::ranges::any_of(here.at(3).said, [](const std::string& each) {
-        return each.find("get their data from the other members") != std::string::npos;
-    }));
-}
-
-BOOST_AUTO_TEST_CASE(an_unknown_outcome_is_settled_for_good) {
-    service_lab here(3);
-    here.found();
-    BOOST_TEST(here.propose(1, "tea").is_committed());
-    const std::uint64_t leader = here.leader();
-    const std::uint64_t other = leader == 1 ? 2 : 1;
-    // The leader is alone when it receives the proposal.
-    here.all.isolate(*here.at(leader).machine);
-    const outcome open = here.propose(leader, "milk");
+BOOST_AUTO_TEST_CASE(an_unknown_outcome_is_settled_within_a_second_and_for_good) {
+    service_lab here;
+    here.write(1, "tea");
+    here.all.isolate(here.machine(1));
+    const outcome open = here.propose(1, "milk");
     BOOST_TEST((open.kind == outcome_kind::unknown), open.reason);
-    const outcome settled = here.call<outcome>(other, [&](lab_peer& peer, outcome* result) {
-        return service_lab::resolved(&peer, open.id, result);
-    });
-    BOOST_TEST((settled.kind == outcome_kind::rejected), settled.reason);
-    here.all.rejoin(*here.at(leader).machine);
-    here.all.run_for(3s);
-    for (const lab_peer& each : here.peers()) {
-        BOOST_TEST(each.texts() == std::vector<std::string>{"tea"});
-    }
+    BOOST_TEST((here.time_of([&] {
+        BOOST_TEST((here.await(2, here.group(2).resolve(open.id)).kind == outcome_kind::rejected));
+    }) < 1s));
+    here.all.rejoin(here.machine(1));
+    here.all.run_for(5s);
+    BOOST_TEST(here.has_converged());
+    BOOST_TEST((here.await(1, here.group(1).resolve(open.id)).kind == outcome_kind::rejected));
 }
 
-BOOST_AUTO_TEST_CASE(a_leader_can_remove_itself_and_learns_soon_that_it_is_no_longer_a_member) {
-    service_lab here(3);
-    here.found();
-    const std::uint64_t leader = here.leader();
-    BOOST_TEST(here.call(leader, [leader](lab_peer& on, std::string* result) {
-        return service_lab::removed(&on, leader, result);
-    }) == "");
-    here.all.run_for(2s);
-    const auto before = here.at(leader).machine->here().now();
-    BOOST_TEST(here.call(leader, [](lab_peer& on, std::string* result) {
-        return service_lab::caught_up(&on, result);
-    }) != "");
-    BOOST_TEST(
-        (here.at(leader).machine->here().now() - before <= 2 * raft_options().election_timeout + 10ms));
+BOOST_AUTO_TEST_CASE(an_unknown_outcome_can_turn_out_to_be_committed) {
+    service_lab here;
+    here.write(2, "tea");
+    here.all.clog(here.machine(1), here.machine(2));
+    const outcome open = here.await(2, here.group(2).propose(bytes_of("milk"), 100ms));
+    BOOST_TEST((open.kind == outcome_kind::unknown), open.reason);
+    const outcome settled = here.await(3, here.group(3).resolve(open.id));
+    BOOST_TEST(settled.is_committed());
+    BOOST_TEST((settled.result == bytes_of("2")));
+}
+
+BOOST_AUTO_TEST_CASE(trap_resolve_without_fence) {
+    service_lab here;
+    here.write(2, "tea");
+    // The proposal reaches the leader only after another node has settled it.
+    here.all.clog(here.machine(2), here.machine(1));
+    const outcome open = here.propose(2, "milk");
+    BOOST_TEST((open.kind == outcome_kind::unknown), open.reason);
+    BOOST_TEST((here.await(3, here.group(3).resolve(open.id)).kind == outcome_kind::rejected));
+    here.all.unclog(here.machine(2), here.machine(1));
+    here.all.run_for(3s);
+    BOOST_TEST(here.has_converged());
+}
+
+BOOST_AUTO_TEST_CASE(trap_promises_resolved) {
+    service_lab here({.snapshot_after = 20});
+    std::vector<const std::optional<outcome>*> offers;
+    for (int round = 0; round < 40; ++round) {
+        offers.push_back(&here.offer(2, "milk"));
+        offers.push_back(&here.offer(3, "honey"));
+        here.all.run_for(1ms);
+        if (round == 20) {
+            here.restart(1); // the leader
+        }
+    }
+    // The service of node 2 ends.
+    here.all.change_disk(here.machine(2), {.sync_error_rate = 1'000'000});
+    BOOST_TEST(here.all.run_until(
+        [&] { return std::ranges::all_of(offers, [](const auto* each) { return each->has_value(); }); }, 1s));
+}
+
+BOOST_AUTO_TEST_CASE(a_cancelled_proposal_does_not_hold_up_later_ones) {
+    service_lab here;
+    here.write(2, "tea");
+    BOOST_TEST((here.failure_of(2, propose_briefly(here.group(2))).code() == net::errc::timed_out));
+    here.written.emplace_back("milk");
+    here.write(2, "honey");
+    BOOST_TEST(here.has_converged());
+}
+
+BOOST_AUTO_TEST_CASE(a_process_whose_session_was_ended_opens_another_one) {
+    service_lab here;
+    const outcome first = here.propose(2, here.written.emplace_back("tea"));
+    for (std::uint64_t other = 1; other <= 1000; ++other) {
+        crdt::byte_writer session;
+        session.write_fixed64(2 * other);
+        inject(here, begin_session_entry, session.bytes());
+    }
+    here.write(2, "milk");
+    BOOST_TEST(here.has_converged());
+    BOOST_TEST((here.await(3, here.group(3).resolve(first.id)).kind == outcome_kind::expired));
 }
 
 BOOST_AUTO_TEST_CASE(large_commands_are_replicated_and_larger_ones_refused) {
-    service_lab here(3);
-    here.found();
-    const std::string large(512UL * 1024, 'x');
-    BOOST_TEST(here.propose(2, large).is_committed());
-    BOOST_TEST(here.propose(1, large).is_committed());
+    service_lab here;
+    const std::string large(command_bytes_max, 'x');
+    here.write(2, large);
+    here.write(1, large);
     const outcome refused = here.propose(1, large + "x");
     BOOST_TEST((refused.kind == outcome_kind::rejected));
-    BOOST_TEST(refused.reason.find("at most 524288 bytes") != std::string::npos, refused.reason);
+    BOOST_TEST(mentions(refused.reason, "at most 524288 bytes"), refused.reason);
+    BOOST_TEST(here.has_converged());
+}
+
+BOOST_AUTO_TEST_CASE(clients_can_be_redirected_to_the_leader) {
+    service_lab here;
+    const outcome refused = here.await(2, here.group(2).propose_if_leading(bytes_of("tea")));
+    BOOST_TEST((refused.kind == outcome_kind::rejected));
+    BOOST_TEST(refused.leader == 1U);
+    BOOST_TEST(here.await(1, here.group(1).propose_if_leading(bytes_of("tea"))).is_committed());
+}
+
+BOOST_AUTO_TEST_CASE(trap_unknown_entry_skipped) {
+    service_lab here;
+    here.write(1, "tea");
+    inject(here, entry_kind(99));
+    BOOST_TEST(!here.propose(1, "milk").is_committed());
     here.all.run_for(1s);
-    BOOST_TEST(here.at(3).texts().size() == 2U);
+    for (const std::uint64_t id : {1, 2, 3}) {
+        BOOST_TEST(here.state(id).all() == texts{"tea"});
+        BOOST_TEST(mentions(here.status(id).failure, "upgrade this node"));
+    }
 }
 
-BOOST_AUTO_TEST_CASE(a_watch_sees_each_change_once_and_in_order_across_leaders) {
-    service_lab here(3);
-    here.found();
-    const std::uint64_t observer = here.leader() == 3 ? 2 : 3;
-    std::vector<std::string> seen;
-    here.at(observer).machine->here().spawn(service_lab::watched(&here.at(observer), &seen));
-    std::vector<std::string> wanted;
-    for (int round = 0; round < 3; ++round) {
-        for (int number = 0; number < 5; ++number) {
-            wanted.push_back(std::to_string(round) + "." + std::to_string(number));
-            BOOST_TEST(here.propose(observer, wanted.back()).is_committed());
-        }
-        const std::uint64_t leader = here.leader();
-        if (leader != observer) {
-            here.all.kill(*here.at(leader).machine);
-            here.all.run_for(1s);
-            here.all.start(*here.at(leader).machine);
-            here.all.run_for(2s);
-        }
-    }
-    BOOST_TEST(seen == wanted);
+BOOST_AUTO_TEST_CASE(a_state_machine_that_throws_is_no_longer_read) {
+    service_lab here({.nodes = 1});
+    BOOST_TEST((here.propose(1, "throw").kind == outcome_kind::unknown));
+    BOOST_TEST(mentions(here.failure_of(1, here.group(1).catch_up()).what(), "has a bug"));
+    BOOST_TEST(mentions(here.failure_of(1, here.group(1).allow_stale_read()).what(), "has a bug"));
 }
 
-BOOST_AUTO_TEST_CASE(a_survivor_goes_on_alone_only_if_the_majority_is_lost) {
-    service_lab here(3);
-    here.found();
-    BOOST_TEST(here.propose(1, "tea").is_committed());
-    here.all.run_for(6s);
-    BOOST_TEST(here.at(1).group().recover().find("a majority of the members is linked") != std::string::npos);
-    for (const std::uint64_t id : {2, 3}) {
-        here.all.kill(*here.at(id).machine);
-        here.at(id).has_empty_disk = true;
+// --- Reads.
+
+BOOST_AUTO_TEST_CASE(a_read_that_waited_for_a_frozen_leader_does_not_return_old_data) {
+    for (const bool uses_leases : {false, true}) {
+        service_lab here({.adjust = [=](service_options& how) {
+            how.group.uses_leases = uses_leases;
+        }});
+        here.write(1, "tea");
+        std::optional<texts> found;
+        std::optional<net::stream> connection;
+        here.begin(1, answer_read(&here.at(1)), &found);
+        here.all.run_for(1s);
+        here.all.pause(here.machine(1), 20s);
+        here.begin(2, net::connect(here.machine(1).address().with_port(9000)), &connection);
+        here.write(2, "milk");
+        BOOST_TEST_REQUIRE(here.all.run_until([&] { return found.has_value(); }, 30s));
+        BOOST_TEST(*found == here.written);
     }
-    here.all.run_for(2s);
-    BOOST_TEST(here.at(1).group().recover() == "");
-    BOOST_TEST(here.propose(1, "milk").is_committed());
-    for (const std::uint64_t id : {2, 3}) {
-        here.all.start(*here.at(id).machine);
-        here.all.run_for(2s);
-        const auto add = [id](lab_peer& on, std::string* result) {
-            return service_lab::added(&on, id, result);
+}
+
+BOOST_AUTO_TEST_CASE(reads_by_lease_cost_no_message) {
+    for (const bool uses_leases : {false, true}) {
+        service_lab here({.adjust = [=](service_options& how) {
+            how.group.uses_leases = uses_leases;
+        }});
+        here.write(1, "tea");
+        here.all.run_for(10ms);
+        const std::uint64_t before = here.all.counted().bytes;
+        for (int number = 0; number < 100; ++number) {
+            here.await(1, here.group(1).catch_up());
+        }
+        BOOST_TEST((here.all.counted().bytes == before) == uses_leases);
+    }
+}
+
+// --- Watches.
+
+BOOST_AUTO_TEST_CASE(a_watch_returns_each_change_once_and_in_order_across_leaders) {
+    service_lab here({.nodes = 5});
+    const texts& seen = here.watch(5);
+    for (int round = 0; round < 20; ++round) {
+        here.await(5, here.group(5).transfer(1));
+        // The leader fails before the proposer has the outcome, so the command can be in the log twice.
+        const std::optional<outcome>& caught =
+            here.offer(5, here.written.emplace_back(std::to_string(round)));
+        here.all.run_for(round * 50us);
+        here.restart(1);
+        BOOST_TEST_REQUIRE(here.all.run_until([&] { return caught && caught->is_committed(); }, 2s));
+        BOOST_TEST_REQUIRE(here.has_converged());
+    }
+    BOOST_TEST(seen == here.written);
+}
+
+BOOST_AUTO_TEST_CASE(a_watch_omits_commands_that_were_settled_as_rejected) {
+    service_lab here;
+    const texts& seen = here.watch(3);
+    here.write(2, "tea");
+    here.all.clog(here.machine(2), here.machine(1));
+    const outcome open = here.propose(2, "milk");
+    BOOST_TEST((here.await(3, here.group(3).resolve(open.id)).kind == outcome_kind::rejected));
+    here.all.unclog(here.machine(2), here.machine(1));
+    here.write(2, "honey");
+    BOOST_TEST(here.has_converged());
+    BOOST_TEST(seen == here.written);
+}
+
+BOOST_AUTO_TEST_CASE(a_watch_can_continue_on_another_node) {
+    service_lab here;
+    const outcome first = here.propose(1, "tea");
+    here.write(1, "milk");
+    here.kill(1);
+    const texts& seen = here.watch(2, first.index.next());
+    here.write(2, "honey");
+    here.all.run_for(10ms);
+    BOOST_TEST(seen == (texts{"milk", "honey"}));
+}
+
+BOOST_AUTO_TEST_CASE(trap_watch_skips_changes) {
+    service_lab here({.snapshot_after = 20});
+    here.write(1, "tea");
+    const texts& seen = here.watch(3);
+    BOOST_TEST(here.has_converged());
+    here.all.isolate(here.machine(3));
+    here.write(1, "milk", 50);
+    here.all.run_for(21s);
+    here.all.rejoin(here.machine(3));
+    BOOST_TEST(here.has_converged());
+    // The node has got a snapshot instead of the changes, and the watch says so.
+    BOOST_TEST_REQUIRE(seen.size() == 2U);
+    BOOST_TEST(mentions(seen.back(), "watch from there on"), seen.back());
+}
+
+// --- Leases.
+
+BOOST_AUTO_TEST_CASE(a_lease_never_ends_early_and_a_change_of_leader_adds_an_election_and_a_second_at_most) {
+    for (const net::nanoseconds wait : {50ms, 990ms, 2500ms, 10'000ms}) {
+        service_lab here;
+        here.write(2, "tea");
+        const net::nanoseconds begin = here.all.elapsed();
+        here.write(2, "lease");
+        const auto has_ended = [&] {
+            return !here.state(2).leases.holder("lock");
         };
-        BOOST_TEST(here.call(1, add) == "");
-    }
-    BOOST_TEST(here.propose(3, "honey").is_committed());
-    here.all.run_for(1s);
-    BOOST_TEST(here.at(2).texts() == (std::vector<std::string>{"tea", "milk", "honey"}));
-}
-
-BOOST_AUTO_TEST_CASE(a_returning_node_gets_a_snapshot) {
-    for (const bool has_disk : {false, true}) {
-        service_lab here(3, has_disk);
-        for (lab_peer& each : here.peers()) {
-            each.how.snapshot_after_entries = 20;
-            each.how.group.trailing_entries = 5;
-            here.all.kill(*each.machine);
-            here.all.start(*each.machine);
+        net::nanoseconds added(0);
+        if (!here.all.run_until(has_ended, wait)) {
+            here.kill(1);
+            added = here.time_of([&] { here.leader(); }) + 1s;
         }
-        here.all.run_for(3s);
-        here.found();
-        here.all.kill(*here.at(3).machine);
-        for (int number = 0; number < 60; ++number) {
-            BOOST_TEST(here.propose(1, std::to_string(number)).is_committed());
-        }
-        here.all.start(*here.at(3).machine);
-        const auto is_back = [&] {
-            return here.at(3).is_running() && here.at(3).texts().size() == 60;
-        };
-        BOOST_TEST(here.all.run_until(is_back, 10s));
-        BOOST_TEST(here.at(3).status().snapshot.value > 0U);
+        BOOST_TEST(here.all.run_until(has_ended, 20s));
+        BOOST_TEST((here.all.elapsed() >= begin + 5s));
+        BOOST_TEST((here.all.elapsed() <= begin + 5s + added + 10ms));
     }
 }
 

@@ -1,0 +1,152 @@
+// The part of leadership that changes the members of the group, and hands over to another leader.
+#include <phoenix/replication/raft/core/leadership.hpp>
+
+#include <algorithm>
+#include <utility>
+
+namespace phoenix::replication::raft {
+
+// --- Members.
+
+void leadership::add_peers(net::monotonic_time now, log_index next) {
+    for (const member& each : log_.members().all()) {
+        if (each.id != out_.self() && find(each.id) == nullptr) {
+            peers_.emplace_back(each.id, next, now);
+        }
+    }
+}
+
+void leadership::drop_former_peers(net::monotonic_time now) {
+    std::erase_if(peers_, [&](const replica_progress& each) {
+        return !log_.members().has(each.id) &&
+               (each.told_commit >= log_.members_since() || !is_responsive(each, now));
+    });
+}
+
+bool leadership::is_responsive(const replica_progress& peer, net::monotonic_time now) const noexcept {
+    return peer.state() == replication_state::replicating && now - peer.heard_at < options_.election_timeout;
+}
+
+void leadership::append(const configuration& members, net::monotonic_time now) {
+    append(entry_kind::configuration, members.encoded(), now);
+    add_peers(now, log_.last());
+}
+
+std::optional<refusal> leadership::check_change(net::monotonic_time now, log_index base,
+                                                const configuration& wanted) const {
+    // A leader that has not committed an entry of its term may be unaware of a change by its predecessor.
+    const bool is_settled = log_.committed() >= std::max(first_, log_.members_since());
+    if (transfer_ || !is_settled || base < log_.members_since() || log_.members().is_joint()) {
+        return refusal::change_pending;
+    }
+    const bool has_new_quorum = wanted.has_quorum([&](const member_id& id) {
+        const auto peer = std::ranges::find(peers_, id, &replica_progress::id);
+        return peer == peers_.end() || is_responsive(*peer, now);
+    });
+    return has_new_quorum ? std::nullopt : std::optional(refusal::no_new_quorum);
+}
+
+void leadership::change(net::monotonic_time now, const member_id& from, const change_request& request) {
+    wake(now);
+    configuration wanted = configuration::decode(request.wanted);
+    const configuration& present = log_.members();
+    if (const std::optional<refusal> why = check_change(now, request.base, wanted)) {
+        refuse(from, request.id, *why);
+        return;
+    }
+    const bool has_same_voters =
+        std::ranges::equal(wanted.voters, present.voters, {}, &member::id, &member::id);
+    wanted.founding = present.founding;
+    wanted.old_voters = has_same_voters ? std::vector<member>() : present.voters;
+    append(wanted, now);
+}
+
+void leadership::advance_members(net::monotonic_time now) {
+    const configuration& present = log_.members();
+    if (log_.committed() < std::max(log_.members_since(), first_)) {
+        return;
+    }
+    if (present.is_joint()) {
+        configuration next = present;
+        next.old_voters.clear();
+        append(next, now);
+        return;
+    }
+    const auto ready = std::ranges::find_if(present.learners, [&](const member& each) {
+        const replica_progress* const peer = find(each.id);
+        return each.is_joining && peer != nullptr && peer->state() == replication_state::replicating &&
+               peer->matched() >= log_.members_since();
+    });
+    if (ready != present.learners.end() && !transfer_) {
+        append(present.promoting(*ready), now);
+    }
+}
+
+// --- Handing over.
+
+const replica_progress* leadership::successor(net::monotonic_time now) const noexcept {
+    const replica_progress* best = nullptr;
+    for (const replica_progress& each : peers_) {
+        if (log_.members().is_voter(each.id) && is_responsive(each, now) &&
+            (best == nullptr || each.matched() > best->matched())) {
+            best = &each;
+        }
+    }
+    return best;
+}
+
+void leadership::transfer(net::monotonic_time now, std::uint64_t node, election_cause cause) {
+    wake(now);
+    const member* const to = find_node(log_.members().voters, node);
+    if (!transfer_ && to != nullptr && to->id != out_.self()) {
+        transfer_ = handover{to->id, cause, net::later(now, 2 * options_.election_timeout)};
+    }
+}
+
+void leadership::resign(net::monotonic_time now, election_cause cause) {
+    wake(now);
+    if (const replica_progress* const next = successor(now)) {
+        transfer(now, next->id.node, cause);
+    }
+}
+
+void leadership::check_own_fitness(net::monotonic_time now) {
+    if (transfer_) {
+        return;
+    }
+    if (unwritten_since_ != net::no_deadline && now - unwritten_since_ >= options_.disk_timeout) {
+        // If all disks have stalled, another leader would be no better.
+        const replica_progress* const next = successor(now);
+        if (next != nullptr && next->matched() > log_.durable()) {
+            transfer(now, next->id.node, election_cause::disk_stalled);
+        }
+        return;
+    }
+    // A preferred member that keeps failing must not cause one election after the other.
+    if (now - began_ < 10 * options_.election_timeout) {
+        return;
+    }
+    const std::uint32_t own = log_.members().priority_of(out_.self());
+    for (const replica_progress& each : peers_) {
+        if (log_.members().priority_of(each.id) > own && is_responsive(each, now) &&
+            each.matched() >= log_.committed()) {
+            transfer(now, each.id.node, election_cause::priority);
+        }
+    }
+}
+
+void leadership::advance_transfer(net::monotonic_time now) {
+    if (!transfer_) {
+        return;
+    }
+    const replica_progress* const target = find(transfer_->to);
+    if (target == nullptr || now >= transfer_->deadline) {
+        transfer_.reset();
+    } else if (!transfer_->has_asked && target->matched() == log_.last()) {
+        transfer_->has_asked = true;
+        rounds_.give_up_lease();
+        out_.send(transfer_->to, campaign_request{transfer_->cause});
+    }
+}
+
+} // namespace phoenix::replication::raft

@@ -1,0 +1,313 @@
+#include <phoenix/replication/raft/group/detail/applied_state.hpp>
+
+#include <phoenix/config.hpp>
+#include <phoenix/replication/core/error.hpp>
+
+#include <algorithm>
+#include <string>
+#include <utility>
+
+namespace phoenix::replication::raft {
+
+namespace {
+
+/// Maximum number of sessions. A further session ends the one that was not used for the longest time.
+constexpr std::size_t sessions_max = 1000;
+constexpr std::size_t settled_max = 1000;
+
+/// The first byte of a fence's result.
+enum class verdict : std::uint8_t { applied, prevented, expired };
+
+void write_result(crdt::byte_writer& out, log_index index, std::span<const std::byte> bytes) {
+    out.write_varint(index.value);
+    out.write_varint(bytes.size());
+    out.write_raw(bytes);
+}
+
+[[nodiscard]] std::vector<std::byte> read_bytes(crdt::byte_reader& in) {
+    const std::span<const std::byte> bytes = in.read_raw(in.read_count(1, "bytes"));
+    return {bytes.begin(), bytes.end()};
+}
+
+void write_id(crdt::byte_writer& out, const operation_id& id) {
+    out.write_fixed64(id.session);
+    out.write_varint(id.number);
+}
+
+[[nodiscard]] operation_id read_id(crdt::byte_reader& in) {
+    const std::uint64_t session = in.read_fixed64();
+    return {session, in.read_varint()};
+}
+
+[[nodiscard]] std::vector<std::byte> encode_verdict(verdict kind, log_index index,
+                                                    std::span<const std::byte> bytes) {
+    crdt::byte_writer out;
+    out.write_byte(static_cast<std::uint8_t>(kind));
+    write_result(out, index, bytes);
+    return out.take();
+}
+
+} // namespace
+
+std::vector<std::byte> operation::encode() const {
+    crdt::byte_writer out;
+    out.reserve(32 + data.size());
+    write_id(out, id);
+    out.write_varint(settled_before);
+    out.write_raw(data);
+    return out.take();
+}
+
+operation operation::decode(std::span<const std::byte> from) {
+    crdt::byte_reader in(from);
+    operation made{read_id(in)};
+    made.settled_before = in.read_varint();
+    made.data = in.read_raw(in.remaining());
+    return made;
+}
+
+std::vector<std::byte> encode_fence(const operation_id& settled) {
+    crdt::byte_writer out;
+    write_id(out, settled);
+    return out.take();
+}
+
+outcome decode_verdict(const operation_id& settled, std::span<const std::byte> result) {
+    crdt::byte_reader in(result);
+    const auto kind = static_cast<verdict>(in.read_byte());
+    outcome found{.id = settled};
+    found.index = log_index(in.read_varint());
+    found.result = read_bytes(in);
+    switch (kind) {
+    case verdict::applied:
+        found.kind = outcome_kind::committed;
+        break;
+    case verdict::prevented:
+        found.kind = outcome_kind::rejected;
+        found.reason = "it had not been applied when it was settled";
+        break;
+    case verdict::expired:
+        found.kind = outcome_kind::expired;
+        found.reason = "the group no longer knows this operation";
+        break;
+    }
+    return found;
+}
+
+std::optional<outcome> applied_state::apply(log_index index, const entry& next) {
+    PHOENIX_ASSERT(index == index_.next(), "entries are applied in order, each once", index.value,
+                   index_.value);
+    const bool has_operation = next.kind == command_entry || next.kind == fence_entry;
+    if (next.kind > entry_kind_max) {
+        throw_error(errc::unsupported_format,
+                    "applying entry " + std::to_string(index.value) + " of a Raft group: its kind " +
+                        std::to_string(static_cast<unsigned>(next.kind)) + " is unknown: upgrade this node");
+    }
+    index_ = index;
+    time_ = next.time;
+    machine_.pass_time(time_);
+    if (next.kind == begin_session_entry || next.kind == end_session_entry) {
+        crdt::byte_reader in(next.data.bytes());
+        const std::uint64_t id = in.read_fixed64();
+        if (next.kind == begin_session_entry) {
+            begin_session(id);
+        } else {
+            sessions_.erase(id);
+        }
+        return std::nullopt;
+    }
+    return has_operation ? apply(next, operation::decode(next.data.bytes())) : std::nullopt;
+}
+
+void applied_state::begin_session(std::uint64_t id) {
+    sessions_[id].used = index_;
+    if (sessions_.size() > sessions_max) {
+        sessions_.erase(
+            std::ranges::min_element(sessions_, {}, [](const auto& each) { return each.second.used; }));
+    }
+}
+
+std::optional<outcome> applied_state::apply(const entry& next, const operation& from) {
+    outcome found{.kind = outcome_kind::committed, .id = from.id};
+    const auto owner = sessions_.find(from.id.session);
+    if (owner == sessions_.end()) {
+        found.kind = outcome_kind::expired;
+        found.reason = "the session has ended";
+        return found;
+    }
+    session& in = owner->second;
+    in.used = index_;
+    in.settled_before = std::max(in.settled_before, from.settled_before);
+    in.results.erase(in.results.begin(), in.results.lower_bound(in.settled_before));
+    if (from.id.number < in.settled_before) {
+        return std::nullopt;
+    }
+    const auto [place, is_new] = in.results.try_emplace(from.id.number);
+    stored_result& stored = place->second;
+    if (is_new) {
+        crdt::byte_reader data(from.data);
+        stored.index = index_;
+        stored.bytes =
+            next.kind == fence_entry ? settle(read_id(data)) : machine_.apply({index_, time_, from.data});
+    }
+    found.index = stored.index;
+    found.result = stored.bytes;
+    if (stored.index == log_index()) {
+        found.kind = outcome_kind::rejected;
+        found.reason = "it was settled by another process before it was applied";
+    }
+    return found;
+}
+
+std::vector<std::byte> applied_state::settle(const operation_id& which) {
+    const auto before = settled_.find(which);
+    const auto owner = sessions_.find(which.session);
+    const stored_result* found = before != settled_.end() ? &before->second.result : nullptr;
+    if (found == nullptr && owner != sessions_.end() && which.number >= owner->second.settled_before) {
+        const auto result = owner->second.results.find(which.number);
+        if (result != owner->second.results.end()) {
+            found = &result->second;
+        } else if (PHOENIX_PLANTED(settled_without_fence)) {
+            return encode_verdict(verdict::prevented, {}, {});
+        } else {
+            // From now on, a late copy of the operation finds this result, and is not applied.
+            found = &owner->second.results.try_emplace(which.number).first->second;
+        }
+    }
+    if (found == nullptr) {
+        return encode_verdict(verdict::expired, {}, {});
+    }
+    const stored_result result = *found;
+    keep(which, result);
+    const bool is_applied = result.index != log_index();
+    return encode_verdict(is_applied ? verdict::applied : verdict::prevented, result.index, result.bytes);
+}
+
+void applied_state::keep(const operation_id& which, const stored_result& verdict) {
+    settled_.insert_or_assign(which, kept_verdict{index_, verdict});
+    if (settled_.size() > settled_max) {
+        settled_.erase(
+            std::ranges::min_element(settled_, {}, [](const auto& each) { return each.second.settled; }));
+    }
+}
+
+// --- Snapshots.
+
+class applied_state::open_snapshot final : public snapshot_parts {
+public:
+    explicit open_snapshot(applied_state& of) : owner_(&of) {
+        of.write(first_);
+        rest_ = of.machine_.stream_parts();
+        of.snapshots_.push_back(this);
+    }
+
+    ~open_snapshot() override { close(); }
+
+    /// Lets go of the state machine.
+    void close() noexcept {
+        rest_.reset();
+        if (owner_ != nullptr) {
+            std::erase(std::exchange(owner_, nullptr)->snapshots_, this);
+        }
+    }
+
+    void write_next(crdt::byte_writer& out) override {
+        if (owner_ == nullptr) {
+            throw_error(errc::unavailable, "writing a snapshot: the state was replaced meanwhile");
+        }
+        if (first_.size() > 0) {
+            out = std::exchange(first_, {});
+        } else if (rest_) {
+            rest_->write_next(out);
+        }
+    }
+
+private:
+    applied_state* owner_;
+    crdt::byte_writer first_;
+    std::unique_ptr<snapshot_parts> rest_;
+};
+
+applied_state::applied_state(state_machine& machine) : machine_(machine) {
+    open_snapshot parts(*this);
+    for (crdt::byte_writer next; parts.write_next(next), next.size() > 0;) {
+        initial_.push_back(next.take());
+    }
+}
+
+applied_state::~applied_state() {
+    PHOENIX_ASSERT(snapshots_.empty(), "a state outlives its snapshots", snapshots_.size());
+}
+
+std::unique_ptr<snapshot_parts> applied_state::snapshot() {
+    return std::make_unique<open_snapshot>(*this);
+}
+
+void applied_state::restore(std::span<const std::byte> part, bool is_first) {
+    while (!snapshots_.empty()) {
+        snapshots_.back()->close();
+    }
+    crdt::byte_reader in(part);
+    is_first ? read(in) : machine_.restore_part(in);
+    in.expect_end();
+}
+
+void applied_state::reset() {
+    for (const std::vector<std::byte>& each : initial_) {
+        restore(each, &each == &initial_.front());
+    }
+}
+
+void applied_state::write(crdt::byte_writer& out) const {
+    out.write_varint(index_.value);
+    out.write_varint(static_cast<std::uint64_t>(time_.count()));
+    out.write_varint(PHOENIX_PLANTED(snapshot_without_sessions) ? 0 : sessions_.size());
+    for (const auto& [id, each] : sessions_) {
+        if (PHOENIX_PLANTED(snapshot_without_sessions)) {
+            break;
+        }
+        out.write_fixed64(id);
+        out.write_varint(each.settled_before);
+        out.write_varint(each.used.value);
+        out.write_varint(each.results.size());
+        for (const auto& [number, result] : each.results) {
+            out.write_varint(number);
+            write_result(out, result.index, result.bytes);
+        }
+    }
+    out.write_varint(settled_.size());
+    for (const auto& [id, each] : settled_) {
+        write_id(out, id);
+        out.write_varint(each.settled.value);
+        write_result(out, each.result.index, each.result.bytes);
+    }
+    machine_.snapshot(out);
+}
+
+void applied_state::read(crdt::byte_reader& in) {
+    index_ = log_index(in.read_varint());
+    time_ = std::chrono::microseconds(in.read_varint());
+    sessions_.clear();
+    settled_.clear();
+    constexpr std::size_t session_bytes_min = 11;
+    constexpr std::size_t result_bytes_min = 3;
+    for (std::size_t left = in.read_count(session_bytes_min, "sessions"); left > 0; --left) {
+        session& made = sessions_[in.read_fixed64()];
+        made.settled_before = in.read_varint();
+        made.used = log_index(in.read_varint());
+        for (std::size_t results = in.read_count(result_bytes_min, "results"); results > 0; --results) {
+            stored_result& result = made.results[in.read_varint()];
+            result.index = log_index(in.read_varint());
+            result.bytes = read_bytes(in);
+        }
+    }
+    for (std::size_t left = in.read_count(session_bytes_min, "verdicts"); left > 0; --left) {
+        kept_verdict& made = settled_[read_id(in)];
+        made.settled = log_index(in.read_varint());
+        made.result.index = log_index(in.read_varint());
+        made.result.bytes = read_bytes(in);
+    }
+    machine_.restore(in);
+}
+
+} // namespace phoenix::replication::raft

@@ -1,0 +1,132 @@
+// The state that results from the log of a group: the user's state machine, and the sessions that apply each operation
+// only once.
+//
+// A process proposes its operations in a session, numbered from 1 on. If it does not learn the result of an operation,
+// it proposes the same number again, perhaps to another leader. The group remembers each result until the process has
+// received it, so the second copy has no effect. A fence settles an operation of unknown outcome: if it was not applied
+// before the fence, it never will be. Source: D. Ongaro, "Consensus: Bridging Theory and Practice", 2014, section 6.3.
+#pragma once
+
+#include <phoenix/crdt/core/byte_stream.hpp>
+#include <phoenix/replication/raft/core/entry.hpp>
+#include <phoenix/replication/raft/group/outcome.hpp>
+#include <phoenix/replication/raft/group/state_machine.hpp>
+
+#include <chrono>
+#include <cstddef>
+#include <cstdint>
+#include <map>
+#include <memory>
+#include <optional>
+#include <span>
+#include <vector>
+
+namespace phoenix::replication::raft {
+
+/// The kinds of entries that a group uses.
+inline constexpr entry_kind command_entry{16};
+inline constexpr entry_kind begin_session_entry{17};
+inline constexpr entry_kind end_session_entry{18};
+inline constexpr entry_kind fence_entry{19};
+/// An entry without data, which only tells the time.
+inline constexpr entry_kind time_entry{20};
+/// An entry without data: all members save a snapshot of the state at this entry.
+inline constexpr entry_kind save_entry{21};
+/// A state_report.
+inline constexpr entry_kind state_report_entry{22};
+/// New kinds get the next number. They are used only while all members know them.
+inline constexpr entry_kind entry_kind_max = state_report_entry;
+
+/// The data of an entry that belongs to a session.
+struct operation {
+    operation_id id;
+    /// The process has received the results of all its operations with lower numbers.
+    std::uint64_t settled_before = 1;
+    /// For a command, the user's data. For a fence, the encoded operation_id that it settles.
+    std::span<const std::byte> data = {};
+
+    [[nodiscard]] std::vector<std::byte> encode() const;
+
+    /// The result refers to `from`. Throws crdt::decode_error.
+    [[nodiscard]] static operation decode(std::span<const std::byte> from);
+};
+
+/// Returns the data of a fence for this operation.
+[[nodiscard]] std::vector<std::byte> encode_fence(const operation_id& settled);
+
+/// Decodes the result of a fence. Returns the outcome of the operation `settled`.
+[[nodiscard]] outcome decode_verdict(const operation_id& settled, std::span<const std::byte> result);
+
+class applied_state {
+public:
+    /// `machine` must outlive this object.
+    explicit applied_state(state_machine& machine);
+
+    applied_state(const applied_state&) = delete;
+    applied_state& operator=(const applied_state&) = delete;
+    ~applied_state();
+
+    /// Applies an entry. Returns the outcome of its operation; nothing if the entry belongs to no operation, or if the
+    /// process has already received the outcome. Throws errc::unsupported_format if the kind is unknown. The member
+    /// must then not apply any later entry.
+    std::optional<outcome> apply(log_index index, const entry& next);
+
+    [[nodiscard]] log_index index() const noexcept { return index_; }
+
+    [[nodiscard]] std::optional<std::chrono::microseconds> next_deadline() const {
+        return machine_.next_deadline();
+    }
+
+    /// Returns the present state. The first part has the sessions, and the output of state_machine::snapshot(). After the
+    /// next restore(), the result throws errc::unavailable.
+    [[nodiscard]] std::unique_ptr<snapshot_parts> snapshot();
+
+    /// Restores a part of a snapshot. The first part replaces everything. Throws crdt::decode_error, and the exceptions of
+    /// the state machine.
+    void restore(std::span<const std::byte> part, bool is_first);
+
+    /// Restores the state before the first entry.
+    void reset();
+
+private:
+    class open_snapshot;
+
+    struct stored_result {
+        /// 0 if a fence has prevented the operation.
+        log_index index;
+        std::vector<std::byte> bytes;
+    };
+
+    struct kept_verdict {
+        /// The index of the fence.
+        log_index settled;
+        stored_result result;
+    };
+
+    struct session {
+        std::uint64_t settled_before = 1;
+        /// The index of the last entry of this session.
+        log_index used;
+        std::map<std::uint64_t, stored_result> results;
+    };
+
+    void write(crdt::byte_writer& out) const;
+    void read(crdt::byte_reader& in);
+    void begin_session(std::uint64_t id);
+    [[nodiscard]] std::optional<outcome> apply(const entry& next, const operation& from);
+    /// Settles an operation, and returns the encoded verdict.
+    [[nodiscard]] std::vector<std::byte> settle(const operation_id& which);
+    void keep(const operation_id& which, const stored_result& verdict);
+
+    state_machine& machine_;
+    log_index index_;
+    std::chrono::microseconds time_{0};
+    std::map<std::uint64_t, session> sessions_;
+    /// The verdicts of the last fences.
+    std::map<operation_id, kept_verdict> settled_;
+    std::vector<open_snapshot*> snapshots_;
+    /// The parts of the state before the first entry.
+    std::vector<std::vector<std::byte>> initial_;
+};
+
+} // namespace phoenix::replication::raft

@@ -1,0 +1,121 @@
+#include <phoenix/replication/raft/group/detail/group_driver.hpp>
+
+#include <phoenix/replication/core/error.hpp>
+#include <phoenix/replication/core/scope_exit.hpp>
+#include <phoenix/replication/raft/group/detail/member_changes.hpp>
+
+#include <algorithm>
+#include <exception>
+#include <string>
+#include <system_error>
+#include <utility>
+
+namespace phoenix::replication::raft {
+
+group_driver::group_driver(hosted_group& group, shared_log* log, net::scope& work, log_index incoming,
+                           std::function<void()> schedule)
+    : group_(group), log_(log), work_(work), schedule_(std::move(schedule)), store_(group, log, work),
+      sender_(group, store_, work), receiver_(group, store_, work, incoming) {
+    group_.start(*this, log_ != nullptr ? log_->take(group_.id()) : saved_state());
+    if (log_ != nullptr) {
+        log_->track(group_.id(), group_.core());
+    }
+    store_.restore_own();
+}
+
+void group_driver::receive(const message& received, std::uint64_t founding) {
+    const std::uint64_t own = group_.core().log().members().founding;
+    if (own != 0 && founding != 0 && own != founding) {
+        group_.context().loop.log(
+            net::log_level::error, raft_component, "founded",
+            "group " + group_.name() + " was founded twice, or recovered: node " +
+                std::to_string(received.from.node) +
+                " belongs to another one. Keep one of the two, and empty the Raft directories of the other");
+    } else if (foundings_ == 0 || own != 0) {
+        group_.step(received);
+    }
+}
+
+void group_driver::reset_peer(std::uint64_t node) {
+    sender_.reset_peer(node);
+    group_.reset_peer(node);
+    replacement_due_ = {};
+}
+
+net::monotonic_time group_driver::run() {
+    const net::monotonic_time now = group_.context().loop.now();
+    finish_writes();
+    if (now >= replacement_due_ && group_.core().leading() != nullptr) {
+        // The leader refuses the replacement while another change is pending, so it is repeated.
+        const bool is_replacing = replace_lost_member(group_);
+        const raft_options& how = group_.context().options.group;
+        replacement_due_ =
+            net::later(now, is_replacing ? how.heartbeat_interval / 4 : how.heartbeat_interval);
+    }
+    perform(group_.tick());
+    // Without a directory, each write is durable at once, and may lead to more work.
+    for (int round = 0; round < 8 && log_ == nullptr && !writes_.empty(); ++round) {
+        finish_writes();
+        perform(group_.tick());
+    }
+    store_.save_if_due();
+    receiver_.drop_if_obsolete();
+    const bool has_finished_writes =
+        !writes_.empty() && (log_ == nullptr || awaited_record() <= log_->durable());
+    return has_finished_writes ? now : group_.next_tick();
+}
+
+void group_driver::perform(output& work) {
+    service_context& with = group_.context();
+    send(work.messages);
+    for (const member_id& each : work.unreliable) {
+        with.loop.log(
+            net::log_level::error, raft_component, "unreliable",
+            "group " + group_.name() + ": node " + std::to_string(each.node) +
+                " has lost entries that it had reported as durable, so it no longer counts, and has to "
+                "join again as a new member");
+        with.links.send_doubt(each);
+    }
+    for (const snapshot_task& each : work.snapshots) {
+        sender_.begin(each);
+    }
+    if (work.write != 0) {
+        const std::uint64_t record = log_ != nullptr ? log_->append(group_.id(), work) : 0;
+        writes_.push_back({record, work.write, std::move(work.messages_after)});
+    } else if (!work.messages_after.empty()) {
+        PHOENIX_ASSERT(!writes_.empty(), "messages wait only for a pending write",
+                       work.messages_after.size());
+        std::ranges::move(work.messages_after, std::back_inserter(writes_.back().messages_after));
+    }
+}
+
+void group_driver::finish_writes() {
+    while (!writes_.empty() && (log_ == nullptr || writes_.front().record <= log_->durable())) {
+        group_.core().written(group_.context().loop.now(), writes_.front().number);
+        send(writes_.front().messages_after);
+        writes_.pop_front();
+    }
+}
+
+void group_driver::send(std::vector<message>& messages) {
+    group_.context().links.send(group_.id(), group_.core().log().members().founding, messages);
+}
+
+// --- Founding.
+
+void group_driver::found(std::shared_ptr<founding_request> request) {
+    ++foundings_;
+    work_.spawn(run_founding(std::move(request)));
+}
+
+net::task<> group_driver::run_founding(std::shared_ptr<founding_request> request) {
+    const scope_exit guard([this] { --foundings_; });
+    try {
+        co_await store_.found(request->backup);
+    } catch (const std::system_error&) {
+        request->failure = std::current_exception();
+    }
+    request->is_done = true;
+}
+
+} // namespace phoenix::replication::raft

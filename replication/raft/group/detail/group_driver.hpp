@@ -1,0 +1,80 @@
+// Does the work that one running group asks for: sends its messages, writes its entries, and moves its snapshots.
+#pragma once
+
+#include <phoenix/net/scope.hpp>
+#include <phoenix/net/task.hpp>
+#include <phoenix/replication/raft/group/detail/hosted_group.hpp>
+#include <phoenix/replication/raft/group/detail/snapshot_receiver.hpp>
+#include <phoenix/replication/raft/group/detail/snapshot_sender.hpp>
+#include <phoenix/replication/raft/group/detail/snapshot_store.hpp>
+#include <phoenix/replication/raft/log/shared_log.hpp>
+
+#include <cstdint>
+#include <deque>
+#include <functional>
+#include <memory>
+#include <vector>
+
+namespace phoenix::replication::raft {
+
+class group_driver final : private group_host {
+public:
+    /// Starts the group. `log` is null if the node has no directory. `incoming` is the index of an incomplete snapshot, or
+    /// 0. `schedule` asks for a call of run(). All arguments must outlive the driver, and the driver its tasks in `work`.
+    group_driver(hosted_group& group, shared_log* log, net::scope& work, log_index incoming,
+                 std::function<void()> schedule);
+
+    [[nodiscard]] hosted_group& group() const noexcept { return group_; }
+
+    /// Handles a message. `founding` is the configuration::founding of its sender.
+    void receive(const message& received, std::uint64_t founding);
+
+    void receive(std::uint64_t node, codec::raft_snapshot part) { receiver_.receive(node, std::move(part)); }
+
+    void receive(std::uint64_t node, const codec::raft_snapshot_ack& ack) { sender_.receive(node, ack); }
+
+    /// Reports that messages to and from a node may have been lost, and that it may have another directory now.
+    void reset_peer(std::uint64_t node);
+
+    /// Does all work that is due, and returns when to call it again.
+    [[nodiscard]] net::monotonic_time run();
+
+    /// The record of the shared log that the group waits for; 0 if there is none.
+    [[nodiscard]] std::uint64_t awaited_record() const noexcept {
+        return writes_.empty() ? 0 : writes_.front().record;
+    }
+
+private:
+    struct pending_write {
+        std::uint64_t record;
+        /// output::write
+        std::uint64_t number;
+        std::vector<message> messages_after;
+    };
+
+    void wake() override { schedule_(); }
+
+    void save_with_all() override { store_.save(true); }
+
+    void found(std::shared_ptr<founding_request> request) override;
+    [[nodiscard]] net::task<> run_founding(std::shared_ptr<founding_request> request);
+
+    void perform(output& work);
+    void finish_writes();
+    void send(std::vector<message>& messages);
+
+    hosted_group& group_;
+    shared_log* const log_;
+    net::scope& work_;
+    const std::function<void()> schedule_;
+    snapshot_store store_;
+    snapshot_sender sender_;
+    snapshot_receiver receiver_;
+    /// Writes that are not durable yet, oldest first.
+    std::deque<pending_write> writes_;
+    /// While the group is being founded, it ignores messages: they would make it a member of another group.
+    unsigned foundings_ = 0;
+    net::monotonic_time replacement_due_;
+};
+
+} // namespace phoenix::replication::raft

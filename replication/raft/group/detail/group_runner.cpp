@@ -1,0 +1,243 @@
+#include <phoenix/replication/raft/group/detail/group_runner.hpp>
+
+#include <phoenix/config.hpp>
+#include <phoenix/net/deadline.hpp>
+#include <phoenix/net/error.hpp>
+#include <phoenix/net/shielded.hpp>
+#include <phoenix/net/sleep.hpp>
+#include <phoenix/net/when_any.hpp>
+#include <phoenix/net/with_scope.hpp>
+#include <phoenix/replication/core/error.hpp>
+#include <phoenix/replication/core/scope_exit.hpp>
+#include <phoenix/replication/raft/group/detail/wire.hpp>
+
+#include <algorithm>
+#include <chrono>
+#include <system_error>
+
+namespace phoenix::replication::raft {
+
+namespace {
+
+/// Changes the key of a group in a sorted set. The key `absent` means that the group is not in the set.
+template <class Key>
+void move_in(std::set<std::pair<Key, std::uint64_t>>& set, std::uint64_t group, Key& key, Key wanted,
+             Key absent) {
+    if (key != wanted) {
+        set.erase({key, group});
+        key = wanted;
+        if (key != absent) {
+            set.emplace(key, group);
+        }
+    }
+}
+
+} // namespace
+
+group_runner::group_runner(service_context& with, const group_map& groups,
+                           std::optional<directory_content> content)
+    : with_(with), groups_(groups) {
+    if (!content) {
+        return;
+    }
+    for (const group_file& each : content->files) {
+        if (each.what == group_file::kind::incoming) {
+            incoming_[each.group] = each.index;
+        }
+    }
+    log_.emplace(with.loop, with.options.directory, with.options.log, with.self.node, std::move(*content),
+                 [this] { log_progressed(); });
+}
+
+// --- Starting and stopping.
+
+net::task<std::string> group_runner::run() {
+    co_await net::shielded(net::with_scope(&group_runner::serve, this), stop_requested_);
+    co_return doubt_;
+}
+
+net::task<> group_runner::serve(net::scope& children, group_runner* self) {
+    const scope_exit guard(
+        [self] { self->stop_groups(self->doubt_.empty() ? "this node stops" : self->doubt_); });
+    if (self->log_) {
+        children.spawn(self->log_->run());
+        if (!PHOENIX_PLANTED(unsynced_log_trusted)) {
+            const auto first = co_await net::when_any(self->log_->flush(), self->stop_requested_.wait());
+            if (first.index() == 1 && !self->log_->has_failed()) {
+                co_return;
+            }
+        }
+    }
+    if (!self->log_ || !self->log_->has_failed()) {
+        self->start_groups(children);
+        co_await self->stop_requested_.wait();
+    }
+    if (self->log_ && self->log_->has_failed()) {
+        throw_error(errc::not_durable, "taking part in Raft groups: " + self->disk_failure());
+    }
+    co_await self->hand_over();
+    self->stop_groups(self->doubt_.empty() ? "this node stops" : self->doubt_);
+    co_await self->finish_log();
+}
+
+void group_runner::start_groups(net::scope& children) {
+    is_running_ = true;
+    for (const auto& [id, each] : groups_) {
+        slots_[id].driver.emplace(*each, log_ ? &*log_ : nullptr, children, incoming_[id],
+                                  [this, group = id] { schedule(group); });
+    }
+    with_.links.announce({with_.self.disk, static_cast<std::uint8_t>(entry_kind_max)});
+}
+
+void group_runner::stop_groups(const std::string& why) {
+    if (std::exchange(is_running_, false)) {
+        for (const auto& [id, each] : groups_) {
+            each->stop(why);
+        }
+        with_.links.announce({});
+    }
+}
+
+std::string group_runner::disk_failure() const {
+    return "the disk with " + with_.options.directory + " has failed";
+}
+
+void group_runner::log_progressed() {
+    if (log_->has_failed()) {
+        stop_groups(disk_failure());
+        stop_requested_.set();
+    }
+    with_.request_tick();
+}
+
+net::task<> group_runner::hand_over() {
+    const raft_options& how = with_.options.group;
+    const auto leads_others = [](const auto& each) {
+        const leadership* const leading = each.second->core().leading();
+        return leading != nullptr && !leading->peers().empty();
+    };
+    const net::monotonic_time deadline = net::later(with_.loop.now(), 2 * how.election_timeout);
+    do {
+        for (const auto& [id, each] : groups_) {
+            each->prepare_stop();
+        }
+        const bool has_to_wait = std::ranges::any_of(groups_, leads_others);
+        co_await net::sleep_for(has_to_wait ? how.heartbeat_interval / 8 : std::chrono::milliseconds(1));
+    } while (is_running_ && std::ranges::any_of(groups_, leads_others) && with_.loop.now() < deadline);
+}
+
+net::task<> group_runner::finish_log() {
+    constexpr net::nanoseconds finish_max = std::chrono::seconds(2);
+    try {
+        if (log_ && !log_->has_failed()) {
+            co_await net::with_deadline(log_->finish(), finish_max);
+        }
+    } catch (const std::system_error& e) {
+        // These errors are ignored, since everything that was acknowledged is durable on a majority.
+        if (e.code() != net::errc::timed_out && e.code() != errc::not_durable) {
+            throw;
+        }
+    }
+}
+
+bool group_runner::renew(const std::string& why) {
+    const auto is_replaceable = [&](const auto& each) {
+        const configuration& members = each.second->core().log().members();
+        return !members.is_voter(with_.self) ||
+               members.has_quorum([&](const member_id& id) { return id != with_.self; });
+    };
+    if (!std::ranges::all_of(groups_, is_replaceable)) {
+        return false;
+    }
+    doubt_ = why;
+    stop_requested_.set();
+    return true;
+}
+
+// --- Messages.
+
+group_driver* group_runner::find(std::uint64_t group, std::uint64_t to_disk) noexcept {
+    const auto found = slots_.find(group);
+    return found != slots_.end() && to_disk == with_.self.disk ? &*found->second.driver : nullptr;
+}
+
+void group_runner::reset_peer(std::uint64_t node) {
+    for (auto& [id, each] : slots_) {
+        each.driver->reset_peer(node);
+    }
+}
+
+void group_runner::receive(std::uint64_t node, const codec::raft_hello& greeting) {
+    // The peer has ignored all messages before its greeting.
+    reset_peer(node);
+    if (greeting.doubted == with_.self.disk) {
+        renew("node " + std::to_string(node) +
+              " has found that this node lacks entries which it had reported as durable");
+    }
+}
+
+void group_runner::receive(std::uint64_t node, const codec::raft_steps& all) {
+    step_reader reader(all);
+    for (const codec::raft_step& each : all.steps) {
+        const message next = reader.next(node, with_.self.node);
+        if (group_driver* const to = find(each.group, each.to_disk)) {
+            to->receive(next, each.founding);
+        }
+    }
+}
+
+void group_runner::receive(std::uint64_t node, codec::raft_snapshot part) {
+    if (group_driver* const to = find(part.group, part.to_disk)) {
+        to->receive(node, std::move(part));
+    }
+}
+
+void group_runner::receive(std::uint64_t node, const codec::raft_snapshot_ack& ack) {
+    if (group_driver* const to = find(ack.group, ack.to_disk)) {
+        to->receive(node, ack);
+    }
+}
+
+// --- Work.
+
+void group_runner::schedule(std::uint64_t group) {
+    if (!std::exchange(slots_.at(group).is_scheduled, true)) {
+        scheduled_.push_back(group);
+        with_.request_tick();
+    }
+}
+
+void group_runner::tick(net::monotonic_time now) {
+    const auto take = [this](std::uint64_t group) {
+        if (!std::exchange(slots_.at(group).is_scheduled, true)) {
+            scheduled_.push_back(group);
+        }
+    };
+    for (auto next = timers_.begin(); next != timers_.end() && next->first <= now; ++next) {
+        take(next->second);
+    }
+    for (auto next = writers_.begin(); next != writers_.end() && next->first <= log_->durable(); ++next) {
+        take(next->second);
+    }
+    for (const std::uint64_t each : std::exchange(scheduled_, {})) {
+        // A group's write can interrupt the journal.
+        if (is_running_) {
+            run_group(each);
+        }
+    }
+}
+
+void group_runner::run_group(std::uint64_t group) {
+    slot& own = slots_.at(group);
+    own.is_scheduled = false;
+    move_in(timers_, group, own.due, own.driver->run(), net::no_deadline);
+    move_in(writers_, group, own.awaited_record, own.driver->awaited_record(), std::uint64_t{0});
+    hosted_group& hosted = own.driver->group();
+    if (!hosted.doubt.empty() && hosted.failure().empty()) {
+        // Until the restart, clients must not read a state that is known to be wrong.
+        hosted.stop_applying(hosted.doubt);
+        renew(hosted.doubt);
+    }
+}
+
+} // namespace phoenix::replication::raft

@@ -1,0 +1,99 @@
+// Runs all groups of a node under one member id: routes their messages, and calls each group when it has work.
+//
+// The cost of a turn depends on the number of groups with work, not on the number of groups.
+#pragma once
+
+#include <phoenix/codec/raft_messages.hpp>
+#include <phoenix/net/event.hpp>
+#include <phoenix/net/scope.hpp>
+#include <phoenix/net/task.hpp>
+#include <phoenix/replication/raft/group/detail/group_driver.hpp>
+#include <phoenix/replication/raft/group/detail/service_context.hpp>
+#include <phoenix/replication/raft/log/shared_log.hpp>
+
+#include <cstdint>
+#include <map>
+#include <memory>
+#include <optional>
+#include <set>
+#include <string>
+#include <utility>
+#include <vector>
+
+namespace phoenix::replication::raft {
+
+class group_runner {
+public:
+    using group_map = std::map<std::uint64_t, std::unique_ptr<hosted_group>>;
+
+    /// `content` is empty if the node has no directory. The other arguments must outlive the runner.
+    group_runner(service_context& with, const group_map& groups, std::optional<directory_content> content);
+
+    /// Runs the groups until the task is cancelled; then hands them over, and returns an empty string. Returns the reason
+    /// if this node must drop its data and join again as a new member. Throws errc::not_durable if the disk fails.
+    [[nodiscard]] net::task<std::string> run();
+
+    /// The following functions may be called only while this is true.
+    [[nodiscard]] bool is_running() const noexcept { return is_running_; }
+
+    /// Reports that messages to and from a node may have been lost.
+    void reset_peer(std::uint64_t node);
+
+    void receive(std::uint64_t node, const codec::raft_hello& greeting);
+    /// Throws errc::protocol_violation.
+    void receive(std::uint64_t node, const codec::raft_steps& all);
+    void receive(std::uint64_t node, codec::raft_snapshot part);
+    void receive(std::uint64_t node, const codec::raft_snapshot_ack& ack);
+
+    void tick(net::monotonic_time now);
+
+    [[nodiscard]] net::monotonic_time next_tick() const noexcept {
+        return timers_.empty() ? net::no_deadline : timers_.begin()->first;
+    }
+
+private:
+    struct slot {
+        std::optional<group_driver> driver;
+        /// The keys of this group in timers_ and in writers_; no_deadline and 0 if it is not there.
+        net::monotonic_time due = net::no_deadline;
+        std::uint64_t awaited_record = 0;
+        bool is_scheduled = false;
+    };
+
+    [[nodiscard]] static net::task<> serve(net::scope& children, group_runner* self);
+    void start_groups(net::scope& children);
+    void stop_groups(const std::string& why);
+    [[nodiscard]] net::task<> hand_over();
+    [[nodiscard]] net::task<> finish_log();
+    void log_progressed();
+    [[nodiscard]] std::string disk_failure() const;
+
+    /// Returns null if the group is not open here, or if `to_disk` is that of another member.
+    [[nodiscard]] group_driver* find(std::uint64_t group, std::uint64_t to_disk) noexcept;
+    void schedule(std::uint64_t group);
+    void run_group(std::uint64_t group);
+
+    /// Ends run(), so that this node joins its groups as a new member. Returns false if a group cannot go on without this
+    /// member.
+    bool renew(const std::string& why);
+
+    service_context& with_;
+    const group_map& groups_;
+    /// The index of each group's incomplete snapshot in the directory.
+    std::map<std::uint64_t, log_index> incoming_;
+    std::optional<shared_log> log_;
+
+    std::map<std::uint64_t, slot> slots_;
+    /// Groups to run in the next tick.
+    std::vector<std::uint64_t> scheduled_;
+    /// Groups by the time of their next timeout, and by the record that they wait for.
+    std::set<std::pair<net::monotonic_time, std::uint64_t>> timers_;
+    std::set<std::pair<std::uint64_t, std::uint64_t>> writers_;
+
+    bool is_running_ = false;
+    net::event stop_requested_;
+    /// The result of run().
+    std::string doubt_;
+};
+
+} // namespace phoenix::replication::raft

@@ -1,0 +1,279 @@
+#include <phoenix/replication/raft/group/detail/hosted_group.hpp>
+
+#include <phoenix/crdt/bytes.hpp>
+
+#include <algorithm>
+#include <chrono>
+#include <utility>
+
+namespace phoenix::replication::raft {
+
+using namespace std::chrono_literals;
+
+hosted_group::hosted_group(service_context& with, std::string name, state_machine& machine)
+    : with_(with), options_(with.options.group), name_(std::move(name)), id_(crdt::bytes_hash(name_)),
+      state_(machine), proposals_(with.loop, options_), reads_(with.loop.random(), options_) {}
+
+// --- Starting and stopping.
+
+void hosted_group::start(group_host& host, saved_state before) {
+    host_ = &host;
+    started_at_ = with_.loop.now();
+    state_.reset();
+    failure_.clear();
+    doubt.clear();
+    skipped_.clear();
+    history_.clear();
+    core_.emplace(with_.self, std::move(before), options_, with_.loop.random(), started_at_);
+    logged_until_ = core_->log().last();
+    set_restoring(core_->log().snapshot().index != log_index());
+}
+
+void hosted_group::stop(const std::string& why) {
+    host_ = nullptr;
+    end_requests(why);
+}
+
+void hosted_group::close(const std::string& why) {
+    failure_ = why;
+    stop(why);
+}
+
+void hosted_group::wake() {
+    if (is_running()) {
+        host_->wake();
+    }
+}
+
+void hosted_group::prepare_stop() {
+    proposals_.end_session(*core_);
+    core_->resign(with_.loop.now());
+    wake();
+}
+
+// --- Messages.
+
+void hosted_group::step(const message& received) {
+    heard_at_[received.from] = with_.loop.now();
+    core_->step(with_.loop.now(), received);
+    wake();
+}
+
+void hosted_group::reset_peer(std::uint64_t node) {
+    const net::monotonic_time now = with_.loop.now();
+    if (const member_id leader = core_->leader(); leader.node == node) {
+        proposals_.retry();
+        core_->lost(now, leader);
+    }
+    for (const member& each : core_->log().members().all()) {
+        if (each.id.node == node) {
+            core_->lost(now, each.id);
+        }
+    }
+    wake();
+}
+
+bool hosted_group::can_submit() const noexcept {
+    // A node that is not a member would never learn the outcome.
+    return core_->leader() && core_->log().members().has(core_->self());
+}
+
+output& hosted_group::tick() {
+    const net::monotonic_time now = with_.loop.now();
+    notice_leader();
+    if (can_submit()) {
+        proposals_.submit(*core_);
+        reads_.submit(now, *core_);
+    }
+    if (now >= time_due()) {
+        core_->propose(now, {0, time_entry, {}});
+        time_allowed_ = net::later(now, 10ms);
+    }
+    core_->tick(now, out_);
+    notice_leader();
+    take_answers();
+    apply();
+    reads_.applied(applied());
+    give_up_without_quorum();
+    return out_;
+}
+
+void hosted_group::notice_leader() {
+    const member_id leader = core_->leader();
+    const bool is_new_term = leader && std::exchange(led_term_, core_->vote().term) != core_->vote().term;
+    if (leader == leader_seen_ && !is_new_term) {
+        return;
+    }
+    if (leader_seen_ == core_->self() && core_->vote().term == led_term_ && !leader &&
+        core_->log().members().is_voter(core_->self())) {
+        with_.loop.log(net::log_level::warning, raft_component, "quorum",
+                       "group " + name_ +
+                           ": this node is no longer the leader, since the majority does not answer");
+    }
+    leader_seen_ = leader;
+    counters.leader_changes += is_new_term ? 1 : 0;
+    proposals_.retry();
+    reads_.retry(with_.loop.now());
+    std::erase_if(heard_at_, [this](const auto& each) { return !hears(each.first); });
+}
+
+void hosted_group::take_answers() {
+    for (const proposal_refused& each : out_.refused) {
+        const std::shared_ptr<std::optional<refusal>> receiver = change_refused_.lock();
+        if (receiver && each.id == change_id_) {
+            *receiver = each.why;
+        } else {
+            proposals_.refused(each);
+        }
+    }
+    for (const read_outcome& each : out_.reads) {
+        reads_.answered(with_.loop.now(), each);
+    }
+}
+
+net::monotonic_time hosted_group::time_due() const {
+    const leadership* const leading = core_->leading();
+    const std::optional<std::chrono::microseconds> deadline =
+        leading != nullptr && failure_.empty() ? state_.next_deadline() : std::nullopt;
+    if (!deadline) {
+        return net::no_deadline;
+    }
+    // If the last entry is past the deadline, it only has to be applied.
+    const std::chrono::microseconds last = core_->log().last_time();
+    const std::chrono::microseconds wanted = *deadline > last ? std::min(*deadline, last + 1s) : last + 1s;
+    const net::monotonic_time now = with_.loop.now();
+    return std::max(time_allowed_, net::later(now, std::max(wanted - leading->time(now), 0us)));
+}
+
+net::monotonic_time hosted_group::next_tick() const {
+    const net::monotonic_time now = with_.loop.now();
+    const entry_log& log = core_->log();
+    if (log.applied() < std::min(log.committed(), log.durable()) ||
+        (!is_restoring_ && failure_.empty() && state_.index() < log.applied())) {
+        return now;
+    }
+    const net::monotonic_time next = std::min(core_->next_tick(), time_due());
+    if (can_submit()) {
+        return std::min({next, proposals_.next_due(), reads_.next_due()});
+    }
+    // See give_up_without_quorum().
+    const net::monotonic_time last_chance =
+        net::later(std::min(proposals_.oldest(), reads_.oldest()), 2 * options_.election_timeout);
+    return std::min(next, last_chance > now ? last_chance : net::later(now, options_.heartbeat_interval / 4));
+}
+
+// --- The state.
+
+void hosted_group::apply() {
+    constexpr std::size_t bytes_a_turn = 1024UL * 1024;
+    const entry_log& log = core_->log();
+    if (is_restoring_ || !failure_.empty() || state_.index() == log.applied()) {
+        return;
+    }
+    try {
+        const std::uint64_t enough = applied_bytes_ + bytes_a_turn;
+        while (state_.index() < log.applied() && applied_bytes_ < enough) {
+            apply(state_.index().next());
+        }
+    } catch (const std::exception& e) {
+        stop_applying(e.what());
+    }
+    skipped_.erase(skipped_.begin(), skipped_.upper_bound(log.base()));
+    changed_.set();
+}
+
+void hosted_group::apply(log_index index) {
+    const entry& next = core_->log().at(index);
+    applied_bytes_ += next.cost();
+    std::optional<outcome> found = state_.apply(index, next);
+    if (next.kind == command_entry && (!found || found->index != index)) {
+        skipped_.insert(index);
+    }
+    if (found) {
+        proposals_.applied(std::move(*found));
+    } else if (next.kind == begin_session_entry) {
+        proposals_.session_begun(crdt::byte_reader(next.data.bytes()).read_fixed64());
+    } else if (next.kind == save_entry) {
+        host_->save_with_all();
+    } else if (next.kind == state_report_entry) {
+        compare(state_report::decode(next.data.bytes()));
+    } else if (next.kind < first_group_kind) {
+        for (const group_event& each : history_.add(core_->log(), index)) {
+            if (index > logged_until_) {
+                with_.loop.log(net::log_level::info, raft_component, each.cause ? "leader" : "members",
+                               "group " + name_ + ": " + each.text);
+            }
+        }
+    }
+}
+
+bool hosted_group::has_executed(log_index index) const {
+    return core_->log().at(index).kind == command_entry && !skipped_.contains(index);
+}
+
+void hosted_group::compare(const state_report& next) {
+    for (const member_id& each : comparison_.add(next, core_->log().members())) {
+        with_.loop.log(net::log_level::error, raft_component, "state",
+                       "group " + name_ + ": the state of node " + std::to_string(each.node) +
+                           " after entry " + std::to_string(next.at.value) +
+                           " differs from that of the majority");
+        if (each == core_->self()) {
+            doubt = "its state of group " + name_ + " differs from that of the majority";
+        }
+    }
+}
+
+snapshot_point hosted_group::point() const {
+    const entry_log& log = core_->log();
+    return state_.index() == log.snapshot().index ? log.snapshot() : log.point_at(state_.index());
+}
+
+void hosted_group::set_restoring(bool is_restoring) {
+    is_restoring_ = is_restoring;
+    core_->set_restoring(is_restoring);
+    // The outcomes of operations may have gone into the snapshot. Their next copies bring them back.
+    proposals_.retry();
+    changed_.set();
+    wake();
+}
+
+void hosted_group::stop_applying(const std::string& why) {
+    if (failure_.empty()) {
+        failure_ = why;
+        with_.loop.log(net::log_level::error, raft_component, "stopped",
+                       "group " + name_ + " applies no further entries here: " + why);
+        end_requests(why);
+    }
+}
+
+group_status hosted_group::status() const {
+    group_status now;
+    now.name = name_;
+    now.self = with_.self;
+    now.is_running = is_running();
+    now.failure = failure_;
+    now.events = history_.events();
+    now.counters = counters;
+    if (!is_running()) {
+        return now;
+    }
+    const entry_log& log = core_->log();
+    now.role = core_->role();
+    now.leader = core_->leader();
+    now.term = core_->vote().term;
+    now.last = log.last();
+    now.last_term = log.last_term();
+    now.durable = log.durable();
+    now.committed = log.committed();
+    now.applied = applied();
+    now.snapshot = log.snapshot().index;
+    now.members = log.members();
+    if (core_->leading() != nullptr) {
+        for (const replica_progress& each : core_->leading()->peers()) {
+            now.followers.push_back({each.id, each.state(), each.matched()});
+        }
+    }
+    return now;
+}
+
+} // namespace phoenix::replication::raft

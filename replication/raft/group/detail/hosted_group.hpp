@@ -1,0 +1,218 @@
+// One member of a Raft group in this process: consensus, the applied state, and the coroutines that wait for them.
+//
+// It lives as long as its raft_service, and does no I/O. While the service runs, a group_host passes messages to it, and
+// does the work in the output of tick().
+#pragma once
+
+#include <phoenix/net/event.hpp>
+#include <phoenix/net/semaphore.hpp>
+#include <phoenix/net/task.hpp>
+#include <phoenix/net/time.hpp>
+#include <phoenix/replication/raft/core/consensus.hpp>
+#include <phoenix/replication/raft/group/detail/applied_state.hpp>
+#include <phoenix/replication/raft/group/detail/group_history.hpp>
+#include <phoenix/replication/raft/group/detail/proposal_queue.hpp>
+#include <phoenix/replication/raft/group/detail/read_queue.hpp>
+#include <phoenix/replication/raft/group/detail/service_context.hpp>
+#include <phoenix/replication/raft/group/detail/state_comparison.hpp>
+#include <phoenix/replication/raft/group/group_status.hpp>
+
+#include <cstddef>
+#include <cstdint>
+#include <exception>
+#include <functional>
+#include <map>
+#include <memory>
+#include <optional>
+#include <set>
+#include <span>
+#include <string>
+#include <vector>
+
+namespace phoenix::replication::raft {
+
+/// A request to found a group. It is shared, since the caller and the host can each end first.
+struct founding_request {
+    /// The path of a backup, or empty.
+    std::string backup;
+    bool is_done = false;
+    std::exception_ptr failure;
+};
+
+class group_host {
+public:
+    /// Asks for a call of hosted_group::tick().
+    virtual void wake() = 0;
+    /// Saves the state at once, because all members do so at this entry.
+    virtual void save_with_all() = 0;
+    virtual void found(std::shared_ptr<founding_request> request) = 0;
+
+protected:
+    ~group_host() = default;
+};
+
+class hosted_group {
+public:
+    /// Returns a sentence about what a wait is waiting for, or an empty string when it is over.
+    using obstacle = std::function<std::string()>;
+
+    /// `with` and `machine` must outlive the group.
+    hosted_group(service_context& with, std::string name, state_machine& machine);
+
+    [[nodiscard]] const std::string& name() const noexcept { return name_; }
+
+    /// Identifies the group on the wire and on disk.
+    [[nodiscard]] std::uint64_t id() const noexcept { return id_; }
+
+    [[nodiscard]] service_context& context() const noexcept { return with_; }
+
+    // --- Starting and stopping.
+
+    /// Begins to take part, also after stop(). If there is a snapshot, the host must restore it next.
+    void start(group_host& host, saved_state before);
+
+    /// Stops taking part, and ends all requests with this reason.
+    void stop(const std::string& why);
+
+    /// Like stop(), but also refuses all later requests.
+    void close(const std::string& why);
+
+    [[nodiscard]] bool is_running() const noexcept { return host_ != nullptr; }
+
+    /// Precondition: is_running().
+    [[nodiscard]] group_host& host() const noexcept { return *host_; }
+
+    /// Precondition: start() was called.
+    [[nodiscard]] consensus& core() noexcept { return *core_; }
+
+    /// Asks for a call of tick(), if the group is running.
+    void wake();
+
+    /// Ends this process's session, and hands over if this member is the leader.
+    void prepare_stop();
+
+    // --- Messages.
+
+    void step(const message& received);
+
+    /// Reports that messages to and from a node may have been lost.
+    void reset_peer(std::uint64_t node);
+
+    /// Applies entries, and returns the messages and writes that are due. The result is valid until the next call.
+    output& tick();
+
+    [[nodiscard]] net::monotonic_time next_tick() const;
+
+    // --- The state.
+
+    /// The last entry in the state; 0 while the state is incomplete.
+    [[nodiscard]] log_index applied() const noexcept { return is_restoring_ ? log_index() : state_.index(); }
+
+    /// The total entry::cost() of all entries that this process has applied.
+    [[nodiscard]] std::uint64_t applied_bytes() const noexcept { return applied_bytes_; }
+
+    /// True if the state machine has executed a command at this index. Precondition: the entry is in the log, and applied.
+    [[nodiscard]] bool has_executed(log_index index) const;
+
+    [[nodiscard]] applied_state& state() noexcept { return state_; }
+
+    /// Returns the position of the state in the log. Precondition: !is_restoring().
+    [[nodiscard]] snapshot_point point() const;
+
+    /// While this is set, the state is incomplete: no entry is applied, no read ends, and the member does not campaign.
+    void set_restoring(bool is_restoring);
+
+    [[nodiscard]] bool is_restoring() const noexcept { return is_restoring_; }
+
+    /// Applies no further entry, for this reason.
+    void stop_applying(const std::string& why);
+
+    /// The reason why no further entry is applied; empty if all is well.
+    [[nodiscard]] const std::string& failure() const noexcept { return failure_; }
+
+    /// The reason why this member must drop its data and join again; empty if all is well.
+    std::string doubt;
+    group_counters counters;
+    /// Lets one backup run at a time.
+    net::semaphore backups{1};
+
+    // --- Requests.
+
+    /// See group::propose().
+    [[nodiscard]] net::task<outcome> run(entry_kind kind, std::vector<std::byte> data,
+                                         net::nanoseconds timeout);
+
+    /// See group::catch_up().
+    [[nodiscard]] net::task<> catch_up(net::nanoseconds timeout);
+
+    /// Waits until the entry with this index was applied. Throws errc::unavailable if it never will be.
+    [[nodiscard]] net::task<> until_applied(log_index index);
+
+    /// Waits until the group is running, and `reason` returns an empty string. Calls it after each applied entry, and at
+    /// short intervals. After the timeout, throws errc::unavailable with `action` and the last reason.
+    [[nodiscard]] net::task<> wait_while(obstacle reason, std::string action, net::nanoseconds timeout);
+
+    /// Asks the leader to change the members. `*refused` is set if it refuses.
+    void request_change(configuration wanted, const std::shared_ptr<std::optional<refusal>>& refused);
+
+    /// Returns the probable reason why a request makes no progress, such as "no answer from node 2, 3".
+    [[nodiscard]] std::string diagnose() const;
+
+    /// How long this member has been running.
+    [[nodiscard]] net::nanoseconds uptime() const noexcept { return with_.loop.now() - started_at_; }
+
+    [[nodiscard]] group_status status() const;
+
+private:
+    void notice_leader();
+    void take_answers();
+    void apply();
+    void apply(log_index index);
+    void compare(const state_report& next);
+    /// When the leader must next commit the time; no_deadline if the state does not need it.
+    [[nodiscard]] net::monotonic_time time_due() const;
+    /// True if requests can be passed to a leader.
+    [[nodiscard]] bool can_submit() const noexcept;
+    /// Ends requests that cannot succeed, because too few nodes answer.
+    void give_up_without_quorum();
+    void end_requests(const std::string& why);
+    [[nodiscard]] bool hears(const member_id& who) const;
+    [[noreturn]] void throw_unavailable(const std::string& action, const std::string& why) const;
+
+    service_context& with_;
+    const raft_options& options_;
+    const std::string name_;
+    const std::uint64_t id_;
+
+    group_host* host_ = nullptr;
+    net::monotonic_time started_at_;
+    std::optional<consensus> core_;
+    output out_;
+    /// The term of the last leader that this member has known.
+    term led_term_;
+    member_id leader_seen_;
+    std::map<member_id, net::monotonic_time> heard_at_;
+    /// The leader commits the time at most this often.
+    net::monotonic_time time_allowed_;
+
+    applied_state state_;
+    bool is_restoring_ = false;
+    std::string failure_;
+    std::uint64_t applied_bytes_ = 0;
+    /// Commands in the log that had no effect: repeated, settled by a fence, or without a session.
+    std::set<log_index> skipped_;
+    state_comparison comparison_;
+    group_history history_;
+    /// Events up to this entry were logged by a former process.
+    log_index logged_until_;
+
+    proposal_queue proposals_;
+    read_queue reads_;
+    /// The id of the latest request_change(), and the receiver of its refusal.
+    std::uint64_t change_id_ = 0;
+    std::weak_ptr<std::optional<refusal>> change_refused_;
+    /// Set whenever a waiting coroutine should look at the group again. Waiters reset it.
+    net::event changed_;
+};
+
+} // namespace phoenix::replication::raft

@@ -1,0 +1,169 @@
+// The part of hosted_group in which the coroutines of users wait.
+#include <phoenix/net/event_timer.hpp>
+#include <phoenix/replication/core/error.hpp>
+#include <phoenix/replication/core/scope_exit.hpp>
+#include <phoenix/replication/raft/group/detail/hosted_group.hpp>
+#include <phoenix/replication/raft/group/group.hpp>
+
+#include <algorithm>
+#include <utility>
+
+namespace phoenix::replication::raft {
+
+net::task<outcome> hosted_group::run(entry_kind kind, std::vector<std::byte> data, net::nanoseconds timeout) {
+    waiting_operation own(kind, std::move(data), with_.loop.now());
+    if (own.data.size() > command_bytes_max) {
+        own.result = own.abandoned("expected a command of at most " + std::to_string(command_bytes_max) +
+                                   " bytes, found " + std::to_string(own.data.size()));
+    } else if (!failure_.empty()) {
+        own.result = own.abandoned(failure_);
+    } else {
+        proposals_.add(own);
+        const scope_exit guard([this, &own] {
+            proposals_.remove(own);
+            wake();
+        });
+        wake();
+        net::event_timer timer(with_.loop, own.done);
+        timer.set(net::later(own.began, timeout));
+        co_await own.done.wait();
+        if (!own.result) {
+            own.result = own.abandoned("timed out: " + diagnose());
+        }
+    }
+    const outcome_kind ended = own.result->kind;
+    ++(ended == outcome_kind::committed  ? counters.committed
+       : ended == outcome_kind::rejected ? counters.rejected
+                                         : counters.unknown);
+    co_return std::move(*own.result);
+}
+
+net::task<> hosted_group::catch_up(net::nanoseconds timeout) {
+    ++counters.reads;
+    const read_queue::handle own = reads_.add(with_.loop.now());
+    const scope_exit guard([this, own] { reads_.remove(own); });
+    const net::monotonic_time deadline = net::later(own->began, timeout);
+    net::event_timer timer(with_.loop, own->done);
+    timer.set(deadline);
+    own->failure = failure_;
+    wake();
+    // A snapshot can begin to replace the state after `done` was set, so the condition is checked again.
+    while (own->failure.empty() && (own->index == log_index() || own->index > applied())) {
+        if (with_.loop.now() >= deadline) {
+            own->failure = "timed out: " + diagnose();
+            break;
+        }
+        own->done.reset();
+        co_await own->done.wait();
+    }
+    if (!own->failure.empty()) {
+        ++counters.failed_reads;
+        throw_unavailable("reading", own->failure);
+    }
+}
+
+net::task<> hosted_group::until_applied(log_index index) {
+    while (!is_running() || applied() < index) {
+        if (!failure_.empty()) {
+            throw_unavailable("waiting for entry " + std::to_string(index.value) + " of", failure_);
+        }
+        changed_.reset();
+        co_await changed_.wait();
+    }
+}
+
+net::task<> hosted_group::wait_while(obstacle reason, std::string action, net::nanoseconds timeout) {
+    const net::monotonic_time deadline = net::later(with_.loop.now(), timeout);
+    net::event_timer timer(with_.loop, changed_);
+    for (;;) {
+        const std::string why = !failure_.empty() ? failure_ : is_running() ? reason() : diagnose();
+        if (why.empty()) {
+            co_return;
+        }
+        if (!failure_.empty() || with_.loop.now() >= deadline) {
+            throw_unavailable(action, why);
+        }
+        timer.set(std::min(deadline, net::later(with_.loop.now(), options_.heartbeat_interval / 4)));
+        changed_.reset();
+        co_await changed_.wait();
+    }
+}
+
+void hosted_group::request_change(configuration wanted,
+                                  const std::shared_ptr<std::optional<refusal>>& refused) {
+    // The ids of proposals are in the lower half of the range.
+    change_id_ = with_.loop.random() | std::uint64_t{3} << 62;
+    change_refused_ = refused;
+    core_->change(with_.loop.now(), change_id_, std::move(wanted));
+    wake();
+}
+
+// --- Requests that cannot succeed.
+
+bool hosted_group::hears(const member_id& who) const {
+    const auto heard = heard_at_.find(who);
+    return who == core_->self() ||
+           (heard != heard_at_.end() && with_.loop.now() - heard->second < 2 * options_.election_timeout);
+}
+
+std::string hosted_group::diagnose() const {
+    if (!is_running()) {
+        return "this node is still starting";
+    }
+    const configuration& members = core_->log().members();
+    if (members.voters.empty()) {
+        return "the group was not founded yet, or this node was not added to it";
+    }
+    if (!members.has(core_->self())) {
+        return "this node is not a member of the group";
+    }
+    if (is_restoring_) {
+        return "this node is restoring a snapshot";
+    }
+    if (core_->leader() && core_->leading() == nullptr) {
+        return "the leader, node " + std::to_string(core_->leader().node) + ", or a disk is too slow";
+    }
+    std::string missing;
+    for (const member& each : members.all()) {
+        // Learners get no messages from other followers, so they can judge only by their links.
+        const bool answers = members.is_voter(core_->self()) ? hears(each.id) : with_.links.reaches(each.id);
+        if (members.is_voter(each.id) && !answers) {
+            missing += (missing.empty() ? "no answer from node " : ", ") + std::to_string(each.id.node);
+        }
+    }
+    if (!missing.empty()) {
+        return missing;
+    }
+    return core_->leader() ? "the disks of the members are too slow" : "the group has no leader yet";
+}
+
+void hosted_group::give_up_without_quorum() {
+    if (can_submit()) {
+        return;
+    }
+    const configuration& members = core_->log().members();
+    const bool is_voter = members.is_voter(core_->self());
+    const bool expects_leader = members.has_quorum(
+        [&](const member_id& id) { return is_voter ? hears(id) : with_.links.reaches(id); });
+    // A node with a new directory becomes a member soon if a leader already sends it the log.
+    const bool may_be_member = members.has(core_->self()) || core_->leader();
+    const net::monotonic_time began = with_.loop.now() - 2 * options_.election_timeout;
+    if ((expects_leader && may_be_member) || std::min(proposals_.oldest(), reads_.oldest()) > began) {
+        return;
+    }
+    const std::string reason = (members.has(core_->self()) ? "the group has no quorum: " : "") + diagnose();
+    proposals_.give_up(began, reason);
+    reads_.give_up(began, reason);
+}
+
+void hosted_group::end_requests(const std::string& why) {
+    proposals_.give_up(net::no_deadline, why);
+    reads_.give_up(net::no_deadline, why);
+    changed_.set();
+}
+
+void hosted_group::throw_unavailable(const std::string& action, const std::string& why) const {
+    throw_error(errc::unavailable, action + " group " + name_ + ": " + why);
+}
+
+} // namespace phoenix::replication::raft

@@ -1,0 +1,211 @@
+#include <phoenix/replication/raft/group/detail/member_changes.hpp>
+
+#include <phoenix/replication/core/error.hpp>
+
+#include <algorithm>
+#include <chrono>
+#include <functional>
+#include <memory>
+#include <optional>
+#include <utility>
+
+namespace phoenix::replication::raft {
+
+namespace {
+
+[[noreturn]] void refuse_request(const hosted_group& group, const std::string& action,
+                                 const std::string& why) {
+    throw_error(errc::invalid_request, action + " group " + group.name() + ": " + why);
+}
+
+/// Edits the members, and returns the reason if that is not possible yet.
+using member_edit = std::function<std::string(configuration&)>;
+
+/// Requests a change until the members are as wanted.
+class change_attempts {
+public:
+    change_attempts(hosted_group& group, std::string action, member_edit edit)
+        : group_(group), action_(std::move(action)), edit_(std::move(edit)) {}
+
+    /// A hosted_group::obstacle.
+    std::string operator()() {
+        const entry_log& log = group_.core().log();
+        const std::optional<refusal> why = std::exchange(*refused_, std::nullopt);
+        if (why == refusal::invalid_members) {
+            refuse_request(group_, action_,
+                           "expected from 1 to " + std::to_string(configuration::members_max) +
+                               " voters, and at most as many learners");
+        }
+        if (why == refusal::no_new_quorum) {
+            refuse_request(group_, action_, std::string(to_text(*why)));
+        }
+        if (log.committed() < log.members_since() || log.members().is_joint()) {
+            return "a change of the members is not complete: " + group_.diagnose();
+        }
+        configuration wanted = log.members();
+        std::string obstacle = edit_(wanted);
+        if (wanted == log.members()) {
+            return obstacle;
+        }
+        const service_context& with = group_.context();
+        if (why || with.loop.now() >= retry_at_) {
+            group_.request_change(std::move(wanted), refused_);
+            retry_at_ = net::later(with.loop.now(), with.options.group.election_timeout);
+        }
+        return "the leader has not made the change: " + group_.diagnose();
+    }
+
+private:
+    hosted_group& group_;
+    std::string action_;
+    member_edit edit_;
+    std::shared_ptr<std::optional<refusal>> refused_ = std::make_shared<std::optional<refusal>>();
+    net::monotonic_time retry_at_;
+};
+
+[[nodiscard]] net::task<> change_members(hosted_group* group, std::string action, member_edit edit,
+                                         net::nanoseconds timeout) {
+    const net::monotonic_time deadline = net::later(group->context().loop.now(), timeout);
+    // Without this, an outdated list of members could look as if the change had been made.
+    co_await group->catch_up(timeout);
+    const hosted_group::obstacle attempts = change_attempts(*group, action, std::move(edit));
+    co_await group->wait_while(attempts, action, deadline - group->context().loop.now());
+}
+
+/// The member_edit that adds a node.
+[[nodiscard]] std::string add_node(configuration& to, const service_context& with, member added, bool votes) {
+    const std::uint64_t node = added.id.node;
+    const member* const voter = find_node(to.voters, node);
+    const member* const learner = find_node(to.learners, node);
+    if (const member* const present = learner != nullptr ? learner : voter) {
+        added.id = present->id;
+    } else if (const codec::raft_hello* const greeting = with.links.greeting_of(node)) {
+        added.id.disk = greeting->disk;
+    } else {
+        return "node " + std::to_string(node) + " is not linked, or has no Raft service";
+    }
+    if (votes && learner == nullptr && voter != nullptr) {
+        place_member(to.voters, added);
+        return {};
+    }
+    added.is_joining = votes;
+    place_member(to.learners, added);
+    if (votes) {
+        return "node " + std::to_string(node) + " becomes a voter once it has received the state";
+    }
+    remove_node(to.voters, node);
+    return {};
+}
+
+} // namespace
+
+net::task<> found_group(hosted_group* group, std::string backup) {
+    const auto request = std::make_shared<founding_request>();
+    request->backup = std::move(backup);
+    bool has_asked = false;
+    const hosted_group::obstacle founding = [&]() -> std::string {
+        if (!std::exchange(has_asked, true)) {
+            group->host().found(request);
+        }
+        if (request->failure) {
+            std::rethrow_exception(request->failure);
+        }
+        return request->is_done ? "" : "the group is not on the disk yet";
+    };
+    co_await group->wait_while(founding, "founding", net::nanoseconds::max());
+}
+
+net::task<> add_to_group(hosted_group* group, std::uint64_t node, bool votes, std::uint32_t priority,
+                         net::nanoseconds timeout) {
+    const auto edit = [group, node, votes, priority](configuration& members) {
+        return add_node(members, group->context(), {{node, 0}, priority}, votes);
+    };
+    return change_members(group, "adding node " + std::to_string(node) + " to", edit, timeout);
+}
+
+net::task<> remove_from_group(hosted_group* group, std::uint64_t node, net::nanoseconds timeout) {
+    const auto edit = [node](configuration& members) {
+        remove_node(members.voters, node);
+        remove_node(members.learners, node);
+        return std::string();
+    };
+    return change_members(group, "removing node " + std::to_string(node) + " from", edit, timeout);
+}
+
+net::task<> transfer_leadership(hosted_group* group, std::uint64_t node, net::nanoseconds timeout) {
+    const service_context& with = group->context();
+    const std::string action = "making node " + std::to_string(node) + " the leader of";
+    const net::monotonic_time deadline = net::later(with.loop.now(), timeout);
+    co_await group->catch_up(timeout);
+    bool has_asked = false;
+    const hosted_group::obstacle asking = [&]() -> std::string {
+        if (group->core().leader().node == node) {
+            return {};
+        }
+        if (find_node(group->core().log().members().voters, node) == nullptr) {
+            refuse_request(*group, action, "it is not a voter");
+        }
+        // The leader takes no proposals during an attempt, so a node that does not answer gets only one.
+        if (!std::exchange(has_asked, true)) {
+            group->core().transfer(with.loop.now(), node);
+            group->wake();
+        }
+        return "the node did not take over";
+    };
+    co_await group->wait_while(asking, action,
+                               std::min(deadline - with.loop.now(), 4 * with.options.group.election_timeout));
+}
+
+void recover_alone(hosted_group& group) {
+    constexpr net::nanoseconds linking_max = std::chrono::seconds(5);
+    const std::string action = "recovering";
+    if (!group.is_running() || group.is_restoring() || group.uptime() < linking_max) {
+        refuse_request(group, action,
+                       "this node has just started, and may not be linked to the others yet: try again in a "
+                       "few seconds");
+    }
+    const service_context& with = group.context();
+    const configuration& members = group.core().log().members();
+    // The disk id of this node may differ, since its directory may be a copy.
+    if (find_node(members.all(), with.self.node) == nullptr) {
+        refuse_request(group, action, "this node has no data of the group");
+    }
+    if (members.has_quorum([&](const member_id& id) { return id == with.self || with.links.reaches(id); })) {
+        refuse_request(group, action,
+                       "a majority of the members is linked, so the group can go on by itself");
+    }
+    if (const member_id leader = group.core().leader();
+        leader && leader != with.self && with.links.reaches(leader)) {
+        refuse_request(group, action, "node " + std::to_string(leader.node) + " still leads the group");
+    }
+    with.loop.log(net::log_level::warning, raft_component, "recovered",
+                  "group " + group.name() +
+                      ": this node goes on alone, as an operator has asked: " + group.diagnose());
+    group.core().recover(with.loop.now(), with.loop.random() | 1);
+    group.wake();
+}
+
+bool replace_lost_member(hosted_group& group) {
+    if (group.core().leading() == nullptr) {
+        return false;
+    }
+    const service_context& with = group.context();
+    const entry_log& log = group.core().log();
+    const configuration& members = log.members();
+    for (const std::vector<member>* const list : {&members.voters, &members.learners}) {
+        for (const member& each : *list) {
+            const codec::raft_hello* const greeting = with.links.greeting_of(each.id.node);
+            if (greeting == nullptr || members.has({each.id.node, greeting->disk})) {
+                continue;
+            }
+            configuration wanted = members;
+            const bool votes = list == &members.voters || each.is_joining;
+            place_member(wanted.learners, {{each.id.node, greeting->disk}, each.priority, votes});
+            group.core().change(with.loop.now(), 0, std::move(wanted));
+            return true;
+        }
+    }
+    return false;
+}
+
+} // namespace phoenix::replication::raft

@@ -1,0 +1,106 @@
+#include <phoenix/replication/raft/group/detail/peer_links.hpp>
+
+#include <phoenix/replication/raft/group/detail/wire.hpp>
+
+#include <algorithm>
+
+namespace phoenix::replication::raft {
+
+std::optional<std::uint64_t> peer_links::node_of(link_id link) const noexcept {
+    const auto found = std::ranges::find(peers_, link, &peer::link);
+    return found != peers_.end() ? std::optional(found->process.node) : std::nullopt;
+}
+
+std::optional<std::uint64_t> peer_links::remove(link_id link) noexcept {
+    const std::optional<std::uint64_t> node = node_of(link);
+    std::erase_if(peers_, [link](const peer& each) { return each.link == link; });
+    return node;
+}
+
+void peer_links::set_greeting(link_id link, const codec::raft_hello& greeting) noexcept {
+    std::ranges::find(peers_, link, &peer::link)->theirs = greeting;
+}
+
+std::optional<std::size_t> peer_links::place_of(std::uint64_t node) const noexcept {
+    // The handshake with a process that has ended meanwhile can complete after the one with its successor.
+    std::optional<std::size_t> best;
+    for (std::size_t at = 0; at < peers_.size(); ++at) {
+        const crdt::replica_id& process = peers_[at].process;
+        if (process.node == node && (!best || process.incarnation >= peers_[*best].process.incarnation)) {
+            best = at;
+        }
+    }
+    return best;
+}
+
+const codec::raft_hello* peer_links::greeting_of(std::uint64_t node) const noexcept {
+    const std::optional<std::size_t> place = place_of(node);
+    return place && peers_[*place].theirs.disk != 0 ? &peers_[*place].theirs : nullptr;
+}
+
+bool peer_links::reaches(const member_id& who) const noexcept {
+    const codec::raft_hello* const greeting = greeting_of(who.node);
+    return greeting != nullptr && greeting->disk == who.disk;
+}
+
+void peer_links::announce(const codec::raft_hello& own) {
+    own_ = own;
+    request_tick_();
+}
+
+void peer_links::send_doubt(const member_id& who) {
+    codec::raft_hello doubting = own_;
+    doubting.doubted = who.disk;
+    send(who.node, codec::encode(doubting));
+}
+
+void peer_links::send(std::uint64_t group, std::uint64_t founding, std::vector<message>& messages) {
+    for (message& each : messages) {
+        if (reaches(each.to)) {
+            peers_[*place_of(each.to.node)].messages.push_back({group, founding, std::move(each)});
+        }
+    }
+    messages.clear();
+}
+
+void peer_links::send(std::uint64_t node, codec::frame frame) {
+    if (const std::optional<std::size_t> place = place_of(node)) {
+        peers_[*place].frames.push_back(std::move(frame));
+        request_tick_();
+    }
+}
+
+void peer_links::flush(protocol_output& out) {
+    for (peer& each : peers_) {
+        if (each.ours != own_) {
+            each.ours = own_;
+            out.send(each.link, codec::encode(own_));
+        }
+        if (!each.messages.empty()) {
+            flush_messages(each, out);
+        }
+        for (codec::frame& frame : each.frames) {
+            out.send(each.link, std::move(frame));
+        }
+        each.frames.clear();
+    }
+}
+
+void peer_links::flush_messages(peer& to, protocol_output& out) {
+    constexpr std::size_t frame_bytes_wanted = 256UL * 1024;
+    codec::raft_steps steps;
+    std::size_t bytes = 0;
+    for (const group_message& each : to.messages) {
+        const std::size_t size = bytes_of(each.content);
+        if (bytes > 0 && bytes + size > frame_bytes_wanted) {
+            out.send(to.link, codec::encode(std::exchange(steps, {})));
+            bytes = 0;
+        }
+        add_step(steps, each.group, each.founding, each.content);
+        bytes += size;
+    }
+    out.send(to.link, codec::encode(steps));
+    to.messages.clear();
+}
+
+} // namespace phoenix::replication::raft

@@ -1,0 +1,82 @@
+// The links that carry the messages of Raft groups. If a node has several, the one to its latest process is used.
+//
+// Nodes greet each other with the ids of their directories. Messages are sent only to the member that has greeted, and
+// those of all groups travel in the same frames.
+#pragma once
+
+#include <phoenix/codec/raft_messages.hpp>
+#include <phoenix/replication/core/protocol.hpp>
+#include <phoenix/replication/raft/core/message.hpp>
+
+#include <cstdint>
+#include <functional>
+#include <optional>
+#include <utility>
+#include <vector>
+
+namespace phoenix::replication::raft {
+
+class peer_links {
+public:
+    explicit peer_links(std::function<void()> request_tick) noexcept
+        : request_tick_(std::move(request_tick)) {}
+
+    void add(link_id link, const crdt::replica_id& process) { peers_.push_back({link, process}); }
+
+    /// Removes a link, and returns its node. Returns nothing if the link is unknown.
+    std::optional<std::uint64_t> remove(link_id link) noexcept;
+
+    /// Returns nothing if the link is unknown.
+    [[nodiscard]] std::optional<std::uint64_t> node_of(link_id link) const noexcept;
+
+    /// Precondition: the link is known.
+    void set_greeting(link_id link, const codec::raft_hello& greeting) noexcept;
+
+    /// Returns null unless the node is linked, and takes part in its groups.
+    [[nodiscard]] const codec::raft_hello* greeting_of(std::uint64_t node) const noexcept;
+
+    /// True if this member, and no other one on its node, is linked.
+    [[nodiscard]] bool reaches(const member_id& who) const noexcept;
+
+    /// Sets the greeting for all present and future links. The default value means that this node takes part in no group.
+    void announce(const codec::raft_hello& own);
+
+    /// Tells a member that it has lost entries, and must join again.
+    void send_doubt(const member_id& who);
+
+    /// Sends the messages of a group with the next flush(), and clears the vector. Drops those to unreachable members.
+    void send(std::uint64_t group, std::uint64_t founding, std::vector<message>& messages);
+
+    /// Sends a frame with the next flush(), if the node is linked.
+    void send(std::uint64_t node, codec::frame frame);
+
+    void flush(protocol_output& out);
+
+private:
+    struct group_message {
+        std::uint64_t group;
+        std::uint64_t founding;
+        message content;
+    };
+
+    struct peer {
+        link_id link;
+        crdt::replica_id process;
+        codec::raft_hello theirs = {};
+        /// The last greeting that was sent.
+        codec::raft_hello ours = {};
+        std::vector<group_message> messages = {};
+        std::vector<codec::frame> frames = {};
+    };
+
+    /// Returns the position in peers_ of the link that is used for a node; nothing if there is none.
+    [[nodiscard]] std::optional<std::size_t> place_of(std::uint64_t node) const noexcept;
+    static void flush_messages(peer& to, protocol_output& out);
+
+    const std::function<void()> request_tick_;
+    codec::raft_hello own_;
+    /// Oldest first.
+    std::vector<peer> peers_;
+};
+
+} // namespace phoenix::replication::raft

@@ -1,0 +1,177 @@
+#include <phoenix/replication/raft/group/detail/proposal_queue.hpp>
+
+#include <algorithm>
+#include <utility>
+
+namespace phoenix::replication::raft {
+
+proposal_queue::proposal_queue(net::loop& owner, const raft_options& how)
+    : loop_(owner), options_(how), proposal_base_(owner.random() / 2) {
+    choose_session();
+}
+
+void proposal_queue::choose_session() {
+    session_ = loop_.random() | 1;
+    is_open_ = false;
+    session_due_ = {};
+}
+
+void proposal_queue::add(waiting_operation& added) {
+    added.id = {session_, ++last_number_};
+    waiting_.emplace_hint(waiting_.end(), last_number_, &added);
+}
+
+void proposal_queue::remove(waiting_operation& gone) {
+    waiting_.erase(gone.id.number);
+    const bool is_unknown = !gone.result || gone.result->kind == outcome_kind::unknown;
+    if (is_unknown && gone.copies > 0) {
+        add(fences_.try_emplace(last_number_ + 1, gone.id, loop_.now()).first->second.operation);
+    }
+}
+
+std::uint64_t proposal_queue::settled_before() const noexcept {
+    std::uint64_t lowest = waiting_.empty() ? last_number_ + 1 : waiting_.begin()->first;
+    for (const auto& [number, each] : fences_) {
+        lowest = std::min(lowest, each.settles);
+    }
+    return lowest;
+}
+
+// --- Proposing.
+
+void proposal_queue::submit(consensus& to) {
+    const net::monotonic_time now = loop_.now();
+    if (now < next_due()) {
+        return;
+    }
+    if (!is_open_) {
+        propose_session(begin_session_entry, to);
+        session_due_ = net::later(now, 2 * options_.election_timeout);
+        return;
+    }
+    if (now >= retry_due_) {
+        submitted_ = 0;
+        retry_due_ = net::no_deadline;
+    }
+    const std::uint64_t settled = settled_before();
+    for (auto next = waiting_.upper_bound(submitted_); next != waiting_.end(); ++next) {
+        waiting_operation& each = *next->second;
+        if (each.result) {
+            continue; // it may have been reported as rejected
+        }
+        if (now >= each.due) {
+            propose(each, settled, to);
+        }
+        retry_due_ = std::min(retry_due_, each.due);
+    }
+    submitted_ = last_number_;
+}
+
+void proposal_queue::propose(waiting_operation& which, std::uint64_t settled, consensus& to) {
+    const net::monotonic_time now = loop_.now();
+    if (which.copies++ == 0) {
+        which.id.session = session_;
+    }
+    const std::vector<std::byte> data = operation{which.id, settled, which.data}.encode();
+    to.propose(now, {proposal_base_ + which.id.number, which.kind, shared_bytes::copy_of(data)});
+    // A message to another node can get lost, so the proposal is repeated after a pause. The pause grows, since a
+    // needless copy does no harm, but costs time.
+    const unsigned doublings = std::min(which.copies, 6U);
+    which.due = to.leading() != nullptr ? net::no_deadline
+                                        : net::later(now, (1U << doublings) * 2 * options_.election_timeout);
+}
+
+void proposal_queue::propose_session(entry_kind kind, consensus& to) {
+    crdt::byte_writer data;
+    data.write_fixed64(session_);
+    to.propose(loop_.now(), {proposal_base_, kind, shared_bytes::copy_of(data.bytes())});
+}
+
+void proposal_queue::end_session(consensus& to) {
+    if (is_open_ && waiting_.empty()) {
+        propose_session(end_session_entry, to);
+        choose_session();
+    }
+}
+
+void proposal_queue::set_due(waiting_operation& which, net::monotonic_time due) noexcept {
+    which.due = due;
+    retry_due_ = std::min(retry_due_, due);
+}
+
+void proposal_queue::retry() noexcept {
+    session_due_ = {};
+    for (const auto& [number, each] : waiting_) {
+        set_due(*each, loop_.now());
+    }
+}
+
+// --- Outcomes.
+
+void proposal_queue::refused(const proposal_refused& which) {
+    const bool is_busy = which.why == refusal::too_much;
+    const net::monotonic_time due =
+        net::later(loop_.now(), is_busy ? options_.heartbeat_interval : options_.heartbeat_interval / 4);
+    if (which.id == proposal_base_) {
+        session_due_ = std::min(session_due_, due);
+    } else if (const auto found = waiting_.find(which.id - proposal_base_); found != waiting_.end()) {
+        set_due(*found->second, due);
+        --found->second->copies;
+    }
+}
+
+void proposal_queue::applied(outcome found) {
+    const auto place = waiting_.find(found.id.number);
+    if (place == waiting_.end() || place->second->id != found.id) {
+        return;
+    }
+    waiting_operation& own = *place->second;
+    if (found.kind == outcome_kind::expired) {
+        // The group has ended the session to make room for others.
+        if (found.id.session == session_) {
+            choose_session();
+        }
+        if (own.copies == 1 && !own.result) {
+            // The only copy had no effect, so the operation can be proposed in the new session.
+            own.copies = 0;
+            set_due(own, loop_.now());
+            return;
+        }
+    }
+    if (const auto fence = fences_.find(own.id.number); fence != fences_.end()) {
+        waiting_.erase(place);
+        fences_.erase(fence);
+        return;
+    }
+    if (!own.result || own.result->kind == outcome_kind::unknown) {
+        own.result = std::move(found);
+        own.done.set();
+    }
+}
+
+void proposal_queue::give_up(net::monotonic_time began, const std::string& reason) {
+    for (const auto& [number, each] : waiting_) {
+        if (!each->result && each->began <= began && !fences_.contains(number)) {
+            each->result = each->abandoned(reason);
+            each->done.set();
+        }
+    }
+}
+
+net::monotonic_time proposal_queue::next_due() const noexcept {
+    if (waiting_.empty()) {
+        return net::no_deadline;
+    }
+    if (!is_open_) {
+        return session_due_;
+    }
+    return submitted_ < last_number_ ? net::monotonic_time() : retry_due_;
+}
+
+net::monotonic_time proposal_queue::oldest() const noexcept {
+    const auto first = std::ranges::find_if(
+        waiting_, [this](const auto& each) { return !each.second->result && !fences_.contains(each.first); });
+    return first == waiting_.end() ? net::no_deadline : first->second->began;
+}
+
+} // namespace phoenix::replication::raft

@@ -1,0 +1,128 @@
+// The operations of this process that wait for their outcome.
+//
+// Each operation is proposed again after a change of leader, or if its message may have been lost. So it is not lost
+// when a leader fails, and the session ensures that it is applied only once (applied_state.hpp).
+#pragma once
+
+#include <phoenix/net/event.hpp>
+#include <phoenix/net/loop.hpp>
+#include <phoenix/net/time.hpp>
+#include <phoenix/replication/raft/core/consensus.hpp>
+#include <phoenix/replication/raft/group/detail/applied_state.hpp>
+#include <phoenix/replication/raft/group/outcome.hpp>
+
+#include <cstddef>
+#include <cstdint>
+#include <map>
+#include <optional>
+#include <string>
+#include <utility>
+#include <vector>
+
+namespace phoenix::replication::raft {
+
+/// An operation, owned by the coroutine that waits for it.
+struct waiting_operation {
+    waiting_operation(entry_kind its_kind, std::vector<std::byte> its_data, net::monotonic_time now)
+        : kind(its_kind), data(std::move(its_data)), began(now), due(now) {}
+
+    /// Returns the outcome of this operation if it is given up now.
+    [[nodiscard]] outcome abandoned(std::string reason) const {
+        return {.kind = copies > 0 ? outcome_kind::unknown : outcome_kind::rejected,
+                .reason = std::move(reason),
+                .id = id};
+    }
+
+    const entry_kind kind;
+    const std::vector<std::byte> data;
+    const net::monotonic_time began;
+    /// The session can change while `copies` is 0.
+    operation_id id;
+    /// Copies that may be applied: those that were sent and not refused.
+    unsigned copies = 0;
+    /// When to propose it, or to propose it again.
+    net::monotonic_time due;
+    /// Set together with `result`.
+    net::event done;
+    std::optional<outcome> result;
+};
+
+class proposal_queue {
+public:
+    /// Both arguments must outlive the queue.
+    proposal_queue(net::loop& owner, const raft_options& how);
+
+    proposal_queue(const proposal_queue&) = delete;
+    proposal_queue& operator=(const proposal_queue&) = delete;
+
+    /// Numbers an operation, and proposes it with the next submit(). Call remove() before it is destroyed.
+    void add(waiting_operation& added);
+
+    /// Removes an operation. If its outcome is unknown, settles it in the background, so that the group need not keep
+    /// results for it.
+    void remove(waiting_operation& gone);
+
+    /// Proposes everything that is due.
+    void submit(consensus& to);
+
+    /// Ends the session, unless an operation still needs it.
+    void end_session(consensus& to);
+
+    /// Proposes all operations again, since their copies or their outcomes may have been lost.
+    void retry() noexcept;
+
+    void refused(const proposal_refused& which);
+
+    /// Records that the group has applied an operation. Ignores operations of other processes.
+    void applied(outcome found);
+
+    /// Records that the group has applied the beginning of a session.
+    void session_begun(std::uint64_t session) noexcept { is_open_ = is_open_ || session == session_; }
+
+    /// Ends the operations that began at or before this time.
+    void give_up(net::monotonic_time began, const std::string& reason);
+
+    /// When submit() may have something to do.
+    [[nodiscard]] net::monotonic_time next_due() const noexcept;
+
+    /// When the oldest operation that a coroutine waits for began; no_deadline if there is none.
+    [[nodiscard]] net::monotonic_time oldest() const noexcept;
+
+private:
+    /// A fence that no coroutine waits for.
+    struct background_fence {
+        background_fence(const operation_id& which, net::monotonic_time now)
+            : operation(fence_entry, encode_fence(which), now), settles(which.number) {}
+
+        waiting_operation operation;
+        const std::uint64_t settles;
+    };
+
+    [[nodiscard]] std::uint64_t settled_before() const noexcept;
+    void propose(waiting_operation& which, std::uint64_t settled, consensus& to);
+    void propose_session(entry_kind kind, consensus& to);
+    void set_due(waiting_operation& which, net::monotonic_time due) noexcept;
+    void choose_session();
+
+    net::loop& loop_;
+    const raft_options& options_;
+    /// Added to the number of an operation to get the id of its proposal. It is random, so that a late refusal for a former
+    /// process of this member matches nothing.
+    const std::uint64_t proposal_base_;
+
+    std::uint64_t session_ = 0;
+    bool is_open_ = false;
+    /// When to propose the beginning of the session again.
+    net::monotonic_time session_due_;
+
+    std::uint64_t last_number_ = 0;
+    /// By number. Includes the operations of fences_.
+    std::map<std::uint64_t, waiting_operation*> waiting_;
+    /// submit() has seen all operations up to this number, and none of them is due before retry_due_.
+    std::uint64_t submitted_ = 0;
+    net::monotonic_time retry_due_ = net::no_deadline;
+    /// By the number of the fence.
+    std::map<std::uint64_t, background_fence> fences_;
+};
+
+} // namespace phoenix::replication::raft

@@ -1,0 +1,129 @@
+#include <phoenix/replication/raft/group/detail/snapshot_receiver.hpp>
+
+#include <phoenix/net/error.hpp>
+#include <phoenix/net/file_system.hpp>
+#include <phoenix/net/sleep.hpp>
+#include <phoenix/replication/raft/log/group_file.hpp>
+
+#include <chrono>
+#include <system_error>
+#include <utility>
+
+namespace phoenix::replication::raft {
+
+void snapshot_receiver::receive(std::uint64_t node, codec::raft_snapshot part) {
+    // More than several leaders have in flight together.
+    constexpr std::size_t parts_max = 32;
+    arrived_part arrived{node, std::move(part)};
+    if (parts_.size() == parts_max) {
+        answer(arrived, 0);
+        return;
+    }
+    parts_.push_back(std::move(arrived));
+    start();
+}
+
+bool snapshot_receiver::is_obsolete() const noexcept {
+    return incoming_ != log_index() && incoming_ <= group_.core().log().committed();
+}
+
+void snapshot_receiver::drop_if_obsolete() {
+    if (is_obsolete()) {
+        start();
+    }
+}
+
+void snapshot_receiver::start() {
+    if (!std::exchange(is_running_, true)) {
+        work_.spawn(run());
+    }
+}
+
+net::task<> snapshot_receiver::run() {
+    while (!parts_.empty()) {
+        std::optional<std::uint64_t> offset;
+        try {
+            offset = co_await take(&parts_.front());
+        } catch (const std::system_error& e) {
+            if (net::is_canceled(e.code())) {
+                throw;
+            }
+            group_.context().loop.log(net::log_level::error, raft_component, "snapshot",
+                                      "receiving a snapshot of group " + group_.name() + ": " + e.what());
+        }
+        if (!offset) {
+            co_await discard();
+            // The disk may be full, and the sender begins again as soon as it has the answer.
+            co_await net::sleep_for(std::chrono::seconds(1));
+        }
+        answer(parts_.front(), offset.value_or(0));
+        parts_.pop_front();
+    }
+    if (is_obsolete()) {
+        co_await discard();
+    }
+    is_running_ = false;
+    if (!parts_.empty()) {
+        start();
+    }
+}
+
+net::task<std::uint64_t> snapshot_receiver::take(arrived_part* next) {
+    codec::raft_snapshot& part = next->part;
+    const log_index index(part.index);
+    if (index <= group_.core().log().committed()) {
+        co_return codec::raft_snapshot_ack::needs_nothing;
+    }
+    if (index != incoming_) {
+        co_await discard();
+        incoming_ = index;
+    }
+    if (!partial_) {
+        partial_ = co_await partial_snapshot::open(path());
+    }
+    if (part.offset > partial_->size()) {
+        // A part was refused, or the records of this sender differ from those that have arrived before.
+        co_await discard();
+        co_return 0;
+    }
+    if (part.offset == partial_->size() && !partial_->is_complete()) {
+        co_await partial_->add(std::move(part.data));
+    }
+    if (!partial_->is_complete()) {
+        co_return partial_->size();
+    }
+    const member_id from(next->node, part.from_disk);
+    co_await store_.install(&*partial_, from, part.session);
+    co_await discard();
+    co_return codec::raft_snapshot_ack::needs_nothing;
+}
+
+net::task<> snapshot_receiver::discard() {
+    const std::string file = incoming_ != log_index() ? path() : std::string();
+    incoming_ = {};
+    partial_.reset();
+    try {
+        if (!file.empty()) {
+            co_await net::remove_file(file);
+        }
+    } catch (const std::system_error& e) {
+        // The file was installed under another name. If its removal has failed, the next process removes it.
+        if (net::is_canceled(e.code())) {
+            throw;
+        }
+    }
+}
+
+void snapshot_receiver::answer(const arrived_part& which, std::uint64_t offset) {
+    const codec::raft_snapshot& part = which.part;
+    group_.context().links.send(which.node, codec::encode(codec::raft_snapshot_ack{part.group, part.from_disk,
+                                                                                   part.session, offset}));
+}
+
+std::string snapshot_receiver::path() const {
+    const std::string& folder = group_.context().options.directory;
+    return folder.empty() ? folder
+                          : group_file{group_file::kind::incoming, group_.id(), incoming_}.path_in(folder);
+}
+
+} // namespace phoenix::replication::raft

@@ -1,0 +1,117 @@
+#include <phoenix/replication/raft/group/detail/snapshot_sender.hpp>
+
+#include <phoenix/net/error.hpp>
+#include <phoenix/net/event_timer.hpp>
+#include <phoenix/net/sleep.hpp>
+#include <phoenix/replication/core/error.hpp>
+#include <phoenix/replication/core/scope_exit.hpp>
+
+#include <chrono>
+#include <system_error>
+
+namespace phoenix::replication::raft {
+
+void snapshot_sender::begin(const snapshot_task& task) {
+    work_.spawn(run(transfers_.emplace(transfers_.end(), task)));
+}
+
+void snapshot_sender::receive(std::uint64_t node, const codec::raft_snapshot_ack& ack) {
+    for (transfer& each : transfers_) {
+        if (each.task.to.node == node && each.task.session == ack.session && !each.in_flight.empty()) {
+            each.is_over = each.is_over || ack.offset < each.in_flight.front() ||
+                           ack.offset == codec::raft_snapshot_ack::needs_nothing;
+            each.acknowledged = ack.offset;
+            each.in_flight.pop_front();
+            each.changed.set();
+        }
+    }
+}
+
+void snapshot_sender::reset_peer(std::uint64_t node) {
+    for (transfer& each : transfers_) {
+        if (each.task.to.node == node) {
+            each.is_lost = true;
+            each.changed.set();
+        }
+    }
+}
+
+net::task<> snapshot_sender::run(std::list<transfer>::iterator own) {
+    const scope_exit guard([this, own] {
+        // If the member still lacks entries, the leader asks for another transfer.
+        group_.core().snapshot_ended(own->task);
+        group_.wake();
+        transfers_.erase(own);
+    });
+    const service_context& with = group_.context();
+    if (!with.links.reaches(own->task.to)) {
+        co_await net::sleep_for(with.options.group.heartbeat_interval);
+        co_return;
+    }
+    try {
+        co_await send_records(&*own);
+        co_return;
+    } catch (const std::system_error& e) {
+        if (net::is_canceled(e.code())) {
+            throw;
+        }
+        with.loop.log(net::log_level::error, raft_component, "snapshot",
+                      "sending a snapshot of group " + group_.name() + ": " + e.what());
+    }
+    store_.save(false); // the file may be damaged or missing
+    co_await net::sleep_for(std::chrono::seconds(1));
+}
+
+net::task<> snapshot_sender::send_records(transfer* to) {
+    constexpr std::size_t in_flight_max = 8;
+    if (!group_.core().needs_snapshot(to->task)) {
+        co_return;
+    }
+    service_context& with = group_.context();
+    const std::unique_ptr<record_source> records = co_await store_.open();
+    codec::raft_snapshot part{group_.id(), with.self.disk, to->task.to.disk, to->task.session};
+    snapshot_pace pace(with);
+    for (std::uint64_t end = 0; !to->is_over;) {
+        const std::span<const std::byte> next = co_await records->next();
+        if (next.empty()) {
+            break;
+        }
+        if (end == 0) {
+            snapshot_decoder first;
+            first.take(next);
+            part.index = first.point().index.value;
+        }
+        part.offset = std::exchange(end, end + next.size());
+        const bool is_wanted = co_await until_in_flight(to, in_flight_max - 1);
+        if (!is_wanted) {
+            co_return;
+        }
+        if (end <= to->acknowledged || to->is_over) {
+            co_await net::yield();
+            continue;
+        }
+        part.data.assign(next.begin(), next.end());
+        to->in_flight.push_back(end);
+        with.links.send(to->task.to.node, codec::encode(part));
+        group_.counters.snapshot_bytes_sent += next.size();
+        co_await pace.after(next.size());
+    }
+    co_await until_in_flight(to, 0);
+}
+
+net::task<bool> snapshot_sender::until_in_flight(transfer* to, std::size_t count) {
+    const service_context& with = group_.context();
+    net::event_timer timer(with.loop, to->changed);
+    while (!to->is_lost && group_.core().needs_snapshot(to->task)) {
+        if (to->in_flight.size() <= count) {
+            co_return true;
+        }
+        // The event is not set when this member stops leading.
+        timer.set(net::later(with.loop.now(), with.options.group.election_timeout));
+        to->changed.reset();
+        co_await to->changed.wait();
+    }
+    co_return false;
+}
+
+} // namespace phoenix::replication::raft

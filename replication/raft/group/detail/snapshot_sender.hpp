@@ -1,0 +1,59 @@
+// Sends the snapshot of a group to the members whose missing entries are no longer in the leader's log.
+//
+// The receiver answers each record with the number of bytes that it has, perhaps from an earlier transfer. The sender
+// skips these bytes. It waits for answers as long as the link is up, since a slow disk is no reason to begin again.
+#pragma once
+
+#include <phoenix/codec/raft_messages.hpp>
+#include <phoenix/net/event.hpp>
+#include <phoenix/net/scope.hpp>
+#include <phoenix/net/task.hpp>
+#include <phoenix/replication/raft/group/detail/hosted_group.hpp>
+#include <phoenix/replication/raft/group/detail/snapshot_store.hpp>
+
+#include <cstdint>
+#include <deque>
+#include <list>
+
+namespace phoenix::replication::raft {
+
+class snapshot_sender {
+public:
+    /// All arguments must outlive the sender, and the sender its tasks in `work`.
+    snapshot_sender(hosted_group& group, snapshot_store& store, net::scope& work) noexcept
+        : group_(group), store_(store), work_(work) {}
+
+    void begin(const snapshot_task& task);
+
+    void receive(std::uint64_t node, const codec::raft_snapshot_ack& ack);
+
+    /// Ends the transfers to a node.
+    void reset_peer(std::uint64_t node);
+
+private:
+    struct transfer {
+        explicit transfer(const snapshot_task& its_task) noexcept : task(its_task) {}
+
+        const snapshot_task task;
+        /// The receiver has all bytes before this position.
+        std::uint64_t acknowledged = 0;
+        /// The end of each record without an answer.
+        std::deque<std::uint64_t> in_flight;
+        /// True if the receiver has refused a record, or needs no more.
+        bool is_over = false;
+        bool is_lost = false;
+        net::event changed;
+    };
+
+    [[nodiscard]] net::task<> run(std::list<transfer>::iterator own);
+    [[nodiscard]] net::task<> send_records(transfer* to);
+    /// Waits until at most `count` records have no answer. Returns false if the transfer is no longer wanted.
+    [[nodiscard]] net::task<bool> until_in_flight(transfer* to, std::size_t count);
+
+    hosted_group& group_;
+    snapshot_store& store_;
+    net::scope& work_;
+    std::list<transfer> transfers_;
+};
+
+} // namespace phoenix::replication::raft

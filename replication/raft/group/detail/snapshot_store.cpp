@@ -1,0 +1,270 @@
+#include <phoenix/replication/raft/group/detail/snapshot_store.hpp>
+
+#include <phoenix/net/error.hpp>
+#include <phoenix/replication/core/error.hpp>
+#include <phoenix/replication/raft/log/group_file.hpp>
+
+#include <algorithm>
+#include <chrono>
+#include <system_error>
+#include <utility>
+
+namespace phoenix::replication::raft {
+
+namespace {
+
+/// Replaces a file by the records, and returns their size. If `path` is empty, only reads the records.
+[[nodiscard]] net::task<std::uint64_t> write_records(const service_context* with, record_source* from,
+                                                     std::string path) {
+    std::optional<record_writer> file;
+    if (!path.empty()) {
+        file = co_await record_writer::create(path + std::string(unfinished_ending));
+    }
+    snapshot_pace pace(*with);
+    std::uint64_t bytes = 0;
+    for (;;) {
+        const std::span<const std::byte> next = co_await from->next();
+        if (next.empty()) {
+            break;
+        }
+        if (file) {
+            co_await file->add(next);
+        }
+        bytes += next.size();
+        co_await pace.after(next.size());
+    }
+    if (file) {
+        co_await file->commit(std::move(path));
+    }
+    co_return bytes;
+}
+
+/// The records of a backup, with another first record.
+class refounded_records final : public record_source {
+public:
+    refounded_records(file_records backup, const snapshot_point& point)
+        : backup_(std::move(backup)), first_(first_snapshot_record(point)) {}
+
+    [[nodiscard]] net::task<std::span<const std::byte>> next() override {
+        const std::span<const std::byte> original = co_await backup_.next();
+        co_return std::exchange(is_first_, false) ? std::span<const std::byte>(first_) : original;
+    }
+
+private:
+    file_records backup_;
+    std::vector<std::byte> first_;
+    bool is_first_ = true;
+};
+
+} // namespace
+
+net::sleep_awaiter snapshot_pace::after(std::size_t bytes) noexcept {
+    // Timers are late by up to a millisecond or so. The next bytes may make up for that, but not for a long pause.
+    constexpr net::nanoseconds credit_max = std::chrono::milliseconds(10);
+    const net::nanoseconds length(bytes * 1'000'000'000 / with_.options.snapshot_bytes_per_second);
+    free_at_ = net::later(std::max(free_at_, with_.loop.now() - credit_max), length);
+    return net::sleep_until(free_at_);
+}
+
+std::string snapshot_store::path() const {
+    const group_file own{group_file::kind::snapshot, group_.id()};
+    return log_ != nullptr ? own.path_in(group_.context().options.directory) : std::string();
+}
+
+// --- Saving.
+
+bool snapshot_store::all_know(entry_kind kind) const {
+    const service_context& with = group_.context();
+    return std::ranges::all_of(group_.core().log().members().all(), [&](const member& each) {
+        const codec::raft_hello* const greeting = with.links.greeting_of(each.id.node);
+        return each.id.node == with.self.node ||
+               (greeting != nullptr && entry_kind{greeting->entry_kind_max} >= kind);
+    });
+}
+
+void snapshot_store::save_if_due() {
+    const service_options& how = group_.context().options;
+    consensus& core = group_.core();
+    const log_index latest = core.log().snapshot().index;
+    const std::uint64_t bytes = group_.applied_bytes() - saved_at_bytes_;
+    if (group_.applied() <= latest || bytes < snapshot_bytes_ / 4 || busy_.available() == 0) {
+        return;
+    }
+    const std::uint64_t entries = group_.applied().value - latest.value;
+    const auto is_due = [&](std::uint64_t thirds) {
+        return entries * thirds / 3 >= how.snapshot_after_entries ||
+               bytes * thirds / 3 >= how.snapshot_after_bytes;
+    };
+    if (is_due(2) && bytes * 2 / 3 >= snapshot_bytes_ / 4) {
+        save(false); // overdue by half
+    } else if (is_due(3) && core.leading() != nullptr && asked_at_ != std::pair(latest, core.vote().term) &&
+               all_know(state_report_entry)) {
+        asked_at_ = {latest, core.vote().term};
+        core.propose(group_.context().loop.now(), {0, save_entry, {}});
+        group_.wake();
+    }
+}
+
+void snapshot_store::save(bool is_common) {
+    std::optional<net::semaphore::permit> permit = busy_.try_acquire();
+    if (!permit || group_.is_restoring() || !group_.failure().empty()) {
+        return;
+    }
+    saved_at_bytes_ = group_.applied_bytes();
+    if (log_ == nullptr && !is_common) {
+        group_.core().compact(group_.point());
+        return;
+    }
+    work_.spawn(
+        run_save(std::move(*permit), snapshot_encoder(group_.point(), group_.state().snapshot()), is_common));
+}
+
+net::task<> snapshot_store::run_save(net::semaphore::permit, snapshot_encoder records, bool is_common) {
+    service_context& with = group_.context();
+    std::string failure;
+    try {
+        snapshot_bytes_ = co_await write_records(&with, &records, path());
+    } catch (const std::system_error& e) {
+        if (net::is_canceled(e.code())) {
+            throw;
+        }
+        failure = e.what();
+    }
+    if (!failure.empty()) {
+        with.loop.log(net::log_level::error, raft_component, "snapshot",
+                      "saving a snapshot of group " + group_.name() + ": " + failure);
+        co_await net::sleep_for(std::chrono::seconds(1)); // the disk may be full
+        co_return;
+    }
+    ++group_.counters.snapshots_saved;
+    group_.core().compact(records.point());
+    if (is_common) {
+        const std::vector<std::byte> data =
+            state_report{records.point().index, with.self, records.hash()}.encode();
+        group_.core().propose(with.loop.now(), {0, state_report_entry, shared_bytes::copy_of(data)});
+    }
+    group_.wake();
+}
+
+net::task<std::unique_ptr<record_source>> snapshot_store::open() {
+    if (log_ == nullptr) {
+        co_return std::make_unique<snapshot_encoder>(group_.point(), group_.state().snapshot());
+    }
+    file_records saved = co_await file_records::open(path());
+    co_return std::make_unique<file_records>(std::move(saved));
+}
+
+net::task<> write_backup(hosted_group* of, std::string to, net::nanoseconds timeout) {
+    const net::semaphore::permit only = co_await of->backups.acquire();
+    co_await of->catch_up(timeout);
+    snapshot_encoder records(of->point(), of->state().snapshot());
+    if (to.empty()) {
+        throw_error(errc::invalid_request, "writing a backup of group " + of->name() + ": expected a path");
+    }
+    co_await write_records(&of->context(), &records, std::move(to));
+}
+
+// --- Restoring.
+
+void snapshot_store::restore_own() {
+    if (group_.is_restoring()) {
+        work_.spawn(run_restore(*busy_.try_acquire(), nullptr, path()));
+    }
+}
+
+net::task<> snapshot_store::run_restore(net::semaphore::permit, std::unique_ptr<record_source> records,
+                                        std::string from) {
+    try {
+        if (!records) {
+            file_records saved = co_await file_records::open(std::move(from));
+            records = std::make_unique<file_records>(std::move(saved));
+        }
+        snapshot_decoder decoder;
+        snapshot_bytes_ = 0;
+        for (bool is_first = true; !decoder.is_complete();) {
+            const std::span<const std::byte> next = co_await records->next();
+            snapshot_bytes_ += next.size();
+            if (const std::optional<std::span<const std::byte>> part = decoder.take(next)) {
+                group_.state().restore(*part, std::exchange(is_first, false));
+            }
+            co_await net::yield();
+        }
+        saved_at_bytes_ = group_.applied_bytes();
+        group_.set_restoring(false);
+    } catch (const std::exception& e) {
+        const auto* const error = dynamic_cast<const std::system_error*>(&e);
+        if (error != nullptr && net::is_canceled(error->code())) {
+            throw;
+        }
+        const std::string why = "restoring a snapshot of group " + group_.name() + ": " + e.what();
+        if (error != nullptr && error->code() == errc::unreadable_data) {
+            group_.doubt = why;
+            group_.wake();
+        } else {
+            group_.stop_applying(why);
+        }
+    }
+}
+
+net::task<> snapshot_store::install(partial_snapshot* arrived, member_id from, std::uint64_t session) {
+    net::semaphore::permit permit = co_await busy_.acquire();
+    consensus& core = group_.core();
+    const snapshot_point point = arrived->point();
+    const auto is_needed = [&] {
+        return point.index > core.log().committed() && core.leading() == nullptr;
+    };
+    if (!is_needed()) {
+        co_return;
+    }
+    std::unique_ptr<record_source> records = co_await arrived->commit(path());
+    if (!is_needed()) {
+        co_return; // a snapshot file that is ahead of the state does no harm
+    }
+    core.installed(group_.context().loop.now(), from, session, point);
+    group_.set_restoring(true);
+    ++group_.counters.snapshots_installed;
+    if (log_ != nullptr) {
+        log_->append_checkpoint(group_.id());
+    }
+    work_.spawn(run_restore(std::move(permit), std::move(records), {}));
+}
+
+// --- Founding.
+
+net::task<> snapshot_store::copy_backup(std::string backup, const snapshot_point* as) {
+    file_records original = co_await file_records::open(std::move(backup));
+    refounded_records records(std::move(original), *as);
+    co_await write_records(&group_.context(), &records, path());
+}
+
+net::task<> snapshot_store::found(std::string backup) {
+    service_context& with = group_.context();
+    net::semaphore::permit permit = co_await busy_.acquire();
+    // A node with a term has heard from a group, even if it has no entries yet.
+    if (!group_.core().log().members().voters.empty() || group_.core().vote().term != term()) {
+        throw_error(errc::invalid_request, "founding group " + group_.name() + ": it exists already");
+    }
+    saved_state first;
+    if (!backup.empty()) {
+        first.snapshot = co_await verify_snapshot(backup);
+    }
+    first.snapshot.members = {};
+    first.snapshot.members.founding = with.loop.random() | 1;
+    first.snapshot.members.voters.push_back({with.self});
+    if (!backup.empty() && log_ != nullptr) {
+        co_await copy_backup(backup, &first.snapshot);
+    }
+    first.vote.term = first.snapshot.term;
+    group_.start(group_.host(), std::move(first));
+    if (log_ != nullptr) {
+        log_->append_checkpoint(group_.id());
+    }
+    if (group_.is_restoring()) {
+        co_await run_restore(std::move(permit), nullptr, backup);
+    }
+    group_.core().campaign(with.loop.now());
+    group_.wake();
+    co_await group_.until_applied(group_.core().log().last());
+}
+
+} // namespace phoenix::replication::raft

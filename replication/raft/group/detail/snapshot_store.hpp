@@ -1,0 +1,83 @@
+// The snapshots of one group on this node: saves them, restores them, and installs those of other members.
+//
+// Without a directory, nothing is written. A snapshot then only shortens the log, and other members get the live state.
+#pragma once
+
+#include <phoenix/net/scope.hpp>
+#include <phoenix/net/semaphore.hpp>
+#include <phoenix/net/sleep.hpp>
+#include <phoenix/net/task.hpp>
+#include <phoenix/replication/raft/group/detail/hosted_group.hpp>
+#include <phoenix/replication/raft/log/partial_snapshot.hpp>
+#include <phoenix/replication/raft/log/shared_log.hpp>
+
+#include <cstdint>
+#include <memory>
+#include <optional>
+#include <string>
+
+namespace phoenix::replication::raft {
+
+/// Limits the speed of a snapshot to service_options::snapshot_bytes_per_second.
+class snapshot_pace {
+public:
+    explicit snapshot_pace(const service_context& with) noexcept : with_(with), free_at_(with.loop.now()) {}
+
+    /// Waits until these bytes are within the limit. Always lets other work on the loop run.
+    [[nodiscard]] net::sleep_awaiter after(std::size_t bytes) noexcept;
+
+private:
+    const service_context& with_;
+    net::monotonic_time free_at_;
+};
+
+class snapshot_store {
+public:
+    /// `log` is null if the node has no directory. All arguments must outlive the store, and the store its tasks in `work`.
+    snapshot_store(hosted_group& group, shared_log* log, net::scope& work) noexcept
+        : group_(group), log_(log), work_(work), saved_at_bytes_(group.applied_bytes()) {}
+
+    /// Restores the state from this node's own snapshot, if the group was started with one.
+    void restore_own();
+
+    /// Begins to save the state if the log is long enough. A leader asks all members to do so at the same entry.
+    void save_if_due();
+
+    /// Begins to save the state, unless the store is busy. If `is_common`, tells the other members its hash afterwards.
+    void save(bool is_common);
+
+    /// Returns the records of the latest snapshot, for another member. Throws the errors of net::file.
+    [[nodiscard]] net::task<std::unique_ptr<record_source>> open();
+
+    /// Continues from a complete snapshot of the leader, unless its entries have arrived meanwhile. Returns when it is
+    /// durable; the state is restored afterwards. Throws the errors of net::file.
+    [[nodiscard]] net::task<> install(partial_snapshot* arrived, member_id from, std::uint64_t session);
+
+    /// Starts the group again with this node as its only member, and with the state of a backup unless the path is empty.
+    [[nodiscard]] net::task<> found(std::string backup);
+
+private:
+    [[nodiscard]] std::string path() const;
+    [[nodiscard]] bool all_know(entry_kind kind) const;
+    [[nodiscard]] net::task<> run_save(net::semaphore::permit, snapshot_encoder records, bool is_common);
+    /// Restores the state from `records`, or from the file at `from` if they are null.
+    [[nodiscard]] net::task<> run_restore(net::semaphore::permit, std::unique_ptr<record_source> records,
+                                          std::string from);
+    [[nodiscard]] net::task<> copy_backup(std::string backup, const snapshot_point* as);
+
+    hosted_group& group_;
+    shared_log* const log_;
+    net::scope& work_;
+    /// Held while the snapshot file is replaced, and while the state is restored.
+    net::semaphore busy_{1};
+    /// hosted_group::applied_bytes() at the last snapshot, and the size of that snapshot.
+    std::uint64_t saved_at_bytes_;
+    std::uint64_t snapshot_bytes_ = 0;
+    /// The latest snapshot and the term when this member last asked all members to save their state.
+    std::optional<std::pair<log_index, term>> asked_at_;
+};
+
+/// Replaces a file by a snapshot of a group's state. See group::backup().
+[[nodiscard]] net::task<> write_backup(hosted_group* of, std::string to, net::nanoseconds timeout);
+
+} // namespace phoenix::replication::raft

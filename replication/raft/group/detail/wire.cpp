@@ -1,0 +1,259 @@
+#include <phoenix/replication/raft/group/detail/wire.hpp>
+
+#include <phoenix/replication/core/error.hpp>
+#include <phoenix/replication/raft/core/configuration.hpp>
+
+#include <algorithm>
+#include <string>
+#include <utility>
+#include <variant>
+
+namespace phoenix::replication::raft {
+
+namespace {
+
+using codec::raft_kind;
+using codec::raft_step;
+
+// Bits of raft_step::flags.
+constexpr std::uint8_t is_last = 1;
+constexpr std::uint8_t is_refused = 1;
+constexpr std::uint8_t is_trial = 1;
+constexpr std::uint8_t is_transfer = 2;
+constexpr std::uint8_t is_granted = 2;
+
+[[nodiscard]] std::uint8_t flag(bool is_set, std::uint8_t bit) noexcept {
+    return is_set ? bit : std::uint8_t{0};
+}
+
+/// Copies the fields of a message into a step.
+struct step_writer {
+    raft_step& to;
+    std::vector<codec::raft_entry>& entries;
+
+    void add(const entry& from) {
+        entries.push_back({from.term.value, static_cast<std::uint64_t>(from.time.count()),
+                           static_cast<std::uint32_t>(from.kind), from.data.bytes()});
+        ++to.entries;
+    }
+
+    void operator()(const append_request& from) {
+        to.kind = raft_kind::append_request;
+        to.session = from.session;
+        to.round = from.round;
+        to.index = from.previous.value;
+        to.index_term = from.previous_term.value;
+        to.committed = from.committed.value;
+        to.flags = flag(from.is_last, is_last);
+        for (const entry& each : from.entries) {
+            add(each);
+        }
+    }
+
+    void operator()(const append_reply& from) {
+        to.kind = raft_kind::append_reply;
+        to.session = from.session;
+        to.round = from.round;
+        to.index = from.index.value;
+        to.index_term = from.hint_term.value;
+        to.committed = from.hint.value;
+        to.flags = flag(from.is_refused, is_refused);
+    }
+
+    void operator()(const vote_request& from) {
+        to.kind = raft_kind::vote_request;
+        to.index = from.last.value;
+        to.index_term = from.last_term.value;
+        to.flags = flag(from.is_trial, is_trial) | flag(from.is_transfer, is_transfer);
+    }
+
+    void operator()(const vote_reply& from) {
+        to.kind = raft_kind::vote_reply;
+        to.flags = flag(from.is_trial, is_trial) | flag(from.is_granted, is_granted);
+    }
+
+    void operator()(const campaign_request& from) {
+        to.kind = raft_kind::campaign_request;
+        to.flags = static_cast<std::uint8_t>(from.cause);
+    }
+
+    void operator()(const transfer_request& from) {
+        to.kind = raft_kind::transfer_request;
+        to.session = from.node;
+    }
+
+    void operator()(const change_request& from) {
+        to.kind = raft_kind::change_request;
+        to.session = from.id;
+        to.committed = from.base.value;
+        add({{}, {}, entry_kind::configuration, from.wanted});
+    }
+
+    void operator()(const proposal& from) {
+        to.kind = raft_kind::proposal;
+        to.session = from.id;
+        add({{}, {}, from.kind, from.data});
+    }
+
+    void operator()(const proposal_refused& from) {
+        to.kind = raft_kind::proposal_refused;
+        to.session = from.id;
+        to.flags = static_cast<std::uint8_t>(from.why);
+    }
+
+    void operator()(const read_request& from) {
+        to.kind = raft_kind::read_request;
+        to.session = from.id;
+    }
+
+    void operator()(const read_reply& from) {
+        to.kind = raft_kind::read_reply;
+        to.session = from.id;
+        to.index = from.index.value;
+        to.flags = static_cast<std::uint8_t>(from.why);
+    }
+};
+
+[[nodiscard]] append_request append_request_of(const raft_step& from, std::vector<entry> entries) {
+    append_request made;
+    made.session = from.session;
+    made.round = from.round;
+    made.previous = log_index(from.index);
+    made.previous_term = term(from.index_term);
+    made.committed = log_index(from.committed);
+    made.entries = std::move(entries);
+    made.is_last = (from.flags & is_last) != 0;
+    return made;
+}
+
+[[nodiscard]] append_reply append_reply_of(const raft_step& from) {
+    append_reply made;
+    made.session = from.session;
+    made.round = from.round;
+    made.is_refused = (from.flags & is_refused) != 0;
+    made.index = log_index(from.index);
+    made.hint = log_index(from.committed);
+    made.hint_term = term(from.index_term);
+    return made;
+}
+
+void expect_one(const std::vector<entry>& entries, bool is_suitable) {
+    if (!is_suitable) {
+        throw_error(errc::protocol_violation,
+                    "a request to a Raft leader: expected one entry of a suitable kind, found " +
+                        std::to_string(entries.size()) + " entries");
+    }
+}
+
+} // namespace
+
+void add_step(codec::raft_steps& to, std::uint64_t group, std::uint64_t founding, const message& from) {
+    raft_step& made = to.steps.emplace_back();
+    made.group = group;
+    made.founding = founding;
+    made.from_disk = from.from.disk;
+    made.to_disk = from.to.disk;
+    made.term = from.term.value;
+    std::visit(step_writer{made, to.entries}, from.body);
+}
+
+std::size_t bytes_of(const message& from) noexcept {
+    std::size_t bytes = sizeof(raft_step);
+    if (const auto* const request = std::get_if<append_request>(&from.body)) {
+        for (const entry& each : request->entries) {
+            bytes += each.cost();
+        }
+    } else if (const auto* const offered = std::get_if<proposal>(&from.body)) {
+        bytes += sizeof(entry) + offered->data.size();
+    } else if (const auto* const asked = std::get_if<change_request>(&from.body)) {
+        bytes += sizeof(entry) + asked->wanted.size();
+    }
+    return bytes;
+}
+
+step_reader::step_reader(const codec::raft_steps& all) : all_(all) {
+    std::size_t bytes = 0;
+    for (const codec::raft_entry& each : all.entries) {
+        bytes += each.data.size();
+    }
+    if (bytes == 0) {
+        return;
+    }
+    const std::shared_ptr<std::byte[]> copy = std::make_shared_for_overwrite<std::byte[]>(bytes);
+    std::byte* to = copy.get();
+    for (const codec::raft_entry& each : all.entries) {
+        to = std::ranges::copy(each.data, to).out;
+    }
+    data_ = copy;
+}
+
+std::vector<entry> step_reader::take_entries(std::uint32_t count) {
+    std::vector<entry> taken;
+    taken.reserve(count);
+    for (; count > 0; --count) {
+        const codec::raft_entry& from = all_.entries[entry_++];
+        const std::span<const std::byte> data(data_.get() + data_at_, from.data.size());
+        data_at_ += data.size();
+        if (from.kind > 0xFF) {
+            throw_error(errc::protocol_violation,
+                        "a Raft entry: expected a kind of at most 255, found " + std::to_string(from.kind));
+        }
+        if (static_cast<entry_kind>(from.kind) == entry_kind::configuration) {
+            crdt::byte_reader in(data);
+            configuration::read(in).validate();
+            in.expect_end();
+        }
+        taken.push_back({term(from.term), std::chrono::microseconds(from.time),
+                         static_cast<entry_kind>(from.kind),
+                         data.empty() ? shared_bytes() : shared_bytes(data_, data)});
+    }
+    return taken;
+}
+
+message step_reader::next(std::uint64_t sender, std::uint64_t receiver) {
+    const raft_step& from = all_.steps[step_++];
+    std::vector<entry> entries = take_entries(from.entries);
+    message made{{sender, from.from_disk}, {receiver, from.to_disk}, term(from.term), campaign_request()};
+    const auto why = static_cast<refusal>(from.flags);
+    switch (from.kind) {
+    case raft_kind::append_request:
+        made.body = append_request_of(from, std::move(entries));
+        break;
+    case raft_kind::append_reply:
+        made.body = append_reply_of(from);
+        break;
+    case raft_kind::vote_request:
+        made.body = vote_request{log_index(from.index), term(from.index_term), (from.flags & is_trial) != 0,
+                                 (from.flags & is_transfer) != 0};
+        break;
+    case raft_kind::vote_reply:
+        made.body = vote_reply{(from.flags & is_trial) != 0, (from.flags & is_granted) != 0};
+        break;
+    case raft_kind::campaign_request:
+        made.body = campaign_request{static_cast<election_cause>(from.flags)};
+        break;
+    case raft_kind::transfer_request:
+        made.body = transfer_request{from.session};
+        break;
+    case raft_kind::change_request:
+        expect_one(entries, entries.size() == 1 && entries.front().kind == entry_kind::configuration);
+        made.body = change_request{from.session, log_index(from.committed), std::move(entries.front().data)};
+        break;
+    case raft_kind::proposal:
+        expect_one(entries, entries.size() == 1 && entries.front().kind >= first_group_kind);
+        made.body = proposal{from.session, entries.front().kind, std::move(entries.front().data)};
+        break;
+    case raft_kind::proposal_refused:
+        made.body = proposal_refused{from.session, why};
+        break;
+    case raft_kind::read_request:
+        made.body = read_request{from.session};
+        break;
+    case raft_kind::read_reply:
+        made.body = read_reply{from.session, log_index(from.index), why};
+        break;
+    }
+    return made;
+}
+
+} // namespace phoenix::replication::raft

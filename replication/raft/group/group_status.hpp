@@ -1,0 +1,80 @@
+// The state of a Raft group as one node sees it, for operators and for monitoring.
+#pragma once
+
+#include <phoenix/replication/raft/core/configuration.hpp>
+#include <phoenix/replication/raft/core/election_cause.hpp>
+#include <phoenix/replication/raft/core/message.hpp>
+#include <phoenix/replication/raft/core/replica_progress.hpp>
+
+#include <cstdint>
+#include <optional>
+#include <string>
+#include <vector>
+
+namespace phoenix::replication::raft {
+
+/// Totals of this process.
+struct group_counters {
+    /// Calls of propose() and resolve(), by their outcome. Expired ones count as unknown.
+    std::uint64_t committed = 0;
+    std::uint64_t rejected = 0;
+    std::uint64_t unknown = 0;
+    /// Calls of catch_up().
+    std::uint64_t reads = 0;
+    std::uint64_t failed_reads = 0;
+    /// Terms in which this node has known a leader.
+    std::uint64_t leader_changes = 0;
+    std::uint64_t snapshots_saved = 0;
+    std::uint64_t snapshots_installed = 0;
+    std::uint64_t snapshot_bytes_sent = 0;
+};
+
+/// A change of the leader or of the members.
+struct group_event {
+    log_index index;
+    raft::term term;
+    /// Set for a change of the leader.
+    std::optional<election_cause> cause;
+    /// A sentence such as "node 2 leads term 7, because the previous leader stopped answering".
+    std::string text;
+};
+
+struct group_status {
+    struct follower {
+        member_id id;
+        replication_state state;
+        /// The follower has all entries up to this one on its disk.
+        log_index matched;
+    };
+
+    std::string name;
+    member_id self;
+    /// False while the service starts or after it has stopped. The fields from `role` to `followers` are then empty.
+    bool is_running = false;
+
+    raft::role role = raft::role::follower;
+    /// Empty if no leader is known.
+    member_id leader;
+    raft::term term;
+    /// The last entry in this node's log.
+    log_index last;
+    raft::term last_term;
+    log_index durable;
+    log_index committed;
+    /// 0 while the state is restored from a snapshot.
+    log_index applied;
+    log_index snapshot;
+    configuration members;
+    /// Empty unless this node leads the group.
+    std::vector<follower> followers;
+
+    /// The reason why this node applies no further entries; empty if all is well.
+    std::string failure;
+    /// The latest events that this process has applied, oldest first.
+    std::vector<group_event> events;
+    group_counters counters;
+
+    [[nodiscard]] bool is_leader() const noexcept { return role == raft::role::leader; }
+};
+
+} // namespace phoenix::replication::raft

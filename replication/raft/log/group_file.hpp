@@ -1,0 +1,34 @@
+// The names of the files that a Raft group has in its node's directory.
+#pragma once
+
+#include <phoenix/replication/raft/core/ids.hpp>
+
+#include <cstdint>
+#include <optional>
+#include <string>
+#include <string_view>
+
+namespace phoenix::replication::raft {
+
+/// The ending of files that are still being written. They are removed at the next start.
+inline constexpr std::string_view unfinished_ending = ".new";
+
+struct group_file {
+    enum class kind : std::uint8_t {
+        snapshot, ///< the latest snapshot; `index` is 0
+        incoming, ///< the beginning of a snapshot at `index` that another member is sending
+        segment,  ///< committed entries up to `index` that were moved out of the shared log
+    };
+
+    kind what;
+    std::uint64_t group;
+    log_index index = {};
+
+    /// Returns a path such as "FOLDER/entries-00c0ffee00c0ffee-00000000000004d2". Names sort by index.
+    [[nodiscard]] std::string path_in(const std::string& folder) const;
+
+    /// Returns nothing for the names of other files.
+    [[nodiscard]] static std::optional<group_file> parse(std::string_view name);
+};
+
+} // namespace phoenix::replication::raft

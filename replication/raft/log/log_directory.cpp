@@ -1,0 +1,108 @@
+#include <phoenix/replication/raft/log/log_directory.hpp>
+
+#include <phoenix/crdt/error.hpp>
+#include <phoenix/net/file_system.hpp>
+#include <phoenix/replication/core/error.hpp>
+#include <phoenix/replication/raft/log/log_record.hpp>
+#include <phoenix/replication/raft/log/record_file.hpp>
+#include <phoenix/replication/raft/log/snapshot_stream.hpp>
+
+#include <algorithm>
+#include <tuple>
+#include <utility>
+
+namespace phoenix::replication::raft {
+
+namespace {
+
+constexpr std::string_view checkpoint_name = "checkpoint";
+
+[[nodiscard]] std::string checkpoint_path(const std::string& folder) {
+    return folder + "/" + std::string(checkpoint_name);
+}
+
+[[nodiscard]] net::task<std::uint64_t> read_checkpoint_file(std::string folder) {
+    file_records from = co_await file_records::open(checkpoint_path(folder));
+    const std::span<const std::byte> only = co_await from.next();
+    co_return crdt::byte_reader(open_record(only, 0).payload).read_fixed64();
+}
+
+[[nodiscard]] net::task<> replay_segment(std::string path, log_replay* to) {
+    file_records from = co_await file_records::open(std::move(path));
+    for (std::uint64_t number = 0;; ++number) {
+        const std::span<const std::byte> next = co_await from.next();
+        if (next.empty()) {
+            co_return;
+        }
+        to->take(open_record(next, number).payload);
+    }
+}
+
+} // namespace
+
+net::task<directory_content> read_directory(std::string folder) {
+    directory_content found;
+    std::uint64_t first_record = 1;
+    const std::vector<std::string> names = co_await net::list_directory(folder);
+    for (const std::string& name : names) {
+        if (const std::optional<group_file> file = group_file::parse(name)) {
+            found.files.push_back(*file);
+        } else if (name == checkpoint_name) {
+            first_record = co_await read_checkpoint_file(folder);
+        } else if (name.ends_with(unfinished_ending)) {
+            co_await net::remove_file(folder + "/" + name);
+        }
+    }
+    std::ranges::sort(found.files, {},
+                      [](const group_file& each) { return std::tuple(each.what, each.group, each.index); });
+    log_replay replay;
+    for (const group_file& each : found.files) {
+        if (each.what == group_file::kind::snapshot) {
+            snapshot_point point = co_await verify_snapshot(each.path_in(folder));
+            replay.add_snapshot(each.group, std::move(point));
+        } else if (each.what == group_file::kind::segment && each.index > replay.snapshot_of(each.group)) {
+            co_await replay_segment(each.path_in(folder), &replay);
+        }
+    }
+    const auto visit = [&](const record& each) {
+        if (each.kind == log_record_kind) {
+            replay.take(each.payload);
+            found.journal_bytes += each.payload.size();
+        }
+    };
+    found.journal = co_await read_journal(folder, first_record, visit);
+    // The checkpoint file is written only after the records that it names are durable.
+    const bool lacks_checkpoint = first_record > 1 && found.journal.next <= first_record;
+    if (!found.journal.damaged.empty() || lacks_checkpoint) {
+        throw_error(errc::unreadable_data, "reading the write-ahead log in " + folder);
+    }
+    found.groups = replay.finish();
+    co_return found;
+}
+
+bool is_damage(const std::system_error& error) noexcept {
+    return error.code() == errc::unreadable_data ||
+           dynamic_cast<const crdt::decode_error*>(&error) != nullptr;
+}
+
+net::task<> write_checkpoint_file(std::string folder, std::uint64_t first_record) {
+    crdt::byte_writer number;
+    number.write_fixed64(first_record);
+    const std::vector<std::byte> only = make_record(log_record_kind, 0, number.bytes());
+    const std::string path = checkpoint_path(folder);
+    record_writer file = co_await record_writer::create(path + std::string(unfinished_ending));
+    co_await file.add(only);
+    co_await file.commit(path);
+}
+
+net::task<> set_aside(std::string folder) {
+    const std::vector<std::string> names = co_await net::list_directory(folder);
+    for (const std::string& name : names) {
+        if (is_segment_name(name) || group_file::parse(name) || name == checkpoint_name) {
+            co_await net::rename_file(folder + "/" + name, folder + "/damaged-" + name);
+        }
+    }
+    co_await net::sync_directory(std::move(folder));
+}
+
+} // namespace phoenix::replication::raft

@@ -1,0 +1,48 @@
+// Reads the directory with the Raft groups of a node after a restart.
+//
+//   lock             locked by the process that uses the directory
+//   disk             the id of the directory (disk_id.hpp)
+//   segment-N        the write-ahead log that all groups share (journal/journal.hpp)
+//   checkpoint       the number of the first record in that log that is still needed
+//   snapshot-GROUP, entries-GROUP-INDEX, incoming-GROUP-INDEX      the files of each group (group_file.hpp)
+#pragma once
+
+#include <phoenix/net/task.hpp>
+#include <phoenix/replication/journal/journal_reader.hpp>
+#include <phoenix/replication/raft/core/consensus.hpp>
+#include <phoenix/replication/raft/log/group_file.hpp>
+
+#include <cstdint>
+#include <map>
+#include <string>
+#include <system_error>
+#include <vector>
+
+namespace phoenix::replication::raft {
+
+/// The kind of all records with a log_record, in the write-ahead log and in segments.
+inline constexpr record_kind log_record_kind{1};
+
+struct directory_content {
+    std::map<std::uint64_t, saved_state> groups;
+    /// Sorted by kind, group and index.
+    std::vector<group_file> files;
+    journal_content journal;
+    /// The size of the records from the last checkpoint on.
+    std::uint64_t journal_bytes = 0;
+};
+
+/// Reads and verifies all files. Throws errc::unreadable_data or crdt::decode_error if one is damaged or missing, and
+/// the errors of read_journal().
+[[nodiscard]] net::task<directory_content> read_directory(std::string folder);
+
+/// True if an error of read_directory() means that data is damaged or missing.
+[[nodiscard]] bool is_damage(const std::system_error& error) noexcept;
+
+/// Records that the write-ahead log is needed only from this record on.
+[[nodiscard]] net::task<> write_checkpoint_file(std::string folder, std::uint64_t first_record);
+
+/// Renames all files with data to "damaged-NAME", so that a new member can use the directory.
+[[nodiscard]] net::task<> set_aside(std::string folder);
+
+} // namespace phoenix::replication::raft

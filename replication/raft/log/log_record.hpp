@@ -1,0 +1,64 @@
+// The records in which the votes and entries of Raft groups are kept on disk, and their replay after a restart.
+//
+// A record resembles an append_request: it names the entry before its own ones. It is replayed as a follower would
+// handle it, so replaying a record twice, or after a later snapshot, does no harm.
+#pragma once
+
+#include <phoenix/crdt/core/byte_stream.hpp>
+#include <phoenix/replication/raft/core/consensus.hpp>
+
+#include <cstddef>
+#include <cstdint>
+#include <map>
+#include <optional>
+#include <span>
+#include <utility>
+#include <vector>
+
+namespace phoenix::replication::raft {
+
+struct log_record {
+    std::uint64_t group;
+    std::optional<vote_record> vote = {};
+    /// Set in a checkpoint, which makes all earlier records of the group unnecessary. It relies on this snapshot, and
+    /// on segments with the entries from there to `previous`.
+    std::optional<snapshot_point> snapshot = {};
+    log_index previous = {};
+    raft::term previous_term = {};
+
+    /// Returns the payload of this record, followed by the entries that write_entry() adds.
+    [[nodiscard]] crdt::byte_writer begin() const;
+
+    /// Returns the payload of this record with some entries of a log. Ignores `previous` and `previous_term`.
+    [[nodiscard]] std::vector<std::byte> encode(const entry_log& log, index_range entries) const;
+};
+
+void write_entry(crdt::byte_writer& out, const entry& from);
+
+void write_point(crdt::byte_writer& out, const snapshot_point& from);
+
+/// Throws crdt::decode_error.
+[[nodiscard]] snapshot_point read_point(crdt::byte_reader& in);
+
+class log_replay {
+public:
+    /// Begins the log of a group after its snapshot. Call this before take().
+    void add_snapshot(std::uint64_t group, snapshot_point point) {
+        groups_[group].snapshot = std::move(point);
+    }
+
+    /// The index of a group's snapshot; 0 if it has none.
+    [[nodiscard]] log_index snapshot_of(std::uint64_t group) { return groups_[group].snapshot.index; }
+
+    /// Replays the payload of a record. Throws crdt::decode_error, and errc::unreadable_data if a checkpoint relies on a
+    /// file that is missing.
+    void take(std::span<const std::byte> payload);
+
+    /// Returns the data of each group.
+    [[nodiscard]] std::map<std::uint64_t, saved_state> finish() noexcept { return std::move(groups_); }
+
+private:
+    std::map<std::uint64_t, saved_state> groups_;
+};
+
+} // namespace phoenix::replication::raft

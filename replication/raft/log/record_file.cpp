@@ -1,0 +1,95 @@
+#include <phoenix/replication/raft/log/record_file.hpp>
+
+#include <phoenix/net/file_system.hpp>
+#include <phoenix/replication/core/error.hpp>
+#include <phoenix/replication/durability/data_directory.hpp>
+#include <phoenix/replication/journal/patient_read.hpp>
+
+#include <array>
+#include <optional>
+
+namespace phoenix::replication::raft {
+
+std::vector<std::byte> make_record(record_kind kind, std::uint64_t number,
+                                   std::span<const std::byte> payload) {
+    std::vector<std::byte> made;
+    made.reserve(record_bytes(payload.size()));
+    const std::array pieces{payload};
+    append_record(made, {kind, number, 0, 0}, pieces);
+    return made;
+}
+
+record open_record(std::span<const std::byte> bytes, std::uint64_t number) {
+    const std::optional<record> found = read_record(bytes, 0);
+    if (!found || found->number != number || record_bytes(found->payload.size()) != bytes.size()) {
+        throw_error(errc::unreadable_data, "reading record " + std::to_string(number));
+    }
+    return *found;
+}
+
+net::task<file_records> file_records::open(std::string path) {
+    net::file file = co_await net::file::open(std::move(path));
+    const std::uint64_t size = co_await file.size();
+    co_return file_records(std::move(file), size);
+}
+
+net::task<std::span<const std::byte>> file_records::next() {
+    if (position_ == size_) {
+        co_return std::span<const std::byte>();
+    }
+    record_.assign(record_header_bytes, std::byte{0});
+    std::size_t found = co_await read_patiently(file_, position_, record_);
+    if (const std::optional<std::size_t> bytes = record_size(record_); bytes && *bytes <= size_ - position_) {
+        record_.resize(*bytes);
+        found = co_await read_patiently(file_, position_, record_);
+    }
+    if (!read_record(std::span(record_).first(found), 0)) {
+        throw_error(errc::unreadable_data,
+                    "reading " + file_.path() + " at byte " + std::to_string(position_));
+    }
+    position_ += record_.size();
+    co_return std::span<const std::byte>(record_);
+}
+
+net::task<std::span<const std::byte>> memory_records::next() {
+    record_.clear();
+    if (!records_.empty()) {
+        record_ = std::move(records_.front());
+        records_.pop_front();
+    }
+    co_return std::span<const std::byte>(record_);
+}
+
+net::task<record_writer> record_writer::create(std::string path, std::uint64_t kept_bytes) {
+    net::file_options how;
+    how.access = net::file_access::read_write;
+    how.creation = net::file_creation::if_missing;
+    how.truncate = kept_bytes == 0;
+    net::file file = co_await net::file::open(std::move(path), how);
+    if (kept_bytes > 0) {
+        co_await file.resize(kept_bytes);
+    }
+    co_return record_writer(std::move(file), kept_bytes);
+}
+
+net::task<> record_writer::add(std::span<const std::byte> record) {
+    // Synchronizing much data at once would delay the journal on the same disk.
+    constexpr std::uint64_t unsynced_bytes_max = 8UL * 1024 * 1024;
+    co_await file_.write_at(size_, record);
+    size_ += record.size();
+    if (size_ - synced_ >= unsynced_bytes_max) {
+        co_await file_.sync_data();
+        synced_ = size_;
+    }
+}
+
+net::task<> record_writer::commit(std::string path) {
+    co_await file_.sync_data();
+    const std::string present = file_.path();
+    file_.close();
+    const std::string folder = directory_of(path);
+    co_await net::rename_file(present, std::move(path));
+    co_await net::sync_directory(folder);
+}
+
+} // namespace phoenix::replication::raft

@@ -1,0 +1,174 @@
+#include <phoenix/replication/raft/log/shared_log.hpp>
+
+#include <phoenix/net/error.hpp>
+#include <phoenix/net/file_system.hpp>
+#include <phoenix/net/sleep.hpp>
+#include <phoenix/net/with_scope.hpp>
+#include <phoenix/replication/core/scope_exit.hpp>
+#include <phoenix/replication/raft/log/log_record.hpp>
+#include <phoenix/replication/raft/log/record_file.hpp>
+
+#include <algorithm>
+#include <array>
+#include <chrono>
+#include <system_error>
+#include <utility>
+#include <vector>
+
+namespace phoenix::replication::raft {
+
+shared_log::shared_log(net::loop& owner, std::string folder, const log_options& how, std::uint64_t node,
+                       directory_content before, std::function<void()> progressed)
+    : loop_(owner), folder_(std::move(folder)), options_(how), bytes_since_checkpoint_(before.journal_bytes),
+      journal_(owner, folder_, how.journal, {0, node, 0}, std::move(before.journal), std::move(progressed)) {
+    for (auto& [group, saved] : before.groups) {
+        groups_[group].recovered.emplace(std::move(saved.snapshot), std::move(saved.entries));
+        groups_[group].recovered_vote = saved.vote;
+    }
+    for (const group_file& each : before.files) {
+        if (each.what == group_file::kind::segment) {
+            groups_.at(each.group).segments.push_back(each.index);
+        }
+    }
+    if (journal_.last() > 0) {
+        is_used_.set();
+    }
+}
+
+saved_state shared_log::take(std::uint64_t group) {
+    saved_state found;
+    const auto place = groups_.find(group);
+    if (place != groups_.end()) {
+        const entry_log& log = *place->second.recovered;
+        found.vote = place->second.recovered_vote;
+        found.snapshot = log.snapshot();
+        for (log_index at = log.base().next(); at <= log.last(); at = at.next()) {
+            found.entries.push_back(log.at(at));
+        }
+    }
+    return found;
+}
+
+void shared_log::track(std::uint64_t group, const consensus& member) {
+    groups_[group].member = &member;
+    groups_[group].recovered.reset();
+}
+
+log_index shared_log::group_log::filed() const noexcept {
+    return std::max(log().snapshot().index, segments.empty() ? log_index() : segments.back());
+}
+
+// --- Appending.
+
+std::uint64_t shared_log::append_record(std::span<const std::byte> payload) {
+    is_used_.set();
+    const std::array pieces{payload};
+    const std::uint64_t number = journal_.append(log_record_kind, pieces);
+    journal_.commit();
+    return number;
+}
+
+std::uint64_t shared_log::append(std::uint64_t group, const output& work) {
+    const std::vector<std::byte> payload =
+        log_record{group, work.vote}.encode(groups_.at(group).log(), work.unwritten);
+    bytes_since_checkpoint_ += record_bytes(payload.size());
+    if (bytes_since_checkpoint_ >= options_.checkpoint_after_bytes) {
+        checkpoint_due_.set();
+    }
+    return append_record(payload);
+}
+
+void shared_log::append_checkpoint(std::uint64_t group) {
+    const group_log& of = groups_.at(group);
+    const vote_record& vote = of.member != nullptr ? of.member->vote() : of.recovered_vote;
+    const entry_log& log = of.log();
+    append_record(log_record{group, vote, log.snapshot()}.encode(log, {of.filed().next(), log.last()}));
+}
+
+// --- Checkpoints.
+
+net::task<> shared_log::run() {
+    co_await is_used_.wait();
+    co_await net::with_scope(&shared_log::run_both, this);
+}
+
+net::task<> shared_log::run_both(net::scope& children, shared_log* self) {
+    children.spawn(self->journal_.run());
+    for (;;) {
+        co_await self->checkpoint_due_.wait();
+        std::string failure;
+        try {
+            co_await self->checkpoint();
+        } catch (const std::system_error& e) {
+            if (net::is_canceled(e.code())) {
+                throw;
+            }
+            failure = e.what();
+        }
+        if (!failure.empty()) {
+            self->loop_.log(net::log_level::error, raft_component, "checkpoint",
+                            "the log of the Raft groups cannot be shortened: " + failure);
+            co_await net::sleep_for(std::chrono::seconds(1));
+        }
+    }
+}
+
+net::task<> shared_log::checkpoint() {
+    for (auto& [group, each] : groups_) {
+        co_await remove_covered_segments(group, &each);
+        co_await write_segment(group, &each);
+    }
+    // These records free disk space, so they may use the last free segment of the journal.
+    journal_.use_reserve(true);
+    const scope_exit guard([this] { journal_.use_reserve(false); });
+    const std::uint64_t first = journal_.last() + 1;
+    for (const auto& [group, each] : groups_) {
+        append_checkpoint(group);
+    }
+    bytes_since_checkpoint_ = 0;
+    checkpoint_due_.reset();
+    co_await flush();
+    co_await write_checkpoint_file(folder_, first);
+    journal_.forget_before(first);
+}
+
+net::task<> shared_log::remove_covered_segments(std::uint64_t group, group_log* of) {
+    while (!of->segments.empty() && of->segments.front() <= of->log().snapshot().index) {
+        const group_file covered{group_file::kind::segment, group, of->segments.front()};
+        of->segments.pop_front();
+        co_await net::remove_file(covered.path_in(folder_));
+    }
+}
+
+net::task<> shared_log::write_segment(std::uint64_t group, group_log* of) {
+    constexpr std::size_t record_bytes_wanted = 256UL * 1024;
+    log_record head{
+        .group = group, .previous = of->filed(), .previous_term = *of->log().term_at(of->filed())};
+    // A snapshot may remove the entries from the log while they are written. The copies share their data.
+    std::vector<entry> entries;
+    std::uint64_t bytes = 0;
+    for (log_index at = head.previous.next(); at <= of->log().applied(); at = at.next()) {
+        bytes += entries.emplace_back(of->log().at(at)).cost();
+    }
+    if (bytes <= options_.checkpoint_after_bytes / 8 / groups_.size()) {
+        co_return;
+    }
+    const group_file made{group_file::kind::segment, group, log_index(head.previous.value + entries.size())};
+    record_writer file =
+        co_await record_writer::create(folder_ + "/entries" + std::string(unfinished_ending));
+    auto next = entries.begin();
+    for (std::uint64_t number = 0; next != entries.end(); ++number) {
+        crdt::byte_writer payload = head.begin();
+        for (; next != entries.end() && payload.size() < record_bytes_wanted; ++next) {
+            write_entry(payload, *next);
+            head.previous = head.previous.next();
+            head.previous_term = next->term;
+        }
+        const std::vector<std::byte> record = make_record(log_record_kind, number, payload.bytes());
+        co_await file.add(record);
+    }
+    co_await file.commit(made.path_in(folder_));
+    of->segments.push_back(made.index);
+}
+
+} // namespace phoenix::replication::raft

@@ -1,0 +1,104 @@
+// The votes and entries of all Raft groups of a node, on disk.
+//
+//   shared_log log(loop, folder, options, node, co_await read_directory(folder), progressed);
+//   children.spawn(log.run());
+//   consensus member(self, log.take(group), ...);
+//   log.track(group, member);
+//   const std::uint64_t record = log.append(group, out);      // durable once log.durable() >= record
+//
+// All groups append to one write-ahead log, so one synchronization serves all of them. A checkpoint keeps this log
+// short: it moves each group's committed entries to a segment of that group, appends the group's vote and remaining
+// entries again, and then releases all earlier records. A segment is removed once a snapshot covers it. So an idle group
+// never keeps the records of a busy one on the disk.
+#pragma once
+
+#include <phoenix/net/event.hpp>
+#include <phoenix/net/loop.hpp>
+#include <phoenix/net/scope.hpp>
+#include <phoenix/net/task.hpp>
+#include <phoenix/replication/journal/journal.hpp>
+#include <phoenix/replication/raft/core/consensus.hpp>
+#include <phoenix/replication/raft/log/log_directory.hpp>
+#include <phoenix/replication/raft/log/log_options.hpp>
+
+#include <cstdint>
+#include <deque>
+#include <functional>
+#include <map>
+#include <optional>
+#include <span>
+#include <string>
+
+namespace phoenix::replication::raft {
+
+class shared_log {
+public:
+    /// `progressed` is called when durable() or has_failed() may have changed.
+    shared_log(net::loop& owner, std::string folder, const log_options& how, std::uint64_t node,
+               directory_content before, std::function<void()> progressed);
+
+    /// Writes records and checkpoints until the task is cancelled.
+    [[nodiscard]] net::task<> run();
+
+    /// Returns the data that a group had before the restart. The data of groups that are never taken stays on the disk.
+    [[nodiscard]] saved_state take(std::uint64_t group);
+
+    /// Makes checkpoints include this member's vote and log. The member must live until run() has ended.
+    void track(std::uint64_t group, const consensus& member);
+
+    /// Appends the write in `work`, and makes it durable as soon as possible. Returns the number of its record.
+    std::uint64_t append(std::uint64_t group, const output& work);
+
+    /// Records that a group was founded, or has installed a snapshot.
+    void append_checkpoint(std::uint64_t group);
+
+    /// The number of the last durable record.
+    [[nodiscard]] std::uint64_t durable() const noexcept { return journal_.durable(); }
+
+    /// True after a failed write or synchronization. Records that were not durable then are lost.
+    [[nodiscard]] bool has_failed() const noexcept { return journal_.interruptions() > 0; }
+
+    /// Waits until all records are durable, including those of the previous process, which may exist only in the kernel's
+    /// memory. Throws errc::not_durable.
+    [[nodiscard]] net::task<> flush() { return journal_.until_durable(journal_.last()); }
+
+    /// Like flush(), but also marks the end of the log, so that damage to its last records is noticed.
+    [[nodiscard]] net::task<> finish() { return journal_.finish(); }
+
+private:
+    struct group_log {
+        /// Null until track() is called.
+        const consensus* member = nullptr;
+        /// The recovered data, until take() is called.
+        std::optional<entry_log> recovered;
+        vote_record recovered_vote;
+        /// The last index of each segment, in ascending order.
+        std::deque<log_index> segments;
+
+        [[nodiscard]] const entry_log& log() const noexcept {
+            return member != nullptr ? member->log() : *recovered;
+        }
+
+        /// The last entry that is in the snapshot or in a segment.
+        [[nodiscard]] log_index filed() const noexcept;
+    };
+
+    [[nodiscard]] static net::task<> run_both(net::scope& children, shared_log* self);
+    [[nodiscard]] net::task<> checkpoint();
+    /// Moves the committed entries of a group to a new segment, unless they are so few that repeating them is cheaper.
+    [[nodiscard]] net::task<> write_segment(std::uint64_t group, group_log* of);
+    [[nodiscard]] net::task<> remove_covered_segments(std::uint64_t group, group_log* of);
+    std::uint64_t append_record(std::span<const std::byte> payload);
+
+    net::loop& loop_;
+    const std::string folder_;
+    const log_options options_;
+    std::map<std::uint64_t, group_log> groups_;
+    std::uint64_t bytes_since_checkpoint_;
+    journal journal_;
+    /// Set once there is a record. Until then, no disk space is allocated for the journal.
+    net::event is_used_;
+    net::event checkpoint_due_;
+};
+
+} // namespace phoenix::replication::raft

@@ -1,0 +1,25 @@
+// A state as it was at one moment, written part by part while the state itself keeps changing.
+#pragma once
+
+#include <phoenix/crdt/core/byte_stream.hpp>
+
+#include <cstddef>
+
+namespace phoenix::replication::raft {
+
+/// A good size for one part, in bytes. Other work on the loop waits while a part is written or restored.
+inline constexpr std::size_t snapshot_part_bytes = 60UL * 1024;
+
+class snapshot_parts {
+public:
+    snapshot_parts() = default;
+    snapshot_parts(const snapshot_parts&) = delete;
+    snapshot_parts& operator=(const snapshot_parts&) = delete;
+    virtual ~snapshot_parts() = default;
+
+    /// Writes the next part to `out`, which is empty. Writes nothing after the last part. Equal states must be divided
+    /// into equal parts.
+    virtual void write_next(crdt::byte_writer& out) = 0;
+};
+
+} // namespace phoenix::replication::raft

@@ -1,0 +1,224 @@
+// The members and leaders of Raft groups, on whole nodes with simulated networks and disks.
+#include <phoenix/replication/core/error.hpp>
+
+#include "service_lab.hpp"
+
+#include <boost/test/unit_test.hpp>
+
+#include <algorithm>
+#include <optional>
+#include <string>
+#include <vector>
+
+namespace phoenix::replication::raft::testing {
+
+BOOST_AUTO_TEST_SUITE(raft_members)
+
+namespace {
+
+[[nodiscard]] bool has_event(const group_status& in, std::string_view text) {
+    return std::ranges::any_of(in.events, [&](const group_event& each) { return mentions(each.text, text); });
+}
+
+/// Waits until node 2 knows why the present leader was elected, and returns the reason.
+[[nodiscard]] std::string_view last_cause(service_lab& here) {
+    here.write(2, "tea");
+    const std::vector<group_event> events = here.status(2).events;
+    const auto last =
+        std::find_if(events.rbegin(), events.rend(), [](const group_event& each) { return each.cause; });
+    return to_text(*last->cause);
+}
+
+} // namespace
+
+// --- Founding.
+
+BOOST_AUTO_TEST_CASE(a_group_can_be_founded_while_the_service_starts_but_only_once) {
+    service_lab here({.nodes = 2, .is_founded = false});
+    BOOST_TEST(mentions(here.propose(1, "tea").reason, "not founded yet"));
+    here.kill(1);
+    here.all.start(here.machine(1));
+    BOOST_TEST_REQUIRE(here.all.run_until([&] { return here.at(1).running != nullptr; }, 1s));
+    BOOST_TEST(!here.at(1).is_running());
+    here.found();
+    here.write(1, "tea");
+    for (const std::uint64_t id : {1, 2}) {
+        BOOST_TEST((here.failure_of(id, here.group(id).found()).code() == errc::invalid_request));
+    }
+}
+
+BOOST_AUTO_TEST_CASE(groups_that_were_founded_twice_never_mix) {
+    service_lab here({.nodes = 2, .is_founded = false});
+    for (const std::uint64_t id : {1, 2}) {
+        here.await(id, here.group(id).found());
+        BOOST_TEST(here.propose(id, std::to_string(id)).is_committed());
+    }
+    BOOST_TEST((here.failure_of(1, here.group(1).add_member(2)).code() == errc::unavailable));
+    BOOST_TEST(here.at(2).has_said("was founded twice"));
+    BOOST_TEST(here.state(2).all() == texts{"2"});
+    BOOST_TEST(here.propose(1, "tea").is_committed());
+}
+
+// --- Changes.
+
+BOOST_AUTO_TEST_CASE(any_member_can_change_the_members_and_the_leader) {
+    service_lab here;
+    here.await(2, here.group(2).remove_member(3));
+    BOOST_TEST(here.status(1).members.voters.size() == 2U);
+    here.await(2, here.group(2).add_member(3));
+    here.await(2, here.group(2).transfer(3));
+    BOOST_TEST(here.status(3).is_leader());
+    BOOST_TEST(has_event(here.status(1), "node 3 was removed"));
+    BOOST_TEST(here.at(1).has_said("node 3 is a voter"));
+}
+
+BOOST_AUTO_TEST_CASE(a_member_that_removes_itself_refuses_requests_and_the_others_go_on) {
+    for (const std::uint64_t gone : {1, 3}) {
+        service_lab here;
+        here.await(gone, here.group(gone).remove_member(gone));
+        BOOST_TEST((here.time_of([&] { here.write(2, "tea"); }) < 50ms));
+        const outcome refused = here.propose(gone, "milk");
+        BOOST_TEST((refused.kind == outcome_kind::rejected));
+        BOOST_TEST(mentions(refused.reason, "not a member"), refused.reason);
+    }
+}
+
+BOOST_AUTO_TEST_CASE(changes_that_would_stop_the_group_are_refused) {
+    service_lab here;
+    here.kill(3);
+    here.all.run_for(1s);
+    const std::system_error refused = here.failure_of(2, here.group(2).remove_member(2));
+    BOOST_TEST(mentions(refused.what(), "majority of the remaining voters"), refused.what());
+    here.await(2, here.group(2).remove_member(3));
+    here.await(1, here.group(1).remove_member(2));
+    BOOST_TEST((here.failure_of(1, here.group(1).remove_member(1)).code() == errc::invalid_request));
+    BOOST_TEST((here.failure_of(1, here.group(1).transfer(2)).code() == errc::invalid_request));
+    BOOST_TEST(mentions(here.failure_of(1, here.group(1).add_member(9)).what(), "node 9 is not linked"));
+    here.write(1, "tea");
+}
+
+BOOST_AUTO_TEST_CASE(a_learner_serves_clients_but_does_not_count_for_a_majority) {
+    service_lab here;
+    here.await(1, here.group(1).add_member(3, member_kind::learner));
+    here.restart(3, disk_image());
+    here.all.run_for(5s);
+    here.write(3, "tea");
+    BOOST_TEST(!here.status(3).members.is_voter(here.status(3).self));
+    here.kill(2);
+    BOOST_TEST(!here.propose(1, "milk").is_committed());
+    here.all.run_for(1s);
+    BOOST_TEST(mentions(here.failure_of(3, here.group(3).catch_up(1s)).what(), "no answer from node 2"));
+}
+
+BOOST_AUTO_TEST_CASE(trap_rejoin_same_id) {
+    for (const bool has_empty_disk : {false, true}) {
+        service_lab here({.snapshot_after = 20});
+        here.await(1, here.group(1).remove_member(3));
+        here.restart(3, has_empty_disk ? std::optional(disk_image()) : std::nullopt);
+        here.write(1, "milk");
+        here.await(1, here.group(1).add_member(3));
+        // The acknowledgements of node 3 count again, so its log must be complete.
+        here.kill(2);
+        here.write(1, "honey");
+        here.kill(1);
+        here.restart(2);
+        here.all.run_for(1s);
+        here.write(2, "bread");
+        here.restart(1);
+        BOOST_TEST(here.has_converged());
+    }
+}
+
+// --- Leaders.
+
+BOOST_AUTO_TEST_CASE(all_members_learn_the_reason_for_a_change_of_leader) {
+    service_lab here;
+    here.await(1, here.group(1).transfer(3));
+    BOOST_TEST(last_cause(here) == to_text(election_cause::requested));
+    here.await(1, here.group(1).add_member(1, member_kind::voter, 5));
+    here.all.run_for(3s);
+    BOOST_TEST(here.leader() == 1U);
+    BOOST_TEST(last_cause(here) == to_text(election_cause::priority));
+    here.all.pause(here.machine(1), 2s);
+    BOOST_TEST(last_cause(here) == to_text(election_cause::leader_silent));
+    here.all.run_for(5s);
+    here.kill(1);
+    BOOST_TEST(last_cause(here) == to_text(election_cause::connection_lost));
+    BOOST_TEST(here.at(2).has_said("because the connection to the previous leader was lost"));
+}
+
+BOOST_AUTO_TEST_CASE(a_leader_that_is_stopped_hands_over_without_a_pause) {
+    service_lab here;
+    here.write(2, "tea");
+    here.all.stop(here.machine(1));
+    BOOST_TEST((here.time_of([&] { here.write(2, "milk"); }) < 50ms));
+    here.all.run_for(10ms);
+    BOOST_TEST(last_cause(here) == to_text(election_cause::leader_stopping));
+}
+
+BOOST_AUTO_TEST_CASE(trap_stalled_disk_leader) {
+    service_lab here;
+    here.all.stall_disk(here.machine(1), 20s);
+    here.write(2, "milk");
+    BOOST_TEST(
+        here.all.run_until([&] { return here.status(2).is_leader() || here.status(3).is_leader(); }, 1500ms));
+    BOOST_TEST(last_cause(here) == to_text(election_cause::disk_stalled));
+}
+
+// --- Lost members.
+
+BOOST_AUTO_TEST_CASE(trap_lost_disk_votes) {
+    service_lab here;
+    // Node 3 is behind. Then node 1 fails, and node 2 loses its directory.
+    here.kill(3);
+    here.write(1, "milk");
+    here.kill(1);
+    here.restart(2, disk_image());
+    here.restart(3);
+    here.all.run_for(10s);
+    BOOST_TEST(here.leader() == 0U);
+    // Node 2 is replaced without anybody's help, and log and status say so.
+    here.restart(1);
+    BOOST_TEST(here.has_converged());
+    BOOST_TEST(here.at(1).has_said("node 2 has a new data directory"));
+    BOOST_TEST(has_event(here.status(3), "node 2 has a new data directory"));
+}
+
+BOOST_AUTO_TEST_CASE(a_survivor_goes_on_alone_only_if_the_majority_is_lost) {
+    service_lab here;
+    here.write(1, "tea");
+    here.all.run_for(6s);
+    BOOST_CHECK_EXCEPTION(here.group(1).recover(), std::system_error, [](const auto& e) {
+        return mentions(e.what(), "a majority of the members is linked");
+    });
+    // The other nodes are linked again, but they are not the old members.
+    here.kill(3);
+    here.restart(2, disk_image());
+    here.restart(3, disk_image());
+    here.all.run_for(2s);
+    here.group(1).recover();
+    here.write(1, "milk");
+    for (const std::uint64_t id : {2, 3}) {
+        here.await(1, here.group(1).add_member(id));
+    }
+    here.write(3, "honey");
+    BOOST_TEST(here.has_converged());
+}
+
+BOOST_AUTO_TEST_CASE(a_group_whose_directories_were_all_copied_can_be_recovered) {
+    service_lab here({.nodes = 1});
+    here.write(1, "tea");
+    // Simulated files have no inodes, so the copy is recognized by its missing id.
+    disk_image copy = here.copy_disk(1);
+    copy.erase("disk");
+    here.restart(1, copy);
+    here.all.run_for(6s);
+    BOOST_TEST(here.leader() == 0U);
+    here.group(1).recover();
+    here.write(1, "milk");
+    BOOST_TEST(here.has_converged());
+}
+
+BOOST_AUTO_TEST_SUITE_END()
+
+} // namespace phoenix::replication::raft::testing

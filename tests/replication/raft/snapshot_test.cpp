@@ -1,0 +1,177 @@
+// How the members of a Raft group get snapshots, on whole nodes with simulated networks and disks.
+#include <phoenix/net/sim/random.hpp>
+#include <phoenix/replication/core/error.hpp>
+
+#include "../from_environment.hpp"
+#include "service_lab.hpp"
+
+#include <boost/test/unit_test.hpp>
+
+#include <algorithm>
+#include <optional>
+#include <string>
+#include <vector>
+
+namespace phoenix::replication::raft::testing {
+
+BOOST_AUTO_TEST_SUITE(raft_snapshots)
+
+namespace {
+
+/// True while node 1 sends a snapshot to node 3.
+[[nodiscard]] bool is_sending(service_lab& here) {
+    const leadership* const leading = here.group(1).core()->leading();
+    return leading != nullptr && leading->peers().back().state() == replication_state::restoring;
+}
+
+/// Makes node 3 miss so much that it needs a snapshot, and waits until it gets one.
+void begin_to_send(service_lab& here, const std::string& text, int count = 50) {
+    here.kill(3);
+    here.write(1, text, count);
+    here.all.run_for(1s);
+    here.restart(3);
+    BOOST_TEST_REQUIRE(here.all.run_until([&] { return is_sending(here); }, 5s));
+}
+
+net::task<std::size_t> count_stale(lab_node::process* on) {
+    co_await on->groups.front().allow_stale_read();
+    co_return on->states.front().list.size();
+}
+
+} // namespace
+
+BOOST_AUTO_TEST_CASE(a_large_state_is_sent_in_parts_at_a_limited_speed_while_commands_go_on) {
+    for (const bool has_disks : {false, true}) {
+        service_lab here({.has_disks = has_disks, .snapshot_after = 20, .adjust = [](service_options& how) {
+                              how.snapshot_bytes_per_second = 2'000'000;
+                          }});
+        begin_to_send(here, std::string(20'000, 'x'));
+        const net::nanoseconds begin = here.all.elapsed();
+        while (is_sending(here)) {
+            BOOST_TEST_REQUIRE((here.time_of([&] { here.write(1, "tea"); }) < 50ms));
+            here.all.run_for(10ms);
+        }
+        const std::uint64_t sent = here.status(1).counters.snapshot_bytes_sent;
+        BOOST_TEST(sent > 500'000U);
+        BOOST_TEST((here.all.elapsed() - begin >= (sent - 100'000) * 1us / 2));
+        BOOST_TEST(here.has_converged());
+        BOOST_TEST(here.status(3).counters.snapshots_installed == 1U);
+        BOOST_TEST(here.state(3).largest_part < 100'000U);
+    }
+}
+
+BOOST_AUTO_TEST_CASE(no_read_sees_a_state_that_is_restored_in_part) {
+    service_lab here({.nodes = 1, .snapshot_after = 20});
+    here.write(1, std::string(50'000, 'x'), 25);
+    here.all.run_for(1s);
+    here.restart(1);
+    BOOST_TEST_REQUIRE(here.all.run_until([&] { return here.state(1).list.size() > 0; }, 1s));
+    const std::size_t restored = here.state(1).list.size();
+    BOOST_TEST(restored < 10U);
+    BOOST_TEST(here.await(1, count_stale(here.at(1).running)) > 10U);
+}
+
+BOOST_AUTO_TEST_CASE(only_the_missing_part_of_an_interrupted_snapshot_is_sent_again) {
+    service_lab here({.snapshot_after = 20});
+    begin_to_send(here, std::string(200'000, 'x'), 30);
+    const auto sent = [&] {
+        return here.status(1).counters.snapshot_bytes_sent;
+    };
+    const std::uint64_t whole = here.copy_disk(1).lower_bound("snapshot")->second.size();
+    BOOST_TEST_REQUIRE(here.all.run_until([&] { return sent() >= whole * 3 / 4; }, 10s));
+    here.restart(3);
+    BOOST_TEST(here.has_converged());
+    BOOST_TEST(sent() < whole * 5 / 4);
+    BOOST_TEST(std::ranges::none_of(here.copy_disk(3),
+                                    [](const auto& each) { return mentions(each.first, "incoming"); }));
+}
+
+BOOST_AUTO_TEST_CASE(trap_snapshot_receive_crash) {
+    service_lab here({.snapshot_after = 20});
+    begin_to_send(here, std::string(100'000, 'x'));
+    int crashes = 0;
+    do {
+        here.all.run_for(++crashes * 1ms);
+        here.all.lose_power(here.machine(3));
+        here.restart(3);
+        const std::size_t found = here.await(3, count_stale(here.at(3).running));
+        BOOST_TEST((found == 0 || found > 20));
+    } while (here.all.run_until([&] { return is_sending(here); }, 5s));
+    BOOST_TEST(crashes > 3);
+    BOOST_TEST(here.has_converged());
+    BOOST_TEST(!here.at(3).has_said("damaged"));
+}
+
+BOOST_AUTO_TEST_CASE(trap_log_purged_during_snapshot) {
+    service_lab here({.snapshot_after = 20});
+    begin_to_send(here, "milk");
+    // While the node installs the snapshot, the leader saves later ones. The node needs none of them.
+    here.all.stall_disk(here.machine(3), 3s);
+    here.all.run_for(1s);
+    const std::uint64_t before = here.status(1).snapshot.value;
+    here.write(1, "honey", 100);
+    BOOST_TEST(here.status(1).snapshot.value > before + 50);
+    BOOST_TEST(here.has_converged());
+    BOOST_TEST(here.status(3).counters.snapshots_installed == 1U);
+}
+
+BOOST_AUTO_TEST_CASE(trap_slow_snapshot_apply) {
+    service_lab here({.snapshot_after = 20});
+    begin_to_send(here, std::string(50'000, 'x'));
+    // The node needs a minute to install the snapshot. The leader does not send it again.
+    here.all.stall_disk(here.machine(3), 60s);
+    here.all.run_for(5s);
+    const std::uint64_t before = here.status(1).counters.snapshot_bytes_sent;
+    BOOST_TEST(!here.all.run_until([&] { return !is_sending(here); }, 50s));
+    BOOST_TEST(here.status(1).counters.snapshot_bytes_sent == before);
+    BOOST_TEST(here.has_converged());
+}
+
+BOOST_AUTO_TEST_CASE(a_member_whose_snapshot_was_cut_short_can_still_become_the_leader) {
+    service_lab here({.snapshot_after = 20});
+    begin_to_send(here, std::string(200'000, 'x'));
+    here.all.run_for(5ms);
+    here.await(1, here.group(1).transfer(2));
+    BOOST_TEST(here.has_converged());
+    here.await(1, here.group(1).transfer(3));
+}
+
+/// Node 3 fails in random ways while it needs snapshots. PHOENIX_TEST_SEED=seed PHOENIX_TEST_CASES=1 repeats a run.
+BOOST_AUTO_TEST_CASE(a_member_that_fails_while_it_needs_snapshots_catches_up) {
+    const std::uint64_t first = replication::testing::from_environment("PHOENIX_TEST_SEED", 1);
+    const std::uint64_t cases = replication::testing::from_environment("PHOENIX_TEST_CASES", 10);
+    for (std::uint64_t seed = first; seed < first + cases; ++seed) {
+        BOOST_TEST_INFO_SCOPE("seed " << seed);
+        net::sim::random_source random(seed, "restore");
+        service_lab here({.snapshot_after = 20, .seed = seed});
+        net::sim::node& victim = here.machine(3);
+        for (int round = 0; round < 3; ++round) {
+            const std::uint64_t fault = random.below(4);
+            if (fault == 0) {
+                here.all.isolate(victim);
+            } else if (fault == 1) {
+                here.all.lose_power(victim);
+            } else {
+                here.kill(3);
+                here.at(3).next_disk = fault == 2 ? std::optional(disk_image()) : std::nullopt;
+            }
+            here.write(1, std::string(3000, 'x'), 40);
+            here.all.run_for(std::chrono::milliseconds(random.below(10'000)));
+            here.all.rejoin(victim);
+            here.all.start(victim);
+            for (std::uint64_t left = random.below(4); left > 0; --left) {
+                here.all.run_for(std::chrono::microseconds(random.below(100'000)));
+                if (random.below(2) == 0) {
+                    here.all.stall_disk(victim, std::chrono::milliseconds(random.below(3000)));
+                } else {
+                    here.all.reset_connection(here.machine(1), victim);
+                }
+            }
+        }
+        BOOST_TEST(here.has_converged());
+    }
+}
+
+BOOST_AUTO_TEST_SUITE_END()
+
+} // namespace phoenix::replication::raft::testing

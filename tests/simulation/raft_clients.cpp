@@ -1,0 +1,151 @@
+#include "raft_clients.hpp"
+
+#include <phoenix/net/error.hpp>
+#include <phoenix/net/sleep.hpp>
+
+#include <chrono>
+#include <system_error>
+
+namespace phoenix::simulation {
+
+using namespace std::chrono_literals;
+using replication::raft::testing::operation_kind;
+using replication::raft::testing::register_operation;
+namespace raft = replication::raft;
+
+std::uint64_t raft_clients::now() const noexcept {
+    return static_cast<std::uint64_t>(world_.elapsed().count()) + 1;
+}
+
+void raft_clients::blame(const std::string& what) {
+    if (wrong_.empty()) {
+        wrong_ = what;
+    }
+}
+
+void raft_clients::note_applied(std::uint64_t node, raft::log_index index, std::uint64_t hash) {
+    if (executed_.emplace(index, hash).first->second != hash) {
+        blame("node " + std::to_string(node) + " has another state after entry " +
+              std::to_string(index.value));
+    }
+}
+
+net::task<> raft_clients::use(raft::group group, const register_file* state, bool resolves) {
+    net::loop& here = co_await net::this_loop();
+    while (is_running_) {
+        const std::uint64_t luck = here.random() % 8;
+        const std::size_t place = here.random() % register_file::registers;
+        if (luck == 0) {
+            co_await lock(group);
+        } else if (luck < 4) {
+            co_await read(group, state, place);
+        } else {
+            const auto what = luck < 6 ? register_command::kind::write : register_command::kind::swap;
+            const register_command wanted{what, place, ++last_value_, state->values[place]};
+            co_await write(group, wanted, resolves);
+        }
+        co_await net::sleep_for(1ns + 1us * (here.random() % 40'000));
+    }
+}
+
+net::task<> raft_clients::read(raft::group group, const register_file* state, std::size_t place) {
+    const std::uint64_t begin = now();
+    try {
+        co_await group.catch_up(1s);
+        histories_[place].push_back({begin, now(), operation_kind::read, state->values[place]});
+        ++operations_;
+    } catch (const std::system_error& e) {
+        if (net::is_canceled(e.code())) {
+            throw;
+        }
+    }
+}
+
+net::task<> raft_clients::write(raft::group group, register_command wanted, bool resolves) {
+    const bool is_swap = wanted.what == register_command::kind::swap;
+    std::vector<register_operation>& history = histories_[wanted.place];
+    const std::size_t at = history.size();
+    history.push_back(
+        {now(), 0, is_swap ? operation_kind::swap : operation_kind::write, wanted.value, wanted.expected});
+    raft::outcome found = co_await group.propose(wanted.encode(), 1s);
+    if (found.kind == raft::outcome_kind::unknown && resolves) {
+        const raft::operation_id open = found.id;
+        found = co_await group.resolve(open, 1s);
+    }
+    register_operation& done = history[at];
+    if (found.is_committed()) {
+        ++operations_;
+        const auto before = crdt::decode<std::uint64_t>(found.result);
+        done.end = now();
+        done.has_swapped = before == wanted.expected;
+        if (is_swap && !done.has_swapped) {
+            // A swap that wrote nothing counts as a read of the value that it found.
+            done = {done.begin, done.end, operation_kind::read, before};
+        }
+    } else if (found.kind == raft::outcome_kind::rejected) {
+        // A rejected operation never takes effect. If a client reads its value, the check fails.
+        done = {done.begin, 0, operation_kind::read, 0};
+    } else if (found.kind == raft::outcome_kind::expired) {
+        blame("the session of a running process has ended");
+    }
+}
+
+net::task<> raft_clients::lock(raft::group group) {
+    const net::nanoseconds began = world_.elapsed();
+    const register_command wanted{register_command::kind::lock};
+    const raft::outcome found = co_await group.propose(wanted.encode(), 1s);
+    if (found.is_committed() && crdt::decode<std::uint64_t>(found.result) == 1) {
+        locks_[found.index] = {began, world_.elapsed()};
+    }
+}
+
+net::task<> raft_clients::watch(raft::group group) {
+    for (;;) {
+        co_await net::sleep_for(100ms);
+        raft::watch changes = group.watch(group.applied().next());
+        try {
+            for (;;) {
+                const raft::log_index from = changes.position();
+                const raft::change next = co_await changes.next();
+                const auto wanted = executed_.lower_bound(from);
+                if (wanted == executed_.end() || wanted->first != next.index) {
+                    blame("a watch from entry " + std::to_string(from.value) + " returned entry " +
+                          std::to_string(next.index.value) + ", which is not the next executed command");
+                }
+            }
+        } catch (const std::system_error& e) {
+            if (net::is_canceled(e.code())) {
+                throw;
+            }
+        }
+    }
+}
+
+std::string raft_clients::judge() const {
+    if (!wrong_.empty()) {
+        return wrong_;
+    }
+    const held_lock* last = nullptr;
+    for (const auto& [index, each] : locks_) {
+        // The previous holder got the lock after `asked`, and the next holder got it before `learned`. The clocks of
+        // leaders may be fast by 1 %.
+        if (last != nullptr && each.learned < last->asked + register_file::lock_time * 98 / 100) {
+            return "the lock was granted at entry " + std::to_string(index.value) +
+                   ", while another client held it";
+        }
+        last = &each;
+    }
+    for (std::size_t place = 0; place < histories_.size(); ++place) {
+        if (!raft::testing::is_linearizable(histories_[place])) {
+            const register_operation found = raft::testing::first_contradiction(histories_[place]);
+            constexpr std::array names{"read", "write", "swap"};
+            return "register " + std::to_string(place) + " was not linearizable: the " +
+                   names.at(static_cast<std::size_t>(found.kind)) + " of " + std::to_string(found.value) +
+                   " from " + std::to_string(found.begin) + " to " + std::to_string(found.end) +
+                   " ns contradicts what clients had seen before";
+        }
+    }
+    return {};
+}
+
+} // namespace phoenix::simulation

@@ -1,0 +1,68 @@
+// The clients of the scenario raft, and the check of everything that they have seen.
+//
+// Each register must look linearizable to all clients together. The lock must never have two holders. All nodes must
+// execute the same commands, and each watch must return exactly those.
+#pragma once
+
+#include <phoenix/net/sim/world.hpp>
+#include <phoenix/net/task.hpp>
+#include <phoenix/replication/raft/group/group.hpp>
+
+#include "../replication/raft/linearizable.hpp"
+#include "register_file.hpp"
+
+#include <array>
+#include <cstdint>
+#include <map>
+#include <string>
+#include <vector>
+
+namespace phoenix::simulation {
+
+class raft_clients {
+public:
+    explicit raft_clients(const net::sim::world& in) noexcept : world_(in) {}
+
+    /// Reads, writes and locks at random, until the task is cancelled.
+    [[nodiscard]] net::task<> use(replication::raft::group group, const register_file* state, bool resolves);
+
+    [[nodiscard]] net::task<> watch(replication::raft::group group);
+
+    void note_applied(std::uint64_t node, replication::raft::log_index index, std::uint64_t hash);
+
+    /// Makes the clients begin no further operations.
+    void stop() noexcept { is_running_ = false; }
+
+    /// The number of operations that have succeeded.
+    [[nodiscard]] std::uint64_t operations() const noexcept { return operations_; }
+
+    /// Returns the first violation, or an empty string.
+    [[nodiscard]] std::string judge() const;
+
+private:
+    struct held_lock {
+        net::nanoseconds asked;
+        net::nanoseconds learned;
+    };
+
+    [[nodiscard]] net::task<> read(replication::raft::group group, const register_file* state,
+                                   std::size_t place);
+    [[nodiscard]] net::task<> write(replication::raft::group group, register_command wanted, bool resolves);
+    [[nodiscard]] net::task<> lock(replication::raft::group group);
+    [[nodiscard]] std::uint64_t now() const noexcept;
+    void blame(const std::string& what);
+
+    const net::sim::world& world_;
+    std::array<std::vector<replication::raft::testing::register_operation>, register_file::registers>
+        histories_;
+    /// The state after each executed command, as a hash.
+    std::map<replication::raft::log_index, std::uint64_t> executed_;
+    /// The clients that got the lock, by the index of their command.
+    std::map<replication::raft::log_index, held_lock> locks_;
+    std::string wrong_;
+    std::uint64_t last_value_ = 0;
+    std::uint64_t operations_ = 0;
+    bool is_running_ = true;
+};
+
+} // namespace phoenix::simulation
