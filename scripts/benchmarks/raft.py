@@ -1,8 +1,12 @@
 """The suite raft: groups of three nodes on this machine, against etcd with its default settings.
 
 Both keep their data on the same disk and take turns within a round. A client of Phoenix is a coroutine in the leader's process, as in a service that
-embeds the library. A client of etcd is a gRPC connection of h2load to the leader. So a part of the difference is the cost of a connection."""
+embeds the library. A client of etcd is a gRPC connection of h2load to the leader. So a part of the difference is the cost of a connection. To show
+this part, three phoenix-peer processes also serve the connections of redis-benchmark."""
 
+import contextlib
+import re
+import resource
 import shutil
 import statistics
 import struct
@@ -10,20 +14,23 @@ import subprocess
 import sys
 import time
 
+from benchmarks.durable import BARE_DISK
 from benchmarks.programs import ProgramFailed, Programs, progress
+from benchmarks.resp import PEER
 from benchmarks.result import Measured, of_ratios, of_values
 from peers.processes import HOST, Cluster, Failed, Process, free_ports, within
 
 PROGRAM = "phoenix_bench_raft"
-CLIENTS = (1, 16, 64, 256, 1000)
+CLIENTS = (1, 16, 64, 256, 1024)
 VALUE_BYTES = 256
 PERCENTILES = {"p50": 0.5, "p99": 0.99, "p99.9": 0.999}
 
 
 def tools():
-    missing = [tool for tool in ("etcd", "etcdctl", "h2load") if shutil.which(tool) is None]
+    missing = [tool for tool in ("etcd", "etcdctl", "h2load", "redis-benchmark") if shutil.which(tool) is None]
     if missing:
-        sys.exit(f"scripts/bench raft needs {', '.join(missing)} (Debian: etcd-server, etcd-client and nghttp2-client)")
+        sys.exit(f"scripts/bench raft needs {', '.join(missing)} (Debian: etcd-server, etcd-client, nghttp2-client and redis-tools)")
+    resource.setrlimit(resource.RLIMIT_NOFILE, (resource.getrlimit(resource.RLIMIT_NOFILE)[1],) * 2)
 
 
 def length_delimited(field, content):
@@ -84,48 +91,104 @@ class Etcd:
         return len(rows) / min(span, took), times
 
 
-def ours(programs, kind, clients, seconds):
+class Peers:
+    """Three phoenix-peer processes that agree on keys."""
+
+    def __init__(self, cluster):
+        ports = free_ports(3)
+        for place, port in enumerate(ports):
+            cluster.add(place + 1, port, [other for other in ports if other != port], options=("--data", cluster.folder / f"peer{place}"))
+        cluster.start()
+        self.leader = cluster.peers[0]
+        with self.leader.client() as client:
+            for words in (["FOUND"], ["ADD", 2], ["ADD", 3]):
+                client("PHOENIX.RAFT", *words)
+
+    def run(self, clients, seconds):
+        """Returns the rate of the committed SETs."""
+        requests = int(min(1_500 * clients, 40_000) * seconds)
+        words = ["redis-benchmark", "-p", str(self.leader.port), "-c", str(clients), "-n", str(requests), "--csv", "SET", "raft:bench",
+                 "x" * VALUE_BYTES]
+        done = subprocess.run(words, stdout=subprocess.PIPE, stderr=subprocess.STDOUT, text=True, timeout=120)
+        found = re.search(r'^"SET[^"]*","([\d.]+)"', done.stdout, re.MULTILINE)
+        if done.returncode != 0 or not found:
+            raise ProgramFailed(f"redis-benchmark: status {done.returncode}: {done.stdout.strip()[-300:]}")
+        return float(found[1])
+
+
+def embedded(programs, kind, clients, seconds):
     """Returns the values of one run by name, such as "rate" and "p50"."""
-    near = 1024 if clients == 1000 else clients
-    lines = programs.lines(PROGRAM, "--only", kind, "--clients", str(near), "--seconds", str(seconds), "--cpu", "-1")
+    lines = programs.lines(PROGRAM, "--only", kind, "--clients", str(clients), "--seconds", str(seconds), "--cpu", "-1")
     return {line["name"].rpartition(": ")[2]: line["value"] for line in lines}
+
+
+def sync_rate(programs, writers, seconds):
+    """Returns how often per second each of several concurrent programs makes a record durable."""
+    commands = [[str(programs.folder / BARE_DISK), f"bare{place}", "--seconds", str(seconds)] for place in range(writers)]
+    started = [programs.start(command) for command in commands]
+    return statistics.mean(programs.finish(process, command)["value"] for process, command in zip(started, commands))
+
+
+def round_trip(programs, seconds):
+    """Returns the median round trip of a blocking socket between two threads, in microseconds."""
+    command = [str(programs.folder / "rival_blocking"), "pingpong", "--seconds", str(seconds)]
+    return programs.finish(programs.start(command), command)["p50_us"]
+
+
+def run_round(number, programs, etcd, peers, seconds):
+    """Returns the results of one round by name."""
+    found = {"core": programs.lines(PROGRAM, "--only", "core", "--seconds", str(seconds))[0]["value"],
+             "memory": embedded(programs, "memory", CLIENTS[-1], seconds)["rate"],
+             "sync": sync_rate(programs, 1, seconds),
+             "floor": 1e6 / sync_rate(programs, 3, seconds) + round_trip(programs, seconds)}
+    contestants = {"embedded": lambda clients: embedded(programs, "disk", clients, seconds),
+                   "etcd": lambda clients: etcd.run(clients, seconds),
+                   "peer": lambda clients: peers.run(clients, seconds)}
+    for clients in CLIENTS:
+        for name in list(contestants)[::-1 if number % 2 else 1]:
+            found[name, clients] = contestants[name](clients)
+    return found
+
+
+def compare(rounds, clients):
+    scene = f"{clients} client{'s' if clients > 1 else ''}"
+    ours = [each["embedded", clients] for each in rounds]
+    rates = [each["rate"] for each in ours]
+    etcd_rates, etcd_times = zip(*(each["etcd", clients] for each in rounds))
+    yield of_ratios(f"{scene}: commits / etcd", rates, "commits/s", "etcd", etcd_rates, scene=scene, label="commits",
+                    aim=">= 10" if clients == 256 else "")
+    yield of_ratios(f"{scene}: commits / bare disk", rates, "commits/s", "fdatasync", [each["sync"] for each in rounds], scene=scene,
+                    label="commits")
+    yield of_ratios(f"{scene}: phoenix-peer / etcd", [each["peer", clients] for each in rounds], "commits/s", "etcd", etcd_rates, scene=scene,
+                    label="through phoenix-peer")
+    for name, share in PERCENTILES.items():
+        theirs = [times[min(int(len(times) * share), len(times) - 1)] for times in etcd_times]
+        yield of_ratios(f"{scene}: {name} / etcd", [each[name] for each in ours], "us", "etcd", theirs, scene=scene, label=name)
+    if clients == 1:
+        yield of_ratios(f"{scene}: p50 / floor", [each["p50"] for each in ours], "us", "3 concurrent fdatasyncs + round trip",
+                        [each["floor"] for each in rounds], scene=scene, label="p50", aim="<= 1.3")
 
 
 def measure(_, given, find_programs):
     tools()
-    folder = find_programs()
-    programs = Programs(folder, 120)
+    programs = Programs(find_programs().resolve(), 120)
     measured = Measured(rounds=f"{given.repeat}, values of {VALUE_BYTES} bytes", note="All processes share the processors.")
-    core, memory, idle = [], [], []
-    disk = {clients: [] for clients in CLIENTS}
-    rival = {clients: [] for clients in CLIENTS}
+    rounds = []
     try:
-        with Cluster(folder / PROGRAM, "bench") as cluster:
-            etcd = Etcd(cluster)
+        # The programs keep their data in the current directory.
+        with Cluster(programs.folder / PEER, "bench") as cluster, contextlib.chdir(cluster.folder):
+            idle = programs.lines(PROGRAM, "--only", "idle", "--seconds", str(5 * given.seconds))[0]["value"]
+            etcd, peers = Etcd(cluster), Peers(cluster)
             for number in range(given.repeat):
                 progress(f"round {number + 1} of {given.repeat}")
-                core.append(programs.lines(PROGRAM, "--only", "core", "--seconds", str(given.seconds))[0]["value"])
-                if number == 0:
-                    idle = [programs.lines(PROGRAM, "--only", "idle", "--seconds", str(3 * given.seconds))[0]["value"]]
-                memory.append(ours(programs, "memory", 1000, given.seconds))
-                for clients in CLIENTS:
-                    turns = [lambda c=clients: disk[c].append(ours(programs, "disk", c, given.seconds)),
-                             lambda c=clients: rival[c].append(etcd.run(c, given.seconds))]
-                    for turn in turns if number % 2 == 0 else turns[::-1]:
-                        turn()
+                rounds.append(run_round(number, programs, etcd, peers, given.seconds))
     except (ProgramFailed, Failed, OSError, subprocess.SubprocessError) as failure:
         measured.failures.append(str(failure))
         return measured
-    measured.results.append(of_values("core, 1024 clients", core, "puts/s", scene="core", label="1024 clients", aim=">= 3e6"))
-    measured.results.append(of_values("memory, 1024 clients", [each["rate"] for each in memory], "commits/s", scene="memory",
-                                      label="1024 clients", aim=">= 1e5"))
-    measured.results.append(of_values("idle, 1000 groups", idle, "% of a core", scene="idle", label="1000 groups", aim="<= 1"))
+    measured.results = [
+        of_values("core, 1024 clients", [each["core"] for each in rounds], "puts/s", scene="core", label="1024 clients", aim=">= 3e6"),
+        of_values("memory, 1024 clients", [each["memory"] for each in rounds], "commits/s", scene="memory", label="1024 clients", aim=">= 1e5"),
+        of_values("idle, 1000 groups", [idle], "% of a core", scene="idle", label="1000 groups", aim="<= 1")]
     for clients in CLIENTS:
-        scene = f"{clients} client{'s' if clients > 1 else ''}"
-        measured.results.append(of_ratios(f"{scene}: commits / etcd", [each["rate"] for each in disk[clients]], "commits/s", "etcd",
-                                          [rate for rate, _ in rival[clients]], scene=scene, label="commits", aim=">= 10" if clients == 256 else ""))
-        for name, share in PERCENTILES.items():
-            theirs = [times[min(int(len(times) * share), len(times) - 1)] for _, times in rival[clients]]
-            measured.results.append(of_ratios(f"{scene}: {name} / etcd", [each[name] for each in disk[clients]], "us", "etcd", theirs,
-                                              scene=scene, label=name))
+        measured.results += compare(rounds, clients)
     return measured

@@ -16,7 +16,8 @@ SEEDS = 2000
 SEEDS_OF_RAFT = 5000
 SEEDS_OF_FOUND = 10000
 
-# Names for PHOENIX_PLANT, with a description and the scenario that must find the bug.
+# Names for PHOENIX_PLANT, with a description and the scenario that must find the bug. A bug that a second
+# scenario must find is listed again, with that scenario after a slash.
 BUGS = {
     "lost_ack": ("some reports of joined batches are not sent", "delta"),
     "echo_loop": ("batches that are already known are forwarded again", "delta"),
@@ -47,6 +48,7 @@ BUGS = {
     "old_incarnation_continued": ("a restored node continues in its old incarnation", "durable"),
     "read_before_no_op": ("a new leader answers reads before it knows what is committed", "raft"),
     "vote_not_durable": ("votes are sent before they are on disk", "raft"),
+    "older_term_committed": ("a leader commits entries of earlier terms as soon as a majority has them", "raft"),
     "unsorted_commit_index": ("the commit index is that of an arbitrary member", "raft"),
     "lease_ends_early": ("the time of a group jumps forward when the leader changes", "raft"),
     "stale_reply_counted": ("a leader counts acknowledgements from an earlier term", "raft"),
@@ -54,6 +56,7 @@ BUGS = {
     "applied_before_durable": ("a leader counts its own copy before it is on disk", "raft"),
     "snapshot_without_sessions": ("a snapshot lacks the results of operations that may be repeated", "raft"),
     "unsynced_log_trusted": ("a restarted member trusts entries that may exist only in memory", "raft"),
+    "torn_record_trusted/raft": ("a member accepts the torn end of its log", "raft"),
     "settled_without_fence": ("an operation counts as rejected, but a late copy is still applied", "raft"),
     "lost_disk_votes": ("a member whose disk was emptied votes as before", "raft"),
 }
@@ -71,7 +74,7 @@ def find(program, bug, scenario, seeds):
     """Returns the first red seed, its failure and the seconds until it was found; None if all seeds were green."""
     command = [program, "--scenario", scenario, "--seeds", f"1..{seeds}", "--jobs", str(os.cpu_count()), "--stop"]
     begun = time.monotonic()
-    done = subprocess.run(command, env=os.environ | {"PHOENIX_PLANT": bug}, stdout=subprocess.PIPE,
+    done = subprocess.run(command, env=os.environ | {"PHOENIX_PLANT": bug.partition("/")[0]}, stdout=subprocess.PIPE,
                           stderr=subprocess.DEVNULL, text=True)
     took = time.monotonic() - begun
     red = re.search(r"^RED seed (\d+): (.*)$", done.stdout, re.MULTILINE)

@@ -3,6 +3,7 @@
 
 #include <phoenix/net/time.hpp>
 
+#include <algorithm>
 #include <cstdint>
 
 namespace phoenix::replication::raft {
@@ -23,14 +24,23 @@ public:
 
     /// Sets due() to a random time between one and two timeouts from now, or half a timeout later if `is_patient`.
     void restart(net::monotonic_time now, bool is_patient) noexcept {
-        const net::nanoseconds least = is_patient ? timeout_ + timeout_ / 2 : timeout_;
-        const auto spread = static_cast<std::uint64_t>(timeout_.count());
-        due_ = net::later(now, least + net::nanoseconds(next_random() % spread));
+        due_ = draw(now, is_patient ? timeout_ + timeout_ / 2 : timeout_, timeout_);
+    }
+
+    /// Brings due() forward to within three quarters of a timeout, because an attempt to elect a leader may have failed.
+    void hurry(net::monotonic_time now) noexcept {
+        due_ = std::min(due_, draw(now, timeout_ / 4, timeout_ / 2));
     }
 
     [[nodiscard]] net::monotonic_time due() const noexcept { return due_; }
 
 private:
+    [[nodiscard]] net::monotonic_time draw(net::monotonic_time now, net::nanoseconds least,
+                                           net::nanoseconds spread) noexcept {
+        return net::later(
+            now, least + net::nanoseconds(next_random() % static_cast<std::uint64_t>(spread.count())));
+    }
+
     /// SplitMix64 by S. Vigna.
     [[nodiscard]] std::uint64_t next_random() noexcept {
         random_ += 0x9e3779b97f4a7c15;

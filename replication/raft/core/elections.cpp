@@ -60,6 +60,9 @@ void consensus::receive(net::monotonic_time now, const message& from, const vote
     if (std::ranges::find(votes_, from.from, &received_vote::from) == votes_.end()) {
         votes_.push_back({from.from, reply.is_granted});
     }
+    if (!reply.is_granted) {
+        timer_.hurry(now); // the votes may be split
+    }
     count_votes(now);
 }
 
@@ -111,6 +114,9 @@ void consensus::start_trial(net::monotonic_time now) {
     role_ = raft::role::pre_candidate;
     is_quiet_ = false;
     ask_for_votes(now, vote().term.next(), false);
+    if (role_ == raft::role::pre_candidate) {
+        timer_.hurry(now); // a trial disturbs nobody, and late answers still count for the next one
+    }
 }
 
 void consensus::start_election(net::monotonic_time now, bool is_transfer) {

@@ -7,7 +7,7 @@ namespace phoenix::replication::raft {
 void raft_options::validate() const {
     constexpr options_check expect("raft_options");
     constexpr net::nanoseconds zero(0);
-    expect(heartbeat_interval > zero, "heartbeat_interval", "more than zero");
+    expect(heartbeat_interval >= std::chrono::milliseconds(1), "heartbeat_interval", "at least 1 ms");
     expect(election_timeout >= 2 * heartbeat_interval, "election_timeout",
            "at least twice heartbeat_interval");
     expect(disk_timeout > zero, "disk_timeout", "more than zero");

@@ -71,6 +71,18 @@ BOOST_AUTO_TEST_CASE(no_read_sees_a_state_that_is_restored_in_part) {
     BOOST_TEST(here.await(1, count_stale(here.at(1).running)) > 10U);
 }
 
+BOOST_AUTO_TEST_CASE(a_snapshot_that_cannot_be_opened_at_first_is_restored_later) {
+    service_lab here({.nodes = 1, .snapshot_after = 20});
+    here.write(1, "tea", 25);
+    here.all.run_for(1s);
+    here.restart(1);
+    here.all.change_disk(here.machine(1), {.name_error_rate = 1'000'000});
+    here.all.run_for(1s);
+    BOOST_TEST(here.at(1).has_said("cannot be restored at the moment"));
+    here.all.change_disk(here.machine(1), {});
+    BOOST_TEST(here.has_converged());
+}
+
 BOOST_AUTO_TEST_CASE(only_the_missing_part_of_an_interrupted_snapshot_is_sent_again) {
     service_lab here({.snapshot_after = 20});
     begin_to_send(here, std::string(200'000, 'x'), 30);

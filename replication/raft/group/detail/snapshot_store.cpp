@@ -39,6 +39,27 @@ namespace {
     co_return bytes;
 }
 
+/// Opens a snapshot file, and tries again after errors that may pass. Throws errc::unreadable_data if it is missing.
+[[nodiscard]] net::task<std::unique_ptr<record_source>> open_patiently(const service_context* with,
+                                                                       std::string path) {
+    for (;;) {
+        try {
+            file_records saved = co_await file_records::open(path);
+            co_return std::make_unique<file_records>(std::move(saved));
+        } catch (const std::system_error& e) {
+            if (net::is_canceled(e.code())) {
+                throw;
+            }
+            if (e.code() == std::errc::no_such_file_or_directory) {
+                throw_error(errc::unreadable_data, path + " is missing");
+            }
+            with->loop.log(net::log_level::error, raft_component, "snapshot",
+                           std::string("a snapshot cannot be restored at the moment: ") + e.what());
+        }
+        co_await net::sleep_for(with->options.group.heartbeat_interval);
+    }
+}
+
 /// The records of a backup, with another first record.
 class refounded_records final : public record_source {
 public:
@@ -176,8 +197,7 @@ net::task<> snapshot_store::run_restore(net::semaphore::permit, std::unique_ptr<
                                         std::string from) {
     try {
         if (!records) {
-            file_records saved = co_await file_records::open(std::move(from));
-            records = std::make_unique<file_records>(std::move(saved));
+            records = co_await open_patiently(&group_.context(), std::move(from));
         }
         snapshot_decoder decoder;
         snapshot_bytes_ = 0;
