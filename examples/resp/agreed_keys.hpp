@@ -3,13 +3,16 @@
 //   agreed_keys keys;                                     // the state machine of the group
 //   const auto command = agreed_request{...}.encode();
 //   // apply() returns the reply to the client
+//
+// This class keeps the values and their deadlines. The commands are in agreed_commands.hpp.
 #pragma once
 
 #include <phoenix/replication/raft/group/snapshot_map.hpp>
 #include <phoenix/replication/raft/group/state_machine.hpp>
 
-#include "protocol.hpp"
+#include "agreed_request.hpp"
 
+#include <array>
 #include <chrono>
 #include <cstddef>
 #include <cstdint>
@@ -17,7 +20,6 @@
 #include <memory>
 #include <optional>
 #include <set>
-#include <span>
 #include <string>
 #include <string_view>
 #include <utility>
@@ -28,41 +30,53 @@ namespace resp {
 
 namespace raft = phoenix::replication::raft;
 
-inline constexpr std::string_view agreed_prefix = "raft:";
-
-/// A key of WATCH. The next block runs only if the key has not changed since that command.
-struct watched_key {
-    std::string key;
-    /// The index of the key's last change in the Raft log; 0 if the key did not exist.
-    std::uint64_t revision = 0;
+/// The end of a key, in milliseconds by two clocks. The group's clock stands still while there is no leader.
+struct agreed_expiry {
+    /// The key expires at this time of the group.
+    std::uint64_t deadline = 0;
+    /// The time that the client meant, for EXPIRETIME.
+    std::uint64_t since_1970 = 0;
 };
 
-/// One command, or the commands of a block.
-struct agreed_request {
-    /// The version of RESP in which the client expects the reply.
-    int protocol = 2;
-    /// The cluster time, for commands with absolute times.
-    std::chrono::milliseconds since_1970{0};
-    bool is_block = false;
-    std::vector<watched_key> watched = {};
-    std::vector<std::vector<std::string>> commands = {};
+using agreed_hash = std::map<std::string, std::string, std::less<>>;
 
-    [[nodiscard]] std::vector<std::byte> encode() const;
-    [[nodiscard]] static agreed_request decode(std::span<const std::byte> from);
+struct agreed_value {
+    /// A hash is never empty.
+    std::variant<std::string, agreed_hash> content;
+    /// The index of the last change in the Raft log. It can serve as a fencing number.
+    std::uint64_t revision = 0;
+    std::optional<agreed_expiry> expiry;
+
+    void write(phoenix::crdt::byte_writer& out) const;
+    [[nodiscard]] static agreed_value read(phoenix::crdt::byte_reader& in);
 };
 
 class agreed_keys final : public raft::state_machine {
 public:
-    /// Answers a command that changes nothing.
-    void read(std::span<const std::string_view> request, std::chrono::milliseconds since_1970,
-              reply_writer& reply);
+    /// Returns null if the key is missing.
+    [[nodiscard]] const agreed_value* find(std::string_view key) const { return values_.find(key); }
 
-    /// Returns the index of a key's last change; 0 if it does not exist. It increases with each change, so it can serve
-    /// as a fencing number.
-    [[nodiscard]] std::uint64_t revision(std::string_view key) const;
+    [[nodiscard]] key_version version(std::string_view key) const;
 
     [[nodiscard]] std::size_t size() const noexcept { return values_.size(); }
 
+    /// The group's time at the last entry, in milliseconds. It is rounded up, so that no key expires early.
+    [[nodiscard]] std::uint64_t now() const noexcept;
+
+    // --- Changes, for the commands that apply() runs.
+
+    /// Returns the content to change. A missing key is created with an empty string.
+    [[nodiscard]] std::variant<std::string, agreed_hash>& change(std::string_view key);
+
+    /// Sets or removes the deadline of a key that exists.
+    void set_expiry(std::string_view key, std::optional<agreed_expiry> expiry);
+
+    /// Returns false if the key was missing.
+    bool erase(std::string_view key);
+
+    // --- The state machine.
+
+    /// Returns the reply to the client. Throws only std::bad_alloc.
     [[nodiscard]] std::vector<std::byte> apply(const raft::command& next) override;
     void pass_time(std::chrono::microseconds now) override;
 
@@ -73,68 +87,19 @@ public:
     void restore_part(phoenix::crdt::byte_reader& in) override;
 
 private:
-    using fields = std::map<std::string, std::string, std::less<>>;
+    static constexpr std::size_t buckets = 4096;
 
-    struct value {
-        std::variant<std::string, fields> content;
-        std::uint64_t revision = 0;
-        /// The group's time at which the key expires; 0 if it does not.
-        std::chrono::microseconds deadline{0};
+    [[nodiscard]] static std::size_t bucket_of(std::string_view key) noexcept;
 
-        void write(phoenix::crdt::byte_writer& out) const;
-        [[nodiscard]] static value read(phoenix::crdt::byte_reader& in);
-    };
-
-    /// A command that is being executed.
-    struct context {
-        std::span<const std::string_view> arguments;
-        std::uint64_t index;
-        std::chrono::milliseconds since_1970;
-        reply_writer& reply;
-
-        [[nodiscard]] std::string_view operator[](std::size_t at) const noexcept { return arguments[at]; }
-    };
-
-    using handler = void (agreed_keys::*)(const context&);
-
-    [[nodiscard]] static handler find(std::string_view name) noexcept;
-    void run(const context& c);
-
-    template <class Content>
-    [[nodiscard]] const Content* find(std::string_view key) const;
-    value& change(std::string_view key, std::uint64_t index);
-    void set_deadline(std::string_view key, value& of, std::chrono::microseconds deadline);
-    void erase(std::string_view key);
-    [[nodiscard]] std::chrono::microseconds deadline_of(const context& c, std::string_view unit,
-                                                        std::string_view number) const;
-    void add(const context& c, std::int64_t amount);
-
-    void run_get(const context& c);
-    void run_set(const context& c);
-    void run_setnx(const context& c);
-    void run_setex(const context& c);
-    void run_getset(const context& c);
-    void run_getdel(const context& c);
-    void run_incr(const context& c);
-    void run_incrby(const context& c);
-    void run_mget(const context& c);
-    void run_mset(const context& c);
-    void run_del(const context& c);
-    void run_exists(const context& c);
-    void run_type(const context& c);
-    void run_expire(const context& c);
-    void run_persist(const context& c);
-    void run_ttl(const context& c);
-    void run_hset(const context& c);
-    void run_hget(const context& c);
-    void run_hgetall(const context& c);
-    void run_hdel(const context& c);
-    void run_hlen(const context& c);
-    void run_hincrby(const context& c);
-
-    raft::snapshot_map<std::string, value> values_;
-    std::set<std::pair<std::chrono::microseconds, std::string>> deadlines_;
+    raft::snapshot_map<std::string, agreed_value> values_;
+    /// One entry for each value that expires.
+    std::set<std::pair<std::uint64_t, std::string>> deadlines_;
+    /// The number of deletions in each hash bucket of keys. With these, WATCH notices that a missing key was created and
+    /// deleted again, although deleted keys leave no other trace.
+    std::array<std::uint64_t, buckets> deletions_{};
     std::chrono::microseconds now_{0};
+    /// The index of the entry that apply() is running.
+    std::uint64_t index_ = 0;
 };
 
 } // namespace resp

@@ -1,7 +1,7 @@
 // Answers requests on keys that begin with "raft:", and the command PHOENIX.RAFT.
 //
 // Clients may use any peer. Writes are passed to the leader of the peers' Raft group. Before a read, this peer catches
-// up with all committed writes.
+// up with all committed writes, unless the client has sent READONLY.
 #pragma once
 
 #include <phoenix/net/task.hpp>
@@ -28,16 +28,21 @@ public:
     [[nodiscard]] net::task<> answer(client_state& client, std::span<const std::string_view> request,
                                      reply_writer& reply);
 
+    /// Returns the lines of INFO about the group.
+    [[nodiscard]] std::string describe() const;
+
 private:
-    [[nodiscard]] net::task<> read(std::span<const std::string_view> request, reply_writer& reply);
-    [[nodiscard]] net::task<> write(agreed_request wanted, reply_writer& reply);
+    [[nodiscard]] net::task<> read(std::span<const std::string_view> request, bool may_be_stale,
+                                   reply_writer& reply);
+    [[nodiscard]] net::task<raft::outcome> propose(const agreed_request& wanted);
     [[nodiscard]] net::task<> watch(client_state& client, std::span<const std::string_view> request,
                                     reply_writer& reply);
     [[nodiscard]] net::task<> administer(std::span<const std::string_view> request, reply_writer& reply);
+    [[nodiscard]] net::task<> add_member(std::span<const std::string_view> request);
     [[nodiscard]] net::task<> resolve(std::string_view token, reply_writer& reply);
     [[nodiscard]] std::string backup_path(std::string_view name) const;
     void reply_status(reply_writer& reply) const;
-    [[nodiscard]] std::chrono::milliseconds since_1970() const;
+    [[nodiscard]] agreed_request new_request(const reply_writer& reply) const;
 
     const replication::node& self_;
     raft::group group_;

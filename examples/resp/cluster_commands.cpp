@@ -250,7 +250,7 @@ void run_phoenix_forget(call& c) {
 
 void run_phoenix_raft(call& c) {
     if (c.client.runs_block) {
-        refuse("ERR PHOENIX.RAFT is not allowed in a block");
+        refuse("ERR a block can contain no PHOENIX.RAFT command other than REVISION key");
     }
     c.then.what = outcome::kind::agree;
 }

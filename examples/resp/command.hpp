@@ -1,6 +1,7 @@
 // The table of commands, and the request that is passed to their handlers.
 #pragma once
 
+#include "command_error.hpp"
 #include "executor.hpp"
 #include "glob.hpp"
 #include "steps.hpp"
@@ -9,29 +10,11 @@
 #include <limits>
 #include <optional>
 #include <span>
-#include <stdexcept>
 #include <string>
 #include <string_view>
 #include <vector>
 
 namespace resp {
-
-/// An error reply, which begins with its code, such as ERR.
-class command_error : public std::runtime_error {
-public:
-    using std::runtime_error::runtime_error;
-};
-
-[[noreturn]] void refuse(const std::string& text);
-[[noreturn]] void refuse_syntax();
-/// Reports a wrong number of arguments for a command, or for a subcommand, which is written as "client|kill".
-[[noreturn]] void refuse_count(std::string_view name);
-[[noreturn]] void refuse_subcommand(std::string_view command, std::string_view found);
-/// Refuses an option of Redis that this program does not support.
-[[noreturn]] void refuse_option(std::string_view option, std::string_view why);
-
-/// Throws "ERR value is not an integer or out of range" if the text is not an integer.
-[[nodiscard]] std::int64_t integer_argument(std::string_view text);
 
 /// True if a value may have been clamped: the sum of increments from several peers can exceed 64 bits.
 [[nodiscard]] constexpr bool is_at_end_of_range(std::int64_t value) noexcept {
@@ -131,6 +114,11 @@ struct command {
     [[nodiscard]] bool has(command_flag flag) const noexcept {
         return (flags & static_cast<unsigned>(flag)) != 0;
     }
+
+    /// `count` includes the name.
+    [[nodiscard]] bool accepts(std::size_t count) const noexcept {
+        return arity >= 0 ? static_cast<int>(count) == arity : static_cast<int>(count) >= -arity;
+    }
 };
 
 [[nodiscard]] std::span<const command> all_commands() noexcept;
@@ -146,6 +134,8 @@ void run_echo(call& c);
 void run_hello(call& c);
 void run_ping(call& c);
 void run_quit(call& c);
+void run_readonly(call& c);
+void run_readwrite(call& c);
 void run_reset(call& c);
 void run_select(call& c);
 

@@ -70,7 +70,18 @@ void run_quit(call& c) {
     c.then.what = outcome::kind::close;
 }
 
+void run_readonly(call& c) {
+    c.client.allows_stale_reads = true;
+    c.reply.ok();
+}
+
+void run_readwrite(call& c) {
+    c.client.allows_stale_reads = false;
+    c.reply.ok();
+}
+
 void run_reset(call& c) {
+    c.client.allows_stale_reads = false;
     c.client.name.clear();
     c.client.block = nullptr;
     c.client.watched.clear();

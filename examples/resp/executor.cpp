@@ -1,5 +1,6 @@
 #include <phoenix/replication/core/error.hpp>
 
+#include "agreed_commands.hpp"
 #include "command.hpp"
 
 #include <algorithm>
@@ -110,6 +111,9 @@ constexpr std::array commands{
             "Returns the time to live of a key, in milliseconds."},
     command{"quit", -1, before_login | flag::immediate, 0, 0, 0, run_quit, "connection",
             "Closes the connection."},
+    command{"readonly", 1, of_connections, 0, 0, 0, run_readonly, "connection",
+            "Allows stale reads of keys that begin with raft:"},
+    command{"readwrite", 1, of_connections, 0, 0, 0, run_readwrite, "connection", "Ends READONLY."},
     command{"reset", 1, before_login | flag::immediate, 0, 0, 0, run_reset, "connection",
             "Resets the connection."},
     command{"sadd", -3, fast_writing, 1, 1, 1, run_sadd, "set", "Adds members to a set."},
@@ -198,6 +202,10 @@ void refuse_subcommand(std::string_view command, std::string_view found) {
                         "'. Try " + std::string(command) + " HELP.");
 }
 
+void refuse_type() {
+    throw command_error("WRONGTYPE Operation against a key holding the wrong kind of value");
+}
+
 void refuse_option(std::string_view option, std::string_view why) {
     throw command_error("ERR option " + std::string(option) + " is not supported: " + std::string(why));
 }
@@ -220,33 +228,34 @@ const redis_value* call::find(std::string_view key, redis_value::type type) cons
         return nullptr;
     }
     if (visible != type) {
-        throw command_error("WRONGTYPE Operation against a key holding the wrong kind of value");
+        refuse_type();
     }
     return value;
 }
 
 namespace {
 
-/// Returns the index after the last key.
-[[nodiscard]] std::size_t keys_end(const command& what, std::span<const std::string_view> request) noexcept {
-    return what.last_key < 0 ? request.size() : static_cast<std::size_t>(what.last_key) + 1;
-}
-
-[[nodiscard]] std::size_t count_keys(const command& what,
-                                     std::span<const std::string_view> request) noexcept {
-    const auto step = static_cast<std::size_t>(what.key_step);
-    return (keys_end(what, request) - static_cast<std::size_t>(what.first_key) + step - 1) / step;
-}
-
-/// Returns the number of keys that begin with "raft:".
-[[nodiscard]] std::size_t count_agreed(const command& what,
-                                       std::span<const std::string_view> request) noexcept {
-    std::size_t count = 0;
-    for (auto at = static_cast<std::size_t>(what.first_key); at < keys_end(what, request);
-         at += static_cast<std::size_t>(what.key_step)) {
-        count += request[at].starts_with(agreed_prefix) ? 1 : 0;
+/// Refuses a request on both kinds of keys, and a command that agreed keys do not support.
+[[nodiscard]] key_kind kind_of_keys(const command& what, std::span<const std::string_view> request) {
+    if (what.first_key == 0) {
+        if (is_revision_request(request)) {
+            return key_kind::agreed;
+        }
+        return is_agreed_command(what.name) ? key_kind::none : key_kind::ordinary;
     }
-    return count;
+    const auto first = static_cast<std::size_t>(what.first_key);
+    const auto step = static_cast<std::size_t>(what.key_step);
+    const std::size_t end = what.last_key < 0 ? request.size() : static_cast<std::size_t>(what.last_key) + 1;
+    const bool is_agreed = request[first].starts_with(agreed_prefix);
+    for (std::size_t at = first + step; at < end; at += step) {
+        if (request[at].starts_with(agreed_prefix) != is_agreed) {
+            refuse("ERR a command can use either keys that begin with raft: or other keys");
+        }
+    }
+    if (is_agreed && what.name != "watch" && !is_agreed_command(what.name)) {
+        refuse("ERR '" + std::string(what.name) + "' is not supported for keys that begin with raft:");
+    }
+    return is_agreed ? key_kind::agreed : key_kind::ordinary;
 }
 
 } // namespace
@@ -265,12 +274,8 @@ const command& executor::find(const client_state& client, std::span<const std::s
     if (found == nullptr) {
         refuse(unknown_command(request));
     }
-    const auto count = static_cast<int>(request.size());
-    if (found->arity >= 0 ? count != found->arity : count < -found->arity) {
+    if (!found->accepts(request.size())) {
         refuse_count(found->name);
-    }
-    if (is_loading_ && !found->has(command_flag::loading)) [[unlikely]] {
-        refuse("LOADING Redis is loading the dataset in memory");
     }
     return *found;
 }
@@ -284,8 +289,9 @@ outcome executor::refuse_request(client_state& client, std::span<const std::stri
         closed.what = outcome::kind::foreign;
         return closed;
     }
-    if (client.block != nullptr && equals_nocase(request[0], "exec")) {
+    if (equals_nocase(request[0], "exec")) {
         client.block = nullptr;
+        client.watched.clear();
         reply.error("EXECABORT Transaction discarded because of: " +
                     std::string(why.substr(why.find(' ') + 1)));
         return {};
@@ -303,28 +309,32 @@ outcome executor::execute(client_state& client, std::span<const std::string_view
         return {};
     }
     const command* found = nullptr;
+    key_kind keys = key_kind::none;
     try {
         found = &find(client, request);
+        keys = kind_of_keys(*found, request);
+        // Agreed keys do not depend on loading: the group brings this peer up to date before it answers.
+        if (is_loading_ && keys != key_kind::agreed && !found->has(command_flag::loading)) [[unlikely]] {
+            refuse("LOADING Redis is loading the dataset in memory");
+        }
     } catch (const command_error& refused) {
         return refuse_request(client, request, refused.what(), reply);
     }
-    const std::size_t keys = found->first_key == 0 ? 0 : count_agreed(*found, request);
-    const bool is_agreed = keys > 0;
-    if (is_agreed && keys != count_keys(*found, request)) {
-        return refuse_request(client, request,
-                              "ERR a command can use either keys that begin with raft: or other keys", reply);
-    }
     if (client.block != nullptr && !found->has(command_flag::immediate)) {
-        if (!client.block->join(is_agreed)) {
-            return refuse_request(client, request,
-                                  "ERR a block can use either keys that begin with raft: or other keys",
-                                  reply);
+        if (!client.block->join(keys)) {
+            return refuse_request(
+                client, request,
+                "ERR a block with keys that begin with raft: cannot use other keys, nor commands "
+                "without keys other than PING, ECHO, SELECT and UNWATCH",
+                reply);
         }
         client.block->add(request);
         reply.simple("QUEUED");
         return {};
     }
-    if (is_agreed && client.block == nullptr) {
+    if (keys == key_kind::agreed && client.block == nullptr) {
+        ++executed_;
+        client.last = found;
         outcome passed;
         passed.what = outcome::kind::agree;
         return passed;

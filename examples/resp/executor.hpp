@@ -12,7 +12,7 @@
 #include <phoenix/replication/node_status.hpp>
 #include <phoenix/replication/store/object_store.hpp>
 
-#include "agreed_keys.hpp"
+#include "agreed_request.hpp"
 #include "keyspace.hpp"
 #include "protocol.hpp"
 #include "steps.hpp"
@@ -49,6 +49,9 @@ public:
     virtual bool stop_dialling(std::string_view address) = 0;
     [[nodiscard]] virtual replication::write_mark mark() = 0;
     [[nodiscard]] virtual net::nanoseconds uptime() const = 0;
+
+    /// Returns the lines of INFO about the Raft group.
+    [[nodiscard]] virtual std::string describe_group() const { return {}; }
 };
 
 /// The state of one connection.
@@ -74,7 +77,9 @@ struct client_state {
     std::unique_ptr<transaction> block;
     bool runs_block = false;
     /// The keys of WATCH since the last EXEC. Only keys that begin with "raft:" can be watched.
-    std::vector<watched_key> watched;
+    watched_keys watched;
+    /// True after READONLY: reads of keys that begin with "raft:" may be stale.
+    bool allows_stale_reads = false;
     /// After EXEC: a block of requests on keys that begin with "raft:", until agreement::answer() takes it.
     std::unique_ptr<transaction> agreed_block;
     /// A command that has paused, and where its reply begins.
@@ -133,7 +138,8 @@ public:
     /// Runs a request of a MULTI block without pausing.
     void run_queued(client_state& client, std::span<const std::string_view> request, reply_writer& reply);
 
-    /// A peer is loading while it lacks keys that others have. It then refuses PING, WAIT and all commands on keys.
+    /// A peer is loading while it lacks keys that others have. It then refuses PING, WAIT and all commands on
+    /// ordinary keys.
     void set_loading(bool is_loading) noexcept { is_loading_ = is_loading; }
 
     [[nodiscard]] bool is_loading() const noexcept { return is_loading_; }
@@ -155,8 +161,8 @@ public:
     [[nodiscard]] std::uint64_t executed() const noexcept { return executed_; }
 
 private:
-    /// Returns the command that a request names. Throws command_error if there is none, if the number of
-    /// arguments is wrong, or if the command is not allowed now.
+    /// Returns the command that a request names. Throws command_error if there is none, or if the number of
+    /// arguments is wrong.
     [[nodiscard]] const command& find(const client_state& client,
                                       std::span<const std::string_view> request) const;
     static outcome refuse_request(client_state& client, std::span<const std::string_view> request,

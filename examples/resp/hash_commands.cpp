@@ -1,3 +1,4 @@
+#include "command_options.hpp"
 #include "ordered_reply.hpp"
 
 #include <string>
@@ -121,10 +122,7 @@ void run_hincrby(call& c) {
     if (!before) {
         refuse("ERR hash value is not an integer");
     }
-    std::int64_t sum = 0;
-    if (__builtin_add_overflow(*before, amount, &sum)) {
-        refuse("ERR increment or decrement would overflow");
-    }
+    const std::int64_t sum = checked_sum(*before, amount);
     const std::string name(c[2]);
     const bool is_at_end = is_at_end_of_range(*before);
     c.keys().edit(c[1], [&](redis_value::editor& value) {

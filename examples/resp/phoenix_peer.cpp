@@ -40,7 +40,8 @@ using namespace resp;
 
 class node_cluster final : public cluster {
 public:
-    node_cluster(net::loop& here, replication::node& self) : loop_(here), self_(self), started_(here.now()) {}
+    node_cluster(net::loop& here, replication::node& self, const agreement& agreed)
+        : loop_(here), self_(self), agreed_(agreed), started_(here.now()) {}
 
     [[nodiscard]] replication::node_status status() const override { return self_.status(); }
 
@@ -60,9 +61,12 @@ public:
 
     [[nodiscard]] net::nanoseconds uptime() const override { return loop_.now() - started_; }
 
+    [[nodiscard]] std::string describe_group() const override { return agreed_.describe(); }
+
 private:
     net::loop& loop_;
     replication::node& self_;
+    const agreement& agreed_;
     net::monotonic_time started_;
 };
 
@@ -172,7 +176,7 @@ net::task<> peer(net::loop& here, peer_options options) {
     raft::raft_service service(here, options.id, raft_how);
     agreement agreed(self, service.open("keys", agreed_values), agreed_values, options.data);
     self.add(service);
-    node_cluster around(here, self);
+    node_cluster around(here, self, agreed);
     const node_clock clock(here, self);
     keyspace keys(self.objects(), clock);
     executor run(keys, around, {.strict_nx = options.strict_nx});

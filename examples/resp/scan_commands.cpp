@@ -1,8 +1,8 @@
 // SCAN over the keys, SSCAN and HSCAN over the elements of one key.
+#include "command_options.hpp"
 #include "ordered_reply.hpp"
 
 #include <algorithm>
-#include <charconv>
 #include <functional>
 #include <optional>
 #include <string>
@@ -12,45 +12,6 @@
 namespace resp {
 
 namespace {
-
-std::size_t cursor_argument(std::string_view text) {
-    std::size_t cursor = 0;
-    const auto [end, error] = std::from_chars(text.data(), text.data() + text.size(), cursor);
-    if (text.empty() || error != std::errc() || end != text.data() + text.size()) {
-        refuse("ERR invalid cursor");
-    }
-    return cursor;
-}
-
-struct scan_options {
-    std::string_view pattern = "*";
-    std::size_t count = 10;
-    /// For SCAN only.
-    std::optional<std::string_view> type;
-};
-
-scan_options read_options(const call& c, std::size_t first) {
-    scan_options made;
-    for (std::size_t i = first; i < c.count(); i += 2) {
-        if (i + 1 == c.count()) {
-            refuse_syntax();
-        }
-        if (c.is(i, "MATCH")) {
-            made.pattern = c[i + 1];
-        } else if (c.is(i, "COUNT")) {
-            const std::int64_t count = integer_argument(c[i + 1]);
-            if (count < 1) {
-                refuse_syntax();
-            }
-            made.count = static_cast<std::size_t>(count);
-        } else if (c.is(i, "TYPE") && first == 2) {
-            made.type = c[i + 1];
-        } else {
-            refuse_syntax();
-        }
-    }
-    return made;
-}
 
 void reply_with(call& c, std::size_t cursor, const std::vector<std::string_view>& found) {
     c.reply.array(2);
@@ -101,7 +62,7 @@ void run_scan(call& c) {
     // The cursor is an index into the store. Keys never move, so a scan returns every key that exists during the whole
     // scan.
     std::size_t place = cursor_argument(c[1]);
-    const scan_options options = read_options(c, 2);
+    const scan_options options(c.arguments, 2);
     std::vector<std::string_view> found;
     for (std::size_t left = std::min(options.count, places_a_step); left > 0 && place < c.keys().places();
          --left, ++place) {
@@ -120,7 +81,7 @@ void run_sscan(call& c) {
         reply_with(c, 0, {});
         return;
     }
-    const scan_options options = read_options(c, 3);
+    const scan_options options(c.arguments, 3);
     const auto collect = [](const call& on) {
         const redis_value* const found = on.find(on[1], redis_value::type::set);
         if (found == nullptr) {
@@ -142,7 +103,7 @@ void run_hscan(call& c) {
         reply_with(c, 0, {});
         return;
     }
-    const scan_options options = read_options(c, 3);
+    const scan_options options(c.arguments, 3);
     using field = std::pair<std::string_view, scalar>;
     const auto collect = [](const call& on) {
         const redis_value* const found = on.find(on[1], redis_value::type::hash);

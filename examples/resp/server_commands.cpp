@@ -217,6 +217,9 @@ void run_info(call& c) {
         text += line("phoenix_peers", status.peers.size());
         text += describe_targets(status);
     }
+    if (section("Raft")) {
+        text += c.owner.peers().describe_group();
+    }
     if (section("CPU")) {
         rusage used{};
         ::getrusage(RUSAGE_SELF, &used);

@@ -1,7 +1,5 @@
 #include "expiry.hpp"
 
-#include <limits>
-#include <optional>
 #include <string>
 
 namespace resp {
@@ -35,53 +33,13 @@ void rewrite(call& c, std::string_view key, std::string_view text) {
     c.keys().edit(key, [&](redis_value::editor& value) { value.rewrite_string(text, c.keys().stamp()); });
 }
 
-enum class command_kind : std::uint8_t { set, getex };
-
-/// The options of SET and GETEX, from the argument `first` on. An option may be repeated, as in Redis.
-struct string_options {
-    bool only_new = false;
-    bool only_known = false;
-    bool gets = false;
-    bool keeps_deadline = false;
-    bool persists = false;
-    std::optional<time_unit> unit;
-    std::string_view time;
-
-    string_options(const call& c, std::size_t first, command_kind kind) {
-        const bool is_set = kind == command_kind::set;
-        for (std::size_t i = first; i < c.count(); ++i) {
-            if (is_set && c.is(i, "NX") && !only_known) {
-                only_new = true;
-            } else if (is_set && c.is(i, "XX") && !only_new) {
-                only_known = true;
-            } else if (is_set && c.is(i, "GET")) {
-                gets = true;
-            } else if (is_set && c.is(i, "KEEPTTL") && !unit) {
-                keeps_deadline = true;
-            } else if (!is_set && c.is(i, "PERSIST") && !unit) {
-                persists = true;
-            } else if (const auto found = find_time_option(c[i]); found && !keeps_deadline && !persists &&
-                                                                  (!unit || unit == found) &&
-                                                                  i + 1 < c.count()) {
-                unit = found;
-                time = c[++i];
-            } else {
-                refuse_syntax();
-            }
-        }
-    }
-};
-
 void add(call& c, std::string_view key, std::int64_t amount) {
     const redis_value* const found = c.find(key, redis_value::type::string);
     const auto before = found != nullptr ? found->string().number() : 0;
     if (!before) {
         refuse("ERR value is not an integer or out of range");
     }
-    std::int64_t sum = 0;
-    if (__builtin_add_overflow(*before, amount, &sum)) {
-        refuse("ERR increment or decrement would overflow");
-    }
+    const std::int64_t sum = checked_sum(*before, amount);
     const bool is_at_end = is_at_end_of_range(*before);
     c.keys().edit(key, [&](redis_value::editor& value) {
         // Usually, store only the increment, so that concurrent increments add up. Store the sum itself if that is not
@@ -101,7 +59,7 @@ void run_get(call& c) {
 }
 
 void run_set(call& c) {
-    const string_options options(c, 3, command_kind::set);
+    const string_options options(c.arguments, string_options::command_kind::set);
     const unix_milliseconds deadline =
         options.unit ? deadline_argument(c, options.time, *options.unit) : never;
     if (options.only_new && options.unit && c.owner.options().strict_nx) {
@@ -149,7 +107,7 @@ void run_getdel(call& c) {
 }
 
 void run_getex(call& c) {
-    const string_options options(c, 2, command_kind::getex);
+    const string_options options(c.arguments, string_options::command_kind::getex);
     const redis_value* const found = c.find(c[1], redis_value::type::string);
     if (found == nullptr) {
         c.reply.null();
@@ -240,11 +198,7 @@ void run_incrby(call& c) {
 }
 
 void run_decrby(call& c) {
-    const std::int64_t amount = integer_argument(c[2]);
-    if (amount == std::numeric_limits<std::int64_t>::min()) {
-        refuse("ERR decrement would overflow");
-    }
-    add(c, c[1], -amount);
+    add(c, c[1], decrement_argument(c[2]));
 }
 
 } // namespace resp

@@ -16,6 +16,12 @@
 
 namespace resp {
 
+enum class key_kind : std::uint8_t {
+    none,     ///< a command such as PING, which fits into any block
+    ordinary, ///< also all other commands without keys
+    agreed,   ///< keys that begin with "raft:"
+};
+
 class transaction {
 public:
     /// Maximum size of a block. It is limited because all other clients wait while a block runs.
@@ -24,14 +30,13 @@ public:
     /// Copies a request. A block that becomes too large drops all of its requests.
     void add(std::span<const std::string_view> request);
 
-    /// Call this before adding a request on keys that begin with "raft:" (`is_agreed`) or on other keys. Returns false
-    /// if the block already has requests on the other kind of keys.
-    [[nodiscard]] bool join(bool is_agreed) noexcept {
-        is_agreed_ = size() == 0 ? is_agreed : is_agreed_;
-        return is_agreed == is_agreed_;
+    /// Call this before adding a request. Returns false if the block already has requests on the other kind of keys.
+    [[nodiscard]] bool join(key_kind added) noexcept {
+        keys_ = keys_ == key_kind::none ? added : keys_;
+        return added == key_kind::none || added == keys_;
     }
 
-    [[nodiscard]] bool is_agreed() const noexcept { return is_agreed_; }
+    [[nodiscard]] key_kind keys() const noexcept { return keys_; }
 
     /// Called when a request of the block was refused. EXEC then refuses the whole block.
     void fail() noexcept { has_failed_ = true; }
@@ -66,7 +71,7 @@ private:
     std::vector<std::uint32_t> counts_;
     std::size_t bytes_ = 0;
     bool has_failed_ = false;
-    bool is_agreed_ = false;
+    key_kind keys_ = key_kind::none;
 };
 
 } // namespace resp

@@ -27,12 +27,15 @@ void run_exec(call& c) {
     if (block == nullptr) {
         refuse("ERR EXEC without MULTI");
     }
-    if (block->is_agreed() && !block->has_failed() && !block->is_too_large()) {
+    const bool has_watched = !c.client.watched.empty();
+    const bool is_agreed =
+        block->keys() == key_kind::agreed || (has_watched && block->keys() == key_kind::none);
+    if (is_agreed && !block->has_failed() && !block->is_too_large()) {
         c.client.agreed_block = std::move(block);
         c.then.what = outcome::kind::agree;
         return;
     }
-    const bool has_watched = !std::exchange(c.client.watched, {}).empty();
+    c.client.watched.clear();
     if (block->has_failed()) {
         refuse("EXECABORT Transaction discarded because of previous errors.");
     }
@@ -40,7 +43,7 @@ void run_exec(call& c) {
         refuse("EXECABORT Transaction discarded because it is larger than " +
                std::to_string(transaction::bytes_max) + " bytes");
     }
-    if (has_watched && block->size() > 0) {
+    if (has_watched) {
         refuse("EXECABORT Transaction discarded because WATCH protects only blocks on keys that begin with "
                "raft:");
     }

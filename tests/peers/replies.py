@@ -5,8 +5,8 @@
 
 The test sends the same requests to a peer and to redis-server. First comes a list that covers every command with its
 options and errors, in RESP2 and RESP3. Each round then runs 100 sessions of random commands on a few keys, with MULTI
-blocks and keys that expire. The table DIFFERENT in this file lists the intended differences. The test is skipped if
-redis-server is not installed.
+blocks and keys that expire, and 20 sessions on keys that begin with raft:, with WATCH and a second client.
+The table DIFFERENT in this file lists the intended differences. The test is skipped if redis-server is not installed.
 """
 
 import shutil
@@ -254,6 +254,20 @@ TTL K|TTL K|PERSIST K|PEXPIRE K 1|SET K V px 1|MULTI|MULTI|EXEC|EXEC|DISCARD|UNW
         return str(seconds * 1000 if unit.startswith("P") else seconds)
 
 
+class AgreedRequests(Requests):
+    """Random requests on keys that begin with raft:. They have no sets, and commands on all keys do not see them."""
+
+    KEYS = ("raft:1", "raft:2", "raft:3")
+    FORMS = Requests.FORMS + "WATCH K|WATCH K|WATCH K K|MULTI|EXEC|EXEC|EXEC x|PING|PING a b|ECHO V|SELECT 0|RESET|DEL K|DEL K|HSET K F V F"
+    OTHERS = ("SADD", "SREM", "SMEMBERS", "SCARD", "SISMEMBER", "SSCAN", "KEYS", "DBSIZE", "FLUSHDB")
+
+    def __init__(self, random):
+        super().__init__(random)
+        # An expiry takes an entry in the log, and so an unknown time. Keys expire here only by deadlines in the past.
+        self.forms = [form for form in self.forms if form[0] not in self.OTHERS and form[-1] != "1"]
+        self.forms += [["EXPIREAT", "K", "33000000000", "[expire]"], ["GETEX", "K", "PXAT", "5"]]
+
+
 def without_order(words, reply):
     if not isinstance(reply[1], list):
         return reply
@@ -270,6 +284,20 @@ def is_same(words, found, expected):
     return without_order(words, found) == without_order(words, expected)
 
 
+def compare_reply(ours, theirs, queued, words, sent):
+    """Sends a request to both servers. `queued` keeps the requests of the connection's block."""
+    found, expected = ours.ask(words), theirs.ask(words)
+    if words == ["MULTI"] and expected[0] == b"+":
+        queued.clear()
+    elif expected == (b"+", b"QUEUED"):
+        queued.append(words)
+    if words == ["EXEC"] and isinstance(expected[1], list) and isinstance(found[1], list):
+        same = len(found[1]) == len(queued) and all(map(is_same, queued, found[1], expected[1]))
+    else:
+        same = is_same(words, found, expected)
+    expect(same, f"expected {expected}\n   found {found}\n   after {' | '.join(sent)}")
+
+
 def compare_session(redis_port, peer_port, requests, protocol):
     """Sends 150 random requests to both servers. Returns how many replies were compared."""
     ours, theirs, witness = Client(peer_port), Client(redis_port), Client(redis_port)
@@ -280,19 +308,25 @@ def compare_session(redis_port, peer_port, requests, protocol):
     for _ in range(150):
         words = requests.draw()
         sent.append(" ".join(words))
-        found, expected = ours.ask(words), theirs.ask(words)
-        if words == ["MULTI"] and expected[0] == b"+":
-            queued = []
-        elif expected == (b"+", b"QUEUED"):
-            queued.append(words)
-        if words == ["EXEC"] and expected[0] == found[0] == b"*":
-            same = len(found[1]) == len(queued) and all(map(is_same, queued, found[1], expected[1]))
-        else:
-            same = is_same(words, found, expected)
-        expect(same, f"expected {expected}\n   found {found}\n   after {' | '.join(sent)}")
+        compare_reply(ours, theirs, queued, words, sent)
         if words[-1] == "1" or words == ["EXEC"]:
             time.sleep(0.003) # keys with a lifetime of one millisecond expire on both servers
             witness.ask(["EXISTS", *requests.KEYS]) # otherwise, DBSIZE of redis-server still counts expired keys
+    return len(sent)
+
+
+def compare_agreed_session(redis_port, peer_port, requests, protocol):
+    """Two clients send 150 random requests to both servers. Returns how many replies were compared."""
+    pairs = [(Client(peer_port), Client(redis_port), []) for _ in range(2)]
+    for ours, theirs, _ in pairs:
+        for client in ours, theirs:
+            client.ask(["DEL", *requests.KEYS])
+            client.ask(["HELLO", protocol])
+    sent = []
+    for _ in range(150):
+        which, words = requests.random.randrange(2), requests.draw()
+        sent.append(f"{which}: {' '.join(words)}")
+        compare_reply(*pairs[which], words, sent)
     return len(sent)
 
 
@@ -309,6 +343,10 @@ def judge_replies(given, random):
         requests, compared = Requests(random), 0
         for _ in range(100 * given.rounds):
             compared += compare_session(port, peer.port, requests, random.choice("23"))
+        expect(Client(peer.port).ask(["PHOENIX.RAFT", "FOUND"]) == (b"+", b"OK"), "expected the group to be founded")
+        requests = AgreedRequests(random)
+        for _ in range(20 * given.rounds):
+            compared += compare_agreed_session(port, peer.port, requests, random.choice("23"))
         say(f"{compared} replies to random requests are the same")
 
 

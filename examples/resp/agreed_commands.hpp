@@ -1,0 +1,40 @@
+// The commands on keys that begin with "raft:". Their replies and effects depend only on the keys and the request, since
+// every peer of the group runs them.
+#pragma once
+
+#include <cstddef>
+#include <cstdint>
+#include <span>
+#include <string_view>
+
+namespace resp {
+
+class agreed_keys;
+class reply_writer;
+
+/// APPEND lets a string grow to this size, in bytes.
+inline constexpr std::size_t agreed_value_bytes_max = 1024UL * 1024;
+
+struct agreed_call {
+    agreed_keys& keys;
+    /// The command's name, followed by its arguments.
+    std::span<const std::string_view> arguments;
+    /// agreed_request::since_1970.
+    std::int64_t since_1970;
+    reply_writer& reply;
+
+    [[nodiscard]] std::size_t count() const noexcept { return arguments.size(); }
+
+    [[nodiscard]] std::string_view operator[](std::size_t index) const noexcept { return arguments[index]; }
+};
+
+/// Runs a command. Errors become the reply. Only agreed_keys::apply() may pass a command that writes.
+void run_agreed(const agreed_call& c);
+
+/// True if run_agreed() supports all forms of a command. `name` is in lower case.
+[[nodiscard]] bool is_agreed_command(std::string_view name) noexcept;
+
+/// True for PHOENIX.RAFT REVISION key, which run_agreed() supports, too.
+[[nodiscard]] bool is_revision_request(std::span<const std::string_view> request) noexcept;
+
+} // namespace resp

@@ -1,0 +1,53 @@
+// A request on keys that begin with "raft:", as it is stored in the Raft log.
+#pragma once
+
+#include <cstddef>
+#include <cstdint>
+#include <functional>
+#include <limits>
+#include <map>
+#include <span>
+#include <string>
+#include <string_view>
+#include <vector>
+
+namespace resp {
+
+inline constexpr std::string_view agreed_prefix = "raft:";
+
+/// A value that changes whenever a key is written or deleted.
+struct key_version {
+    /// The index of the key's last change in the Raft log; 0 if the key is missing.
+    std::uint64_t revision = 0;
+    /// For a missing key, the number of deletions in its hash bucket; otherwise 0.
+    std::uint64_t deletions = 0;
+
+    friend bool operator==(const key_version&, const key_version&) = default;
+};
+
+/// A version that no key ever has.
+inline constexpr key_version unknown_version{std::numeric_limits<std::uint64_t>::max(), 0};
+
+/// The keys of WATCH. The next block runs only if they all still have these versions.
+using watched_keys = std::map<std::string, key_version, std::less<>>;
+
+/// One command, or the commands of a block.
+struct agreed_request {
+    /// The version of RESP in which the client expects the reply.
+    int protocol = 2;
+    /// The cluster time in milliseconds, for commands with absolute times.
+    std::int64_t since_1970 = 0;
+    bool is_block = false;
+    watched_keys watched = {};
+    std::vector<std::vector<std::string>> commands = {};
+
+    void add(std::span<const std::string_view> command) {
+        commands.emplace_back(command.begin(), command.end());
+    }
+
+    [[nodiscard]] std::vector<std::byte> encode() const;
+    /// Throws crdt::decode_error.
+    [[nodiscard]] static agreed_request decode(std::span<const std::byte> from);
+};
+
+} // namespace resp

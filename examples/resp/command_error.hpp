@@ -1,0 +1,30 @@
+// Error replies. A command throws them before it changes anything.
+#pragma once
+
+#include <cstdint>
+#include <stdexcept>
+#include <string>
+#include <string_view>
+
+namespace resp {
+
+/// An error reply, which begins with its code, such as ERR.
+class command_error : public std::runtime_error {
+public:
+    using std::runtime_error::runtime_error;
+};
+
+[[noreturn]] void refuse(const std::string& text);
+[[noreturn]] void refuse_syntax();
+/// Reports a wrong number of arguments for a command, or for a subcommand, which is written as "client|kill".
+[[noreturn]] void refuse_count(std::string_view name);
+[[noreturn]] void refuse_subcommand(std::string_view command, std::string_view found);
+/// Refuses a command on a key of another type.
+[[noreturn]] void refuse_type();
+/// Refuses an option of Redis that this program does not support.
+[[noreturn]] void refuse_option(std::string_view option, std::string_view why);
+
+/// Throws "ERR value is not an integer or out of range" if the text is not an integer.
+[[nodiscard]] std::int64_t integer_argument(std::string_view text);
+
+} // namespace resp
