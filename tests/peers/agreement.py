@@ -1,185 +1,141 @@
 #!/usr/bin/env python3
-"""Peers agree on the keys that begin with raft:, while their leader is killed or frozen again and again.
+"""The keys that begin with raft: stay linearizable while random peers are killed and frozen.
 
-  agreement.py PHOENIX_PEER [--rounds N] [--seed N] [--short]
+  agreement.py PHOENIX_PEER [--seconds N] [--seed N] [--short]
 
-Clients at all three peers increment a counter and take a lock. No number may be handed out twice, no acknowledged increment may be lost, no read may
-be stale, and no lock may be granted while another client holds it. In each round, the leader gets SIGKILL and is started again, or it gets SIGSTOP and
-continues later. Prints how long after a SIGKILL another peer accepts writes again.
+Several clients at each of three peers increment and read one counter. Again and again, one, two or all peers get SIGKILL and are started again, or get
+SIGSTOP and continue later. The history of all calls must be linearizable, so no acknowledged increment may be lost. The test also measures the time from a
+SIGKILL of the leader until a write at another peer succeeds.
 """
 
-import os
+import math
 import signal
 import statistics
-import threading
 import time
+from collections import namedtuple
 
 import judge
 from judge import expect, say
-from peers.processes import Cluster, free_ports, within
+from peers.processes import Cluster
 from peers.resp import ReplyError
+from raft_group import Clients, leader_of, start_group, until_served
 
-PEERS = 3
-LOCK_MS = 700
+KEY = "raft:count"
+CLIENTS_PER_PEER = 4
+FAILOVER_AIM = 0.4
 
-
-class Shared:
-    """The observations of all clients, and the first contradiction between them."""
-
-    def __init__(self):
-        self.mutex = threading.Lock()
-        self.numbers = set()
-        self.highest = 0
-        self.uncertain = 0
-        self.held_until = 0.0
-        self.fence = 0
-        self.locks = 0
-        self.wrong = ""
-
-    def blame(self, text):
-        self.wrong = self.wrong or text
+# `value` is None for an INCR of unknown outcome, which may take effect at any time after `began`, or never.
+Call = namedtuple("Call", "command began ended value")
 
 
-class Client(threading.Thread):
-    """Increments and reads the counter, and takes the lock, always at the same peer."""
+def violation_in(history):
+    """Returns the reason why a history is not linearizable, or None.
 
-    def __init__(self, peer, shared):
-        super().__init__(daemon=True)
-        self.peer, self.shared = peer, shared
-        self.may_end = threading.Event()
-
-    def run(self):
-        while not self.may_end.is_set():
-            try:
-                with self.peer.client(timeout=8) as client:
-                    while not self.may_end.is_set():
-                        self.increment(client)
-                        self.read(client)
-                        self.lock(client)
-            except (OSError, EOFError):
-                time.sleep(0.02)
-
-    def increment(self, client):
-        shared = self.shared
-        try:
-            number = client("INCR", "raft:count")
-        except ReplyError as error:
-            with shared.mutex:
-                shared.uncertain += str(error).startswith("UNKNOWN")
-            return
-        except (OSError, EOFError):
-            with shared.mutex:
-                shared.uncertain += 1
-            raise
-        with shared.mutex:
-            if number in shared.numbers:
-                shared.blame(f"{number} was handed out twice")
-            shared.numbers.add(number)
-            shared.highest = max(shared.highest, number)
-
-    def read(self, client):
-        with self.shared.mutex:
-            least = self.shared.highest
-        try:
-            found = int(client("GET", "raft:count") or 0)
-        except ReplyError:
-            return
-        if found < least:
-            self.shared.blame(f"a client read {found} after another one had got {least}")
-
-    def lock(self, client):
-        asked = time.monotonic()
-        try:
-            if client("SET", "raft:lock", self.peer.name, "NX", "PX", LOCK_MS) != "OK":
-                return
-            fence = client("PHOENIX.RAFT", "REVISION", "raft:lock")
-        except ReplyError:
-            return
-        with self.shared.mutex:
-            self.shared.locks += 1
-            if time.monotonic() < self.shared.held_until:
-                self.shared.blame("a lock was granted while another client held it")
-            # The peers granted the lock after `asked`, so it lasts at least until this time.
-            self.shared.held_until = asked + LOCK_MS / 1000
-            if 0 < fence < self.shared.fence:
-                self.shared.blame(f"the fencing number fell from {self.shared.fence} to {fence}")
-            self.shared.fence = max(self.shared.fence, fence)
-
-
-def leader_of(peers):
-    for peer in peers:
-        try:
-            with peer.client(timeout=2) as client:
-                status = client("PHOENIX.RAFT", "STATUS")
-                if status[status.index("role") + 1] == "leader":
-                    return peer
-        except (OSError, ReplyError, EOFError):
-            pass
+    The results determine the only possible order: the INCR that returned n, the GETs that returned n, the INCR that returned n + 1, and so on. This order
+    must agree with real time. Each number that no INCR returned needs an INCR of unknown outcome that began early enough."""
+    known = sorted((call for call in history if call.value is not None), key=lambda call: (call.value, call.command == "GET", call.began))
+    unknown = sorted((call.began for call in history if call.value is None), reverse=True)
+    # first_ended[i] is the call that ended first among known[i:].
+    first_ended = list(known)
+    for place in reversed(range(len(known) - 1)):
+        first_ended[place] = min(known[place], first_ended[place + 1], key=lambda call: call.ended)
+    count = 0
+    for call, first in zip(known, first_ended):
+        if first.ended < call.began:
+            return f"{call} began after {first} had ended"
+        before = call.value - (call.command == "INCR")
+        if before < count:
+            return f"{call.value} was handed out twice"
+        for missing in range(count + 1, before + 1):
+            if not unknown or unknown.pop() > first.ended:
+                return f"no INCR can have produced {missing} before {first}"
+        count = call.value
     return None
 
 
-def time_until_write(peer):
-    """Returns the seconds until a write at this peer succeeds."""
-    begun = time.monotonic()
-    while True:
-        try:
-            with peer.client(timeout=8) as client:
-                client("SET", "raft:probe", "1")
-                return time.monotonic() - begun
-        except (OSError, ReplyError, EOFError):
-            expect(time.monotonic() - begun < 20, f"writes at {peer.name} to succeed within 20 s after the leader was lost")
+def test_checker():
+    one, lost = Call("INCR", 0, 1, 1), Call("INCR", 2, math.inf, None)
+    for history in ([one, Call("GET", 0, 2, 0), Call("GET", 3, 4, 1), Call("GET", 5, 6, 1)],
+                    [one, lost, Call("GET", 3, 4, 1), Call("INCR", 5, 6, 3)]):
+        expect(violation_in(history) is None, f"expected the checker to accept {history}")
+    for history in ([one, Call("INCR", 0, 1, 1)],
+                    [one, Call("GET", 2, 3, 0)],
+                    [one, Call("GET", 2, 3, 2)],
+                    [Call("INCR", 0, 1, 2), Call("INCR", 2, 3, 1)],
+                    [one, lost, Call("GET", 1, 1.5, 2)],
+                    [one, lost, Call("GET", 3, 4, 2), Call("GET", 5, 6, 1)]):
+        expect(violation_in(history), f"expected the checker to refuse {history}")
 
 
-def found_group(peers):
-    with peers[0].client() as client:
-        expect(client("PHOENIX.RAFT", "FOUND") == "OK", "the group to be founded")
-        for peer in peers[1:]:
-            expect(client("PHOENIX.RAFT", "ADD", peer.number) == "OK", f"{peer.name} to become a member")
+def record_call(connection, command, history):
+    began = time.monotonic()
+    try:
+        value = int(connection(command, KEY) or 0)
+    except (OSError, ReplyError) as error:
+        # CLUSTERDOWN promises that the command was not applied.
+        if command == "INCR" and not str(error).startswith("CLUSTERDOWN"):
+            history.append(Call(command, began, math.inf, None))
+        raise
+    history.append(Call(command, began, time.monotonic(), value))
+
+
+def disturb(peers, random):
+    """Kills or freezes random peers for a while. If it has killed only the leader, returns the seconds until a write succeeded."""
+    leader = leader_of(peers)
+    victims = random.sample(peers, random.choices((1, 2, 3), (8, 1, 1))[0])
+    killed = [peer for peer in victims if random.random() < 0.65]
+    signalled = time.monotonic()
+    for peer in victims:
+        peer.process.send_signal(signal.SIGKILL if peer in killed else signal.SIGSTOP)
+    took = None
+    if len(victims) == 1:
+        until_served(random.choice([peer for peer in peers if peer not in victims]), "SET", "raft:probe", "1")
+        took = time.monotonic() - signalled if killed == [leader] else None
+    time.sleep(random.uniform(0, 1.5))
+    for peer in victims:
+        if peer in killed:
+            peer.process.wait()
+            peer.start()
+        else:
+            peer.process.send_signal(signal.SIGCONT)
+    for peer in victims:
+        peer.ready(40)
+    return took
 
 
 def judge_agreement(given, random):
+    test_checker()
+    history, failovers, rounds = [], [], 0
+
+    def step(connection):
+        record_call(connection, "INCR" if len(history) % 3 else "GET", history)
+        time.sleep(0.03 if given.short else 0.002)
+
     with Cluster(given.program) as cluster:
-        ports = free_ports(PEERS)
-        for place, port in enumerate(ports):
-            cluster.add(place + 1, port, [other for other in ports if other != port], options=("--data", cluster.folder / f"data{place}"))
-        peers = cluster.peers
+        peers = start_group(cluster)
+        end = time.monotonic() + given.seconds
+        with Clients(peers, CLIENTS_PER_PEER, step) as clients:
+            while time.monotonic() < end:
+                time.sleep(random.uniform(0.2, 1))
+                if took := disturb(peers, random):
+                    failovers.append(took)
+                rounds += 1
+                clients.check()
         for peer in peers:
-            peer.start()
-        for peer in peers:
-            peer.ready()
-        found_group(peers)
-        shared = Shared()
-        clients = [Client(peer, shared) for peer in peers]
-        for client in clients:
-            client.start()
-        took = []
-        for _ in range(given.rounds):
-            time.sleep(random.uniform(0.5, 1.5))
-            leader = within(20, lambda: leader_of(peers), "a leader")
-            others = [peer for peer in peers if peer is not leader]
-            if random.random() < 0.7:
-                leader.kill()
-                took.append(time_until_write(random.choice(others)))
-                leader.start().ready(40)
-            else:
-                os.kill(leader.process.pid, signal.SIGSTOP)
-                time_until_write(random.choice(others))
-                time.sleep(random.uniform(0, 2))
-                os.kill(leader.process.pid, signal.SIGCONT)
-            expect(not shared.wrong, shared.wrong)
-        for client in clients:
-            client.may_end.set()
-        for client in clients:
-            client.join()
-        expect(not shared.wrong, shared.wrong)
-        with peers[0].client() as client:
-            count = int(client("GET", "raft:count"))
-        expect(len(shared.numbers) <= count <= len(shared.numbers) + shared.uncertain,
-               f"the counter to be {len(shared.numbers)}, or up to {shared.uncertain} more: it is {count}")
-        say(f"{count} increments, {shared.uncertain} of unknown outcome, and {shared.locks} locks")
-        if took:
-            say(f"writes succeeded {statistics.median(took):.2f} s after a leader was killed (median of {len(took)}, at most {max(took):.2f} s)")
+            began = time.monotonic()
+            value = int(until_served(peer, "GET", KEY) or 0)
+            history.append(Call("GET", began, time.monotonic(), value))
+    violation = violation_in(history)
+    expect(violation is None, f"expected a linearizable history, but {violation}")
+    expect(value > rounds, f"expected increments between the faults, found {value} in {rounds} rounds")
+    unknown = sum(call.value is None for call in history)
+    say(f"{len(history)} calls in {rounds} rounds of faults are linearizable; {unknown} had an unknown outcome, and the counter is {value}")
+    if failovers:
+        median = statistics.median(failovers)
+        say(f"writes succeeded {median:.3f} s after a SIGKILL of the leader (median of {len(failovers)}, at most {max(failovers):.3f} s)")
+        limit = 10 * FAILOVER_AIM if given.short else FAILOVER_AIM
+        expect(median <= limit, f"expected a median of at most {limit} s")
 
 
 if __name__ == "__main__":
-    judge.run(judge_agreement, __doc__, rounds=200, short_rounds=6)
+    judge.run_timed(judge_agreement, __doc__, seconds=600, short_seconds=60)

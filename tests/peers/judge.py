@@ -32,12 +32,12 @@ def say(text):
     print(text, flush=True)
 
 
-def run(judge, description, rounds, short_rounds, add_options=lambda parser: None):
+def run(judge, description, rounds, short_rounds, add_options=lambda parser: None, unit="rounds"):
     """Parses the command line and runs judge(given, random). `given` has the attributes program, rounds, seed and short, and those
     of the test's own options."""
     parser = argparse.ArgumentParser(description=description, formatter_class=argparse.RawDescriptionHelpFormatter)
     parser.add_argument("program", type=Path, metavar="PHOENIX_PEER", help="the program phoenix-peer")
-    parser.add_argument("--rounds", type=int, metavar="N", help=f"number of rounds (default: {rounds}; {short_rounds} with --short)")
+    parser.add_argument(f"--{unit}", type=int, metavar="N", help=f"number of {unit} (default: {rounds}; {short_rounds} with --short)")
     parser.add_argument("--seed", type=int, metavar="N",
                         help="repeat the random choices of the run that printed this seed")
     parser.add_argument("--short", action="store_true", help="run for a few seconds, with generous time limits for a busy "
@@ -45,7 +45,7 @@ def run(judge, description, rounds, short_rounds, add_options=lambda parser: Non
     add_options(parser)
     given = parser.parse_args()
     given.program = given.program.resolve()
-    given.rounds = given.rounds or (short_rounds if given.short else rounds)
+    setattr(given, unit, getattr(given, unit) or (short_rounds if given.short else rounds))
     given.seed = random.SystemRandom().randrange(1 << 32) if given.seed is None else given.seed
     say(f"seed {given.seed}")
     begun = time.monotonic()
@@ -54,6 +54,11 @@ def run(judge, description, rounds, short_rounds, add_options=lambda parser: Non
     except Failed as failure:
         sys.exit(f"FAILED: {failure}\n(seed {given.seed}, after {time.monotonic() - begun:.1f} s)")
     say(f"passed in {time.monotonic() - begun:.1f} s")
+
+
+def run_timed(judge, description, seconds, short_seconds):
+    """Like run(), with `seconds` instead of `rounds`."""
+    run(judge, description, seconds, short_seconds, unit="seconds")
 
 
 def expect(holds, what):

@@ -1,0 +1,157 @@
+#!/usr/bin/env python3
+"""A lock on a key that begins with raft: has one holder at a time, while the leader is killed every 5 seconds.
+
+  locks.py PHOENIX_PEER [--seconds N] [--seed N] [--short]
+
+Clients at three peers take a lock by SET NX PX, use a resource that checks fencing numbers, and release the lock by WATCH. No lock may be granted while
+the lease of another holder is valid. Some holders pause beyond their lease: the resource must then refuse them, and their release must have no effect.
+"""
+
+import itertools
+import math
+import threading
+import time
+from dataclasses import dataclass
+
+import judge
+from judge import expect, say
+from peers.processes import Cluster
+from raft_group import Clients, leader_of, start_group
+
+KEY = "raft:lock"
+LEASE_MS = 500
+KILL_INTERVAL = 5
+
+
+@dataclass
+class Grant:
+    token: str
+    fence: int
+    # The time at which the reply arrived.
+    granted: float
+    # The holder relies on the lock until this time: the lease after it sent its request, or the start of its release.
+    valid_until: float
+
+
+class Resource:
+    """Refuses a fencing number that is lower than one that it has seen."""
+
+    def __init__(self):
+        self.mutex = threading.Lock()
+        self.fence = 0
+        # The tokens of the accepted holders, in order.
+        self.users = []
+
+    def use(self, grant):
+        with self.mutex:
+            if grant.fence < self.fence:
+                return False
+            self.fence = grant.fence
+            if self.users[-1:] != [grant.token]:
+                expect(grant.token not in self.users, f"the resource accepted {grant} again after another holder")
+                self.users.append(grant.token)
+            return True
+
+
+def acquire(connection, token, in_block):
+    """Returns the fencing number, or None. Shows both correct ways to get that number."""
+    take, revision = ("SET", KEY, token, "NX", "PX", LEASE_MS), ("PHOENIX.RAFT", "REVISION", KEY)
+    if in_block:
+        taken, fence = connection.pipeline([("MULTI",), take, revision, ("EXEC",)])[-1]
+        return fence if taken else None
+    if not connection(*take):
+        return None
+    # The number belongs to this holder only if the key still has its token afterwards.
+    fence = connection(*revision)
+    return fence if connection("GET", KEY) == token else None
+
+
+def release(connection, token, pause):
+    """Returns True if it has deleted the key. Calls pause() between the check and the deletion."""
+    connection("WATCH", KEY)
+    if connection("GET", KEY) != token:
+        connection("UNWATCH")
+        return False
+    pause()
+    return connection.pipeline([("MULTI",), ("DEL", KEY), ("EXEC",)])[-1] is not None
+
+
+class Holders:
+    def __init__(self, random):
+        self.random = random
+        self.tokens = itertools.count()
+        self.resource = Resource()
+        self.grants = []
+        self.stale = 0
+        self.end = math.inf
+
+    def step(self, connection):
+        time.sleep(self.random.uniform(0.01, 0.06))
+        token, asked = f"holder-{next(self.tokens)}", time.monotonic()
+        fence = acquire(connection, token, self.random.random() < 0.5)
+        if fence is None:
+            return
+        grant = Grant(token, fence, time.monotonic(), asked + LEASE_MS / 1000)
+        self.grants.append(grant)
+        if not self.use(grant):
+            return
+        if len(self.grants) % 16 == 0:
+            self.oversleep(connection, grant)
+            return
+        time.sleep(self.random.uniform(0, 0.04))
+        self.use(grant)
+        grant.valid_until = min(grant.valid_until, time.monotonic())
+        release(connection, token, lambda: None)
+
+    def use(self, grant):
+        accepted = self.resource.use(grant)
+        expect(accepted or time.monotonic() > grant.valid_until, f"the resource refused {grant} during its lease")
+        return accepted
+
+    def oversleep(self, connection, grant):
+        """Pauses in the middle of a release until the next holder has used the resource."""
+        def is_replaced():
+            return self.resource.users[-1] != grant.token
+
+        def pause():
+            while not is_replaced() and time.monotonic() < self.end:
+                time.sleep(0.01)
+            if is_replaced():
+                expect(not self.use(grant), f"the resource accepted the stale holder {grant}")
+                self.stale += 1
+            else:
+                grant.valid_until = min(grant.valid_until, time.monotonic())
+            was_stale.append(is_replaced())
+
+        was_stale = []
+        expect(not (release(connection, grant.token, pause) and was_stale[0]), f"the stale holder {grant} released the lock of another")
+
+
+def judge_locks(given, random):
+    holders, kills = Holders(random), 0
+    with Cluster(given.program) as cluster:
+        peers = start_group(cluster)
+        holders.end = time.monotonic() + given.seconds
+        next_kill = time.monotonic() + KILL_INTERVAL / 2
+        with Clients(peers, 2, holders.step) as clients:
+            while next_kill < holders.end:
+                time.sleep(max(0, next_kill - time.monotonic()))
+                leader = leader_of(peers)
+                leader.kill()
+                time.sleep(random.uniform(0, 1))
+                leader.start().ready(40)
+                kills, next_kill = kills + 1, next_kill + KILL_INTERVAL
+                clients.check()
+            time.sleep(max(0, holders.end - time.monotonic()))
+    grants = sorted(holders.grants, key=lambda grant: grant.fence)
+    longest = grants[0] if grants else None
+    for before, grant in itertools.pairwise(grants):
+        longest = max(longest, before, key=lambda each: each.valid_until)
+        expect(grant.fence > before.fence, f"{before} and {grant} have the same fencing number")
+        expect(grant.granted >= longest.valid_until, f"{grant} was granted during the lease of {longest}")
+    expect(holders.stale > 0, f"expected some stale holders, found none among {len(grants)}")
+    say(f"{len(grants)} locks were granted while the leader was killed {kills} times; the resource refused {holders.stale} holders that had paused")
+
+
+if __name__ == "__main__":
+    judge.run_timed(judge_locks, __doc__, seconds=120, short_seconds=15)

@@ -1,0 +1,98 @@
+"""Shared code of the tests of the keys that begin with raft:: a group of peers, and clients that reconnect."""
+
+import threading
+import time
+
+from judge import expect
+from peers.processes import free_ports, within
+from peers.resp import ReplyError
+
+
+def start_group(cluster, size=3):
+    """Starts peers with data on disk, and makes them all voters. Each peer gets the attribute `data`, its directory."""
+    ports = free_ports(size)
+    for number, port in enumerate(ports, 1):
+        data = cluster.folder / f"data{number}"
+        cluster.add(number, port, [other for other in ports if other != port], options=("--data", data)).data = data
+    peers = cluster.start()
+    ask(peers[0], "PHOENIX.RAFT", "FOUND")
+    for last, added in zip(peers, peers[1:]):
+        ask(last, "PHOENIX.RAFT", "ADD", added.number)
+    return peers
+
+
+def ask(peer, *command):
+    with peer.client() as client:
+        return client(*command)
+
+
+def status_of(peer):
+    """Returns PHOENIX.RAFT STATUS as a dictionary, which is empty if the peer does not answer."""
+    try:
+        with peer.client(timeout=2) as client:
+            client("HELLO", 3)
+            return client("PHOENIX.RAFT", "STATUS")
+    except OSError:
+        return {}
+
+
+def leader_of(peers):
+    """Waits until all peers know the same leader, and returns it."""
+    def agreed():
+        known = {status_of(peer).get("leader") for peer in peers}
+        return next((peer for peer in peers if known == {peer.number}), None) or time.sleep(0.02)
+
+    return within(30, agreed, "all peers to know the same leader")
+
+
+def until_served(peer, *command):
+    """Repeats a command until it succeeds, and returns its reply."""
+    begun = time.monotonic()
+    while True:
+        try:
+            return ask(peer, *command)
+        except (OSError, ReplyError) as error:
+            expect(time.monotonic() - begun < 30, f"expected {command[0]} to succeed at {peer.name} within 30 s, found: {error}")
+            time.sleep(0.005)
+
+
+def is_outage(error):
+    return isinstance(error, OSError) or str(error).startswith(("CLUSTERDOWN", "UNKNOWN"))
+
+
+class Clients:
+    """Within a `with` block, `each` threads for each peer call step(connection) again and again. They reconnect after an outage. Any other
+    exception fails the test."""
+
+    def __init__(self, peers, each, step):
+        self.step, self.errors = step, []
+        self.may_end = threading.Event()
+        self.threads = [threading.Thread(target=self.run, args=(peer,), daemon=True) for peer in peers for _ in range(each)]
+
+    def __enter__(self):
+        for thread in self.threads:
+            thread.start()
+        return self
+
+    def __exit__(self, failure, *_):
+        self.may_end.set()
+        if failure is None:
+            for thread in self.threads:
+                thread.join()
+            self.check()
+
+    def check(self):
+        if self.errors:
+            raise self.errors[0]
+
+    def run(self, peer):
+        while not self.may_end.is_set():
+            try:
+                with peer.client(timeout=15) as connection:
+                    while not self.may_end.is_set():
+                        self.step(connection)
+            except Exception as error:
+                if not is_outage(error):
+                    self.errors.append(error)
+                    return
+                time.sleep(0.05)
