@@ -4,6 +4,7 @@ add_subdirectory(resp)
 add_subdirectory(bench)
 add_subdirectory(diff)
 add_subdirectory(journal)
+add_subdirectory(raft)
 # Each file in sources.txt is a program with the name of the file.
 phoenix_sources(sources)
 foreach(source IN LISTS sources)
@@ -22,7 +23,7 @@ if(PHOENIX_SANITIZE)
   # No test runs the other programs with a sanitizer, so they are not built.
   get_property(programs DIRECTORY PROPERTY BUILDSYSTEM_TARGETS)
   list(REMOVE_ITEM programs ${run_seeds})
-  list(APPEND programs example_phoenix_peer example_phoenix_diff example_phoenix_journal)
+  list(APPEND programs example_phoenix_peer example_phoenix_diff example_phoenix_journal example_phoenix_raft)
   if(PHOENIX_FUZZERS)
     # To save time, a build with fuzz targets does not test phoenix-bench, so it does not build it either.
     list(APPEND programs example_bench example_phoenix_bench)

@@ -1,0 +1,270 @@
+// phoenix-raft: shows, recovers, backs up and restores the Raft group of phoenix-peer, by the command PHOENIX.RAFT.
+#include <phoenix/config.hpp>
+#include <phoenix/net/connect.hpp>
+#include <phoenix/net/loop.hpp>
+
+#include "resp_client.hpp"
+
+#include <algorithm>
+#include <chrono>
+#include <cstdint>
+#include <exception>
+#include <iostream>
+#include <span>
+#include <string>
+#include <utility>
+#include <vector>
+
+namespace {
+
+using namespace raft_tool;
+using namespace std::chrono_literals;
+namespace net = phoenix::net;
+
+constexpr const char* usage =
+    R"(phoenix-raft: manages the Raft group that holds phoenix-peer's keys that begin with raft:
+
+  phoenix-raft status HOST:PORT...     Show the role and the log of each peer
+  phoenix-raft recover HOST:PORT...    Let the best survivor go on alone, after a majority was lost for good.
+                                       List all peers. Writes that only the lost peers had are gone
+  phoenix-raft backup NAME HOST:PORT   Save the keys as NAME.raft in the peer's --data directory
+  phoenix-raft restore NAME HOST:PORT  Found a new group from NAME.raft in the peer's --data directory
+  phoenix-raft --help | --version
+
+HOST:PORT is an address at which a peer serves clients (--resp).
+Exit status: 0 after success; 1 if the request was refused, or if `status` has found a problem; 2 after other errors.
+)";
+
+enum exit_code : int { succeeded = 0, refused = 1, failed = 2 };
+
+constexpr std::chrono::seconds status_timeout = 3s;
+constexpr std::chrono::seconds file_timeout = 1h;
+
+/// A node with its data directory. A copy of the directory has another disk id.
+struct member {
+    std::string node;
+    std::string disk;
+
+    friend bool operator==(const member&, const member&) = default;
+};
+
+/// Parses a list of texts such as "node=1 disk=345 priority=0".
+std::vector<member> members_of(const reply& list) {
+    std::vector<member> all;
+    for (const reply& each : list.elements) {
+        const auto value_of = [&](const std::string& name) {
+            const std::size_t begin = each.text.find(name) + name.size();
+            return each.text.substr(begin, each.text.find(' ', begin) - begin);
+        };
+        all.push_back({value_of("node="), value_of("disk=")});
+    }
+    return all;
+}
+
+std::string nodes_of(const std::vector<member>& all) {
+    std::string text;
+    for (const member& each : all) {
+        text += (text.empty() ? "" : ",") + each.node;
+    }
+    return text.empty() ? "-" : text;
+}
+
+/// A peer that has answered.
+struct peer {
+    peer(std::string its_address, const reply& status)
+        : address(std::move(its_address)), id{status["node"].text, status["disk"].text},
+          role(status["role"].text), failure(status["failure"].text), leader(status["leader"].text),
+          term(status["term"].text), founding(status["founding"].text),
+          last(std::stoull(status["last_term"].text), std::stoull(status["last_entry"].text)),
+          voters(members_of(status["voters"])), old_voters(members_of(status["old_voters"])),
+          learners(members_of(status["learners"])) {}
+
+    [[nodiscard]] bool is_listed(bool with_disk) const {
+        const auto is_self = [&](const member& each) {
+            return with_disk ? each == id : each.node == id.node;
+        };
+        return std::ranges::any_of(voters, is_self) || std::ranges::any_of(old_voters, is_self) ||
+               std::ranges::any_of(learners, is_self);
+    }
+
+    [[nodiscard]] std::string name() const { return "node " + id.node + " at " + address; }
+
+    std::string address;
+    member id;
+    std::string role;
+    std::string failure;
+    std::string leader;
+    std::string term;
+    /// Identifies the group. It changes when a peer recovers.
+    std::string founding;
+    /// The term and the index of the last entry. The peer with the highest pair has the most recent log.
+    std::pair<std::uint64_t, std::uint64_t> last;
+    std::vector<member> voters;
+    std::vector<member> old_voters;
+    std::vector<member> learners;
+};
+
+struct survey {
+    survey(net::loop& here, std::span<const std::string> addresses) {
+        for (const std::string& each : addresses) {
+            // A typing error must not look like a lost peer.
+            (void)net::host_and_port::parse(each);
+            try {
+                peers.emplace_back(each, ask(here, each, {"PHOENIX.RAFT", "STATUS"}, status_timeout));
+            } catch (const refusal&) {
+                throw;
+            } catch (const std::runtime_error& e) {
+                silent.push_back("no answer from " + std::string(e.what()));
+            }
+        }
+    }
+
+    [[nodiscard]] bool has(const member& wanted) const {
+        return std::ranges::any_of(peers, [&](const peer& each) { return each.id == wanted; });
+    }
+
+    [[nodiscard]] std::vector<member> answering(std::vector<member> voters) const {
+        std::erase_if(voters, [this](const member& each) { return !has(each); });
+        return voters;
+    }
+
+    /// True if a majority of these voters has answered, or if the list is empty.
+    [[nodiscard]] bool has_majority(const std::vector<member>& voters) const {
+        return voters.empty() || 2 * answering(voters).size() > voters.size();
+    }
+
+    std::vector<peer> peers;
+    /// One sentence for each address without an answer.
+    std::vector<std::string> silent;
+};
+
+void print_table(const std::vector<peer>& peers) {
+    std::vector<std::vector<std::string>> rows{
+        {"address", "node", "role", "leader", "term", "last term", "last entry", "voters", "learners"}};
+    for (const peer& each : peers) {
+        const bool has_role = each.is_listed(true) || each.role == "starting";
+        rows.push_back({each.address, each.id.node, has_role ? each.role : "no member",
+                        each.leader == "0" ? "-" : each.leader, each.term, std::to_string(each.last.first),
+                        std::to_string(each.last.second), nodes_of(each.voters), nodes_of(each.learners)});
+    }
+    for (const std::vector<std::string>& row : rows) {
+        for (std::size_t column = 0; column + 1 < row.size(); ++column) {
+            std::size_t width = 0;
+            for (const std::vector<std::string>& each : rows) {
+                width = std::max(width, each[column].size());
+            }
+            std::cout << row[column] << std::string(width + 2 - row[column].size(), ' ');
+        }
+        std::cout << row.back() << '\n';
+    }
+}
+
+exit_code show_status(const survey& found) {
+    print_table(found.peers);
+    std::vector<std::string> problems = found.silent;
+    for (const peer& each : found.peers) {
+        if (!each.failure.empty()) {
+            problems.push_back(each.name() + " has failed: " + each.failure);
+        } else if (each.role == "starting") {
+            problems.push_back(each.name() + " is starting, or its Raft service has stopped: see its log");
+        } else if (!each.is_listed(true)) {
+            problems.push_back(each.name() +
+                               (each.is_listed(false)
+                                    ? " has a copied data directory, and cannot vote until a leader admits it"
+                                    : " is not a member of the group"));
+        } else if (each.leader == "0") {
+            problems.push_back(each.name() + " knows no leader");
+        }
+    }
+    for (const std::string& each : problems) {
+        std::cout << each << '\n';
+    }
+    return problems.empty() ? succeeded : refused;
+}
+
+/// Returns the peer with the most recent log. Refuses unless a recovery is both needed and possible.
+const peer& choose_survivor(const survey& found) {
+    const peer* best = nullptr;
+    for (const peer& each : found.peers) {
+        if (each.role == "starting") {
+            throw refusal(each.name() + " is still starting, and may have the most recent log: try again");
+        }
+        if (each.is_listed(false) && (best == nullptr || each.last > best->last)) {
+            best = &each;
+        }
+    }
+    if (best == nullptr) {
+        throw refusal(
+            "no peer that answers has data of the group. If there is a backup, use `phoenix-raft restore`");
+    }
+    if (found.has_majority(best->voters) && found.has_majority(best->old_voters)) {
+        throw refusal(
+            "a majority of the voters answers (nodes " + nodes_of(found.answering(best->voters)) + " of " +
+            nodes_of(best->voters) +
+            "), so the group needs no recovery. If it has no leader, check the links between the peers");
+    }
+    for (const peer& each : found.peers) {
+        if (each.is_listed(false) && each.founding != best->founding) {
+            throw refusal(each.name() + " and " + best->name() +
+                          " belong to different groups: list the peers of only one");
+        }
+    }
+    return *best;
+}
+
+void recover(net::loop& here, const survey& found) {
+    print_table(found.peers);
+    for (const std::string& each : found.silent) {
+        std::cout << each << '\n';
+    }
+    const peer& best = choose_survivor(found);
+    ask(here, best.address, {"PHOENIX.RAFT", "RECOVER"}, status_timeout);
+    // A linearizable read succeeds only after the peer has committed an entry as the new leader.
+    ask(here, best.address, {"EXISTS", "raft:"}, 10s);
+    std::cout << "\nRecovered: " << best.name() << " is now the only member, with the log up to entry "
+              << best.last.second << ".\n"
+              << "Next, for each of the other peers, including lost ones that come back:\n"
+              << "  1. Stop it, and remove the directory `raft` from its --data directory.\n"
+              << "  2. Start it, and send PHOENIX.RAFT ADD with its id to " << best.address << ".\n"
+              << "Never start lost peers with their old directories: they could go on as a second group.\n";
+}
+
+exit_code run(std::span<const std::string> arguments) {
+    const std::string action = arguments.empty() ? "" : arguments.front();
+    net::loop here({.log = {.level = net::log_level::off}});
+    if (action == "status" && arguments.size() > 1) {
+        return show_status(survey(here, arguments.subspan(1)));
+    }
+    if (action == "recover" && arguments.size() > 1) {
+        recover(here, survey(here, arguments.subspan(1)));
+    } else if (action == "backup" && arguments.size() == 3) {
+        ask(here, arguments[2], {"PHOENIX.RAFT", "BACKUP", arguments[1]}, file_timeout);
+        std::cout << "Saved " << arguments[1] << ".raft in the --data directory of " << arguments[2] << ".\n";
+    } else if (action == "restore" && arguments.size() == 3) {
+        ask(here, arguments[2], {"PHOENIX.RAFT", "FOUND", arguments[1]}, file_timeout);
+        std::cout << "Restored " << arguments[1] << ".raft: " << arguments[2]
+                  << " is the only member of a new group.\n"
+                  << "Next, send it PHOENIX.RAFT ADD with the id of each other peer.\n";
+    } else {
+        std::cerr << usage;
+        return failed;
+    }
+    return succeeded;
+}
+
+} // namespace
+
+int main(int count, char** values) try {
+    const std::vector<std::string> arguments(values + 1, values + count);
+    for (const std::string& each : arguments) {
+        if (each == "--help" || each == "-h" || each == "--version") {
+            std::cout << (each == "--version" ? "phoenix-raft " PHOENIX_VERSION_STRING "\n" : usage);
+            return succeeded;
+        }
+    }
+    return run(arguments);
+} catch (const std::exception& e) {
+
+    std::cerr << "phoenix-raft: " << e.what() << '\n';
+    return dynamic_cast<const refusal*>(&e) != nullptr ? refused : failed;
+}
