@@ -23,6 +23,7 @@
 #include <phoenix/net/log.hpp>
 #include <phoenix/net/time.hpp>
 
+#include <cstddef>
 #include <cstdint>
 #include <functional>
 #include <span>
@@ -44,6 +45,9 @@ struct link_peer {
     /// Optional parts of the wire protocol that the peer supports: codec::welcome::features.
     std::uint64_t features = 0;
     codec::member abilities = {};
+    /// Returns the size of the frames of all protocols that wait for this link, in bytes. Call it only while the link is up.
+    /// May be empty in tests.
+    std::function<std::size_t()> backlog = {};
 
     [[nodiscard]] bool is_visitor() const noexcept { return (features & codec::feature::visitor) != 0; }
 };
@@ -91,6 +95,12 @@ public:
         frames.clear();
         failed.clear();
         records.clear();
+    }
+
+    friend void swap(protocol_output& one, protocol_output& other) noexcept {
+        one.frames.swap(other.frames);
+        one.failed.swap(other.failed);
+        one.records.swap(other.records);
     }
 
     std::vector<outgoing> frames;

@@ -158,7 +158,7 @@ void delta_machine::tick(net::monotonic_time now, protocol_output& out) {
         counters_.bytes_sent += each.frame.bytes().size();
     }
     out.clear();
-    std::swap(out, out_);
+    swap(out, out_);
     check();
 }
 

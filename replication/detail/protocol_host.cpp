@@ -58,11 +58,13 @@ void protocol_host::add(protocol& added) {
 void protocol_host::link_up(net::monotonic_time now, session& added) {
     const link_id link = link_of(added);
     const session_peer& peer = added.peer();
+    const link_peer described{peer.replica, peer.window_bytes, peer.features, peer.abilities, [&added] {
+                                  return added.queued_bytes();
+                              }};
     try {
         for (const hosted& each : protocols_) {
             if (!peer.is_visitor() || each.self->serves_visitors()) {
-                each.self->link_up(now, link,
-                                   {peer.replica, peer.window_bytes, peer.features, peer.abilities});
+                each.self->link_up(now, link, described);
             }
         }
         links_.emplace(link, &added);

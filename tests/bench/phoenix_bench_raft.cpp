@@ -95,7 +95,7 @@ public:
         for (const auto& each : members_) {
             const raft::log_index applied = each->log().applied();
             if (applied > each->log().snapshot().index) {
-                each->compact(each->log().point_at(applied));
+                each->compact(now_, each->log().point_at(applied));
             }
         }
     }

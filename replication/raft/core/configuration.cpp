@@ -98,6 +98,11 @@ void configuration::validate() const {
     check_list(voters, "voters");
     check_list(old_voters, "old voters");
     check_list(learners, "learners");
+    const auto joining = std::ranges::count_if(learners, [&](const member& each) {
+        return each.is_joining && find_node(voters, each.id.node) == nullptr;
+    });
+    expect(voters.size() + static_cast<std::size_t>(joining) <= members_max,
+           "at most " + std::to_string(members_max) + " voters, including those that are joining");
     for (const member& each : learners) {
         expect(!contains(voters, each.id),
                "node " + std::to_string(each.id.node) + " to be a voter or a learner, not both");

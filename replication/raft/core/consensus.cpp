@@ -136,6 +136,7 @@ void consensus::receive(net::monotonic_time now, const message& from, const appe
     append_reply reply;
     reply.session = request.session;
     reply.round = request.round;
+    reply.is_unfit = is_unfit_;
     // Heartbeats are answered at once, even if the disk is slow.
     reply.index = request.entries.empty() ? std::min(end, log_.durable()) : end;
     out_.send(from.from, reply, reply.index > log_.durable());
@@ -224,7 +225,13 @@ void consensus::resign(net::monotonic_time now) {
 
 void consensus::written(net::monotonic_time now, std::uint64_t write) {
     durable_write_ = std::max(durable_write_, write);
+    const bool was_voting = !out_.is_durable();
     out_.note_durable(write);
+    if (was_voting && out_.is_durable() && !leader_) {
+        // The election only begins now, and the disks of the others are probably as slow as this one.
+        restart_timer(now);
+        timer_.extend(now - vote_written_at_);
+    }
     log_.note_durable(write);
     if (leading_) {
         leading_->log_written(now);
@@ -232,22 +239,27 @@ void consensus::written(net::monotonic_time now, std::uint64_t write) {
     check();
 }
 
-void consensus::compact(snapshot_point point) {
-    log_index trailing = log_.last();
-    std::size_t bytes = 0;
-    while (trailing > log_.base() && log_.last().value - trailing.value < options_.trailing_entries &&
-           bytes < options_.trailing_bytes_max) {
-        bytes += log_.at(trailing).cost();
-        trailing = trailing.previous();
+void consensus::compact(net::monotonic_time now, snapshot_point point) {
+    const log_index needed = leading_ ? leading_->needed_from(now) : log_.last();
+    log_index keep_after = log_.last();
+    for (std::size_t bytes = 0; keep_after > log_.base(); keep_after = keep_after.previous()) {
+        const bool is_trailing = log_.last().value - keep_after.value < options_.trailing_entries &&
+                                 bytes < options_.trailing_bytes_max;
+        if (!is_trailing && (keep_after <= needed || bytes >= options_.retained_bytes_max)) {
+            break;
+        }
+        bytes += log_.at(keep_after).cost();
     }
-    log_.compact(std::move(point), leading_ ? std::min(trailing, leading_->needed_from()) : trailing);
+    log_.compact(std::move(point), keep_after);
 }
 
 void consensus::installed(net::monotonic_time now, const member_id& from, std::uint64_t session,
                           snapshot_point point) {
-    is_restoring_ = false;
     if (leading_) {
         return;
+    }
+    if (role_ != raft::role::follower) {
+        follow(now, vote().term, {});
     }
     if (point.index > log_.committed()) {
         log_.install(std::move(point));
@@ -294,18 +306,22 @@ net::monotonic_time consensus::next_tick() const noexcept {
     if (leading_) {
         return leading_->next_tick();
     }
-    return is_quiet_ || (!leader_ && !can_lead()) ? net::no_deadline : timer_.due();
+    return is_quiet_ || (!leader_ && (!can_lead() || !out_.is_durable())) ? net::no_deadline : timer_.due();
 }
 
 void consensus::flush_leader(net::monotonic_time now) {
+    if (leading_ && is_unfit_ && !leading_->is_quiet()) {
+        leading_->resign(now, election_cause::leader_unfit);
+    }
     if (leading_ && !leading_->flush(now)) {
         cause_ = election_cause::quorum_lost;
         follow(now, vote().term, {});
+        campaign(now); // the trial tells the remaining followers that they have no leader
     }
 }
 
 void consensus::tick(net::monotonic_time now, output& out) {
-    if (!leading_ && now >= timer_.due() && !is_quiet_) {
+    if (!leading_ && now >= next_tick()) {
         // A learner cannot campaign, but it must also stop sending its requests to a leader that has failed.
         set_leader({});
         restart_timer(now);
@@ -319,6 +335,7 @@ void consensus::tick(net::monotonic_time now, output& out) {
         if (out_.has_unwritten()) {
             out.vote = vote();
             out_.note_written(write_);
+            vote_written_at_ = now;
         }
         if (log_.has_unwritten()) {
             out.unwritten = log_.take_unwritten(write_);

@@ -9,7 +9,7 @@
 //
 // It has no socket, clock, disk or random device, so a test can drive it with any schedule. Requests can be
 // made on any member, which forwards them to the leader. A forwarded proposal can get lost with its message, and is
-// never repeated: only entries in the log are certain.
+// not retried; the caller must propose it again.
 //
 // Sources: D. Ongaro, "Consensus: Bridging Theory and Practice", 2014; H. Howard et al., "Raft Refloated", 2015.
 #pragma once
@@ -66,7 +66,8 @@ public:
     /// Makes the voter on a node the leader. The present leader gives up after two election timeouts.
     void transfer(net::monotonic_time now, std::uint64_t node);
 
-    /// Hands over to another voter if this member is the leader, because its process is about to end.
+    /// Hands over to another voter if this member is the leader, because its process is about to end. Call it repeatedly
+    /// while this member leads.
     void resign(net::monotonic_time now);
 
     /// Makes this member the only one, and commits its whole log. Only for a group that has lost its majority for good:
@@ -81,10 +82,11 @@ public:
     void written(net::monotonic_time now, std::uint64_t write);
 
     /// Reports that this member has saved a snapshot at `point`. Removes entries that are no longer needed.
-    void compact(snapshot_point point);
+    void compact(net::monotonic_time now, snapshot_point point);
 
-    /// While this is set, the member does not become a leader, because it is receiving a snapshot.
-    void set_restoring(bool is_restoring) noexcept { is_restoring_ = is_restoring; }
+    /// An unfit member does not become the leader, and hands over if it is. Set this while its state is incomplete, or
+    /// cannot be changed.
+    void set_unfit(bool is_unfit) noexcept { is_unfit_ = is_unfit; }
 
     /// Reports that a snapshot from the leader `from` is durable here, and was restored. `session` is that of its
     /// snapshot_task.
@@ -157,6 +159,8 @@ private:
     void start_trial(net::monotonic_time now);
     void start_election(net::monotonic_time now, bool is_transfer);
     void ask_for_votes(net::monotonic_time now, term wanted, bool is_transfer);
+    /// Gives up this member's trial if that of a better rival runs at the same time, so that they do not split the votes.
+    void yield_to(net::monotonic_time now, const member_id& rival, const vote_request& request);
     void count_votes(net::monotonic_time now);
     void lead(net::monotonic_time now);
     void set_leader(const member_id& leader);
@@ -180,11 +184,15 @@ private:
     /// Set if and only if role_ is leader.
     std::optional<leadership> leading_;
     std::vector<received_vote> votes_;
+    /// The last term in which this member has given up a trial in favour of another member.
+    std::optional<term> yielded_in_;
+    /// When the vote that is not durable yet was handed out to be written.
+    net::monotonic_time vote_written_at_;
     /// The reason for the next election that this member starts.
     election_cause cause_ = election_cause::no_leader_known;
     /// True if the leader has announced that it sends no heartbeats for now.
     bool is_quiet_ = false;
-    bool is_restoring_ = false;
+    bool is_unfit_ = false;
     /// Reads that were forwarded to leader_.
     std::vector<std::uint64_t> forwarded_reads_;
 };

@@ -18,6 +18,7 @@ enum class election_cause : std::uint8_t {
     priority = 7,
     leader_removed = 8,
     recovery = 9,
+    leader_unfit = 10, ///< the previous leader could no longer apply entries
 };
 
 /// Returns a clause such as "the previous leader stopped answering".

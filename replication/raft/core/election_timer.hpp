@@ -22,14 +22,19 @@ public:
         return now - heard_at_ < timeout_;
     }
 
-    /// Sets due() to a random time between one and two timeouts from now, or half a timeout later if `is_patient`.
+    /// Sets due() to a random time between one and one and a half timeouts from now, or a quarter of a timeout later if `is_patient`.
     void restart(net::monotonic_time now, bool is_patient) noexcept {
-        due_ = draw(now, is_patient ? timeout_ + timeout_ / 2 : timeout_, timeout_);
+        due_ = draw(now, is_patient ? timeout_ + timeout_ / 4 : timeout_, timeout_ / 2);
     }
 
-    /// Brings due() forward to within three quarters of a timeout, because an attempt to elect a leader may have failed.
+    /// Brings due() forward to within half a timeout, because an attempt to elect a leader may have failed.
     void hurry(net::monotonic_time now) noexcept {
-        due_ = std::min(due_, draw(now, timeout_ / 4, timeout_ / 2));
+        due_ = std::min(due_, draw(now, timeout_ / 8, timeout_ / 8 * 3));
+    }
+
+    /// Allows for members whose disks need this long to store a vote.
+    void extend(net::nanoseconds write_time) noexcept {
+        due_ = net::later(due_, std::min(write_time, 10 * timeout_));
     }
 
     [[nodiscard]] net::monotonic_time due() const noexcept { return due_; }

@@ -2,6 +2,7 @@
 #include <phoenix/replication/raft/core/consensus.hpp>
 
 #include <algorithm>
+#include <tuple>
 #include <utility>
 
 namespace phoenix::replication::raft {
@@ -23,6 +24,10 @@ void consensus::receive(net::monotonic_time now, const message& from, const vote
         timer_.hear_leader(now);
         restart_timer(now);
     }
+    if (request.is_trial && from.from == leader_ && from.term > vote().term) {
+        set_leader({}); // it has stepped down
+        timer_.hurry(now);
+    }
     const bool is_refused = !request.is_transfer && is_bound(now);
     if (is_refused && !request.is_trial) {
         return; // without adopting the term, which would depose the leader
@@ -30,6 +35,9 @@ void consensus::receive(net::monotonic_time now, const message& from, const vote
     const bool is_complete = log_.is_covered_by(request.last, request.last_term);
     if (request.is_trial) {
         const bool is_granted = !is_refused && is_complete && from.term > vote().term;
+        if (is_granted) {
+            yield_to(now, from.from, request);
+        }
         out_.send_in(is_granted ? from.term : vote().term, from.from, vote_reply{true, is_granted});
         return;
     }
@@ -66,6 +74,16 @@ void consensus::receive(net::monotonic_time now, const message& from, const vote
     count_votes(now);
 }
 
+void consensus::yield_to(net::monotonic_time now, const member_id& rival, const vote_request& request) {
+    const bool is_better = std::tuple(request.last_term, request.last, self()) >
+                           std::tuple(log_.last_term(), log_.last(), rival);
+    // Only once per term, since the rival may be unable to reach a quorum.
+    if (role_ == raft::role::pre_candidate && is_better && yielded_in_ != vote().term) {
+        yielded_in_ = vote().term;
+        follow(now, vote().term, {});
+    }
+}
+
 void consensus::count_votes(net::monotonic_time now) {
     const auto count = [&](bool is_granted) {
         return log_.members().has_quorum([&](const member_id& id) {
@@ -88,7 +106,7 @@ bool consensus::can_lead() const noexcept {
     // A voter whose removal is not committed may be the only one with a complete log.
     const bool is_voter =
         log_.members().is_voter(self()) || log_.members_at(log_.committed()).is_voter(self());
-    return is_voter && !leading_ && !is_restoring_;
+    return is_voter && !leading_ && !is_unfit_;
 }
 
 void consensus::campaign(net::monotonic_time now) {

@@ -107,7 +107,8 @@ void entry_log::compact(snapshot_point point, log_index keep_after) {
     if (point.index <= snapshot_.index) {
         return;
     }
-    const log_index base = std::max(base_, std::min(point.index, keep_after));
+    const log_index base =
+        std::max(base_, spans_recovery() ? point.index : std::min(point.index, keep_after));
     base_term_ = *term_at(base);
     entries_.erase(entries_.begin(),
                    entries_.begin() + static_cast<std::ptrdiff_t>(base.value - base_.value));
@@ -145,6 +146,12 @@ void entry_log::install(snapshot_point point) {
         uncommitted_bytes_ += each.cost();
     }
     check();
+}
+
+bool entry_log::spans_recovery() const noexcept {
+    return std::ranges::any_of(configurations_, [this](const placed_configuration& each) {
+        return !each.members.voters.empty() && each.members.founding != members().founding;
+    });
 }
 
 const configuration& entry_log::members_at(log_index index) const noexcept {

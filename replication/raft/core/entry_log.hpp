@@ -133,6 +133,10 @@ public:
     /// The index of the latest configuration.
     [[nodiscard]] log_index members_since() const noexcept { return configurations_.back().index; }
 
+    /// True if the group was recovered after the snapshot. The entries before the recovery belong to another group, and must
+    /// not be sent to new members.
+    [[nodiscard]] bool spans_recovery() const noexcept;
+
     /// Returns the members at an index that is at least that of snapshot().
     [[nodiscard]] const configuration& members_at(log_index index) const noexcept;
 

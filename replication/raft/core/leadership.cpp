@@ -12,8 +12,9 @@ leadership::leadership(entry_log& log, const raft_options& how, outbox& out, ele
     : log_(log), options_(how), out_(out), began_(now),
       time_before_(log.last_time() + std::chrono::seconds(PHOENIX_PLANTED(lease_ends_early) ? 1 : 0)),
       first_(log.last().next()), rounds_(how.election_timeout / 100 * (100 - how.clock_drift_percent)),
-      heartbeat_due_(now), worked_at_(now) {
-    add_peers(now, first_);
+      heartbeat_due_(now), worked_at_(now), awake_since_(now),
+      preference_due_(net::later(now, 10 * how.election_timeout)) {
+    add_peers(first_);
     crdt::byte_writer data;
     data.write_byte(static_cast<std::uint8_t>(cause));
     data.write_varint(out_.self().node);
@@ -28,10 +29,7 @@ replica_progress* leadership::find(const member_id& id) noexcept {
 void leadership::wake(net::monotonic_time now) noexcept {
     worked_at_ = now;
     if (std::exchange(is_quiet_, false)) {
-        heartbeat_due_ = now;
-        for (replica_progress& each : peers_) {
-            each.heard_at = now;
-        }
+        heartbeat_due_ = awake_since_ = now;
     }
 }
 
@@ -112,15 +110,16 @@ void leadership::end() {
 
 void leadership::receive(net::monotonic_time now, const member_id& from, const append_reply& reply) {
     replica_progress* const peer = find(from);
-    if (peer == nullptr) {
+    if (peer == nullptr || peer->state() == replication_state::unreliable || reply.index > log_.last()) {
         return;
     }
     if (is_quiet_ && (reply.is_refused || is_silent(*peer, now))) {
         wake(now); // the group became quiet without this member
     }
     peer->heard_at = now;
+    peer->is_unfit = reply.is_unfit;
     peer->answered_round = std::max(peer->answered_round, reply.round);
-    if (reply.session == peer->session() && peer->state() != replication_state::unreliable) {
+    if (reply.session == peer->session()) {
         if (!reply.is_refused) {
             peer->acknowledged(reply.index);
             advance_members(now);
@@ -158,7 +157,7 @@ void leadership::lost(net::monotonic_time now, const member_id& peer) {
     wake(now);
     replica_progress* const found = find(peer);
     if (found != nullptr && found->state() != replication_state::unreliable) {
-        found->restart();
+        found->reconnect();
     }
 }
 
@@ -177,10 +176,13 @@ void leadership::update_commit(net::monotonic_time now) {
     advance_members(now);
 }
 
-log_index leadership::needed_from() const noexcept {
+log_index leadership::needed_from(net::monotonic_time now) const noexcept {
     log_index needed = log_.last();
     for (const replica_progress& each : peers_) {
-        if (each.state() == replication_state::restoring) {
+        if (is_responsive(each, now)) {
+            needed = std::min(needed, each.matched());
+        } else if (each.state() == replication_state::restoring ||
+                   (each.state() == replication_state::probing && !is_silent(each, now))) {
             needed = std::min(needed, each.next().previous());
         }
     }
@@ -205,9 +207,10 @@ bool leadership::flush(net::monotonic_time now) {
     }
     const bool has_quorum = log_.members().has_quorum([&](const member_id& id) {
         const replica_progress* const peer = find(id);
-        return peer != nullptr ? now - peer->heard_at < options_.election_timeout : id == out_.self();
+        return peer != nullptr ? peer->has_answered_within(options_.election_timeout, now)
+                               : id == out_.self();
     });
-    if (!has_quorum) {
+    if (!has_quorum && now - awake_since_ >= options_.election_timeout) {
         return false;
     }
     check_own_fitness(now);
@@ -222,7 +225,10 @@ bool leadership::flush(net::monotonic_time now) {
         if (is_beat) {
             each.retry();
         }
-        if (!send_entries(each, round, now) && (round != 0 || each.is_behind(log_.committed()))) {
+        // The reply to a probe waits for the member's disk, but that to a heartbeat does not.
+        const bool is_enough = send_entries(each, round, now) &&
+                               (each.state() != replication_state::probing || !is_beat || now == began_);
+        if (!is_enough && (round != 0 || each.is_behind(log_.committed()))) {
             send_heartbeat(each, round);
         }
     }
@@ -240,7 +246,7 @@ bool leadership::flush(net::monotonic_time now) {
 }
 
 bool leadership::is_silent(const replica_progress& peer, net::monotonic_time now) const noexcept {
-    return now - peer.heard_at >= 4 * options_.election_timeout;
+    return !peer.has_answered_within(4 * options_.election_timeout, now);
 }
 
 bool leadership::send_entries(replica_progress& to, std::uint64_t round, net::monotonic_time now) {
@@ -255,9 +261,13 @@ bool leadership::send_entries(replica_progress& to, std::uint64_t round, net::mo
             break;
         }
         append_request request = request_after(to, to.next().previous(), round);
+        // A probe is repeated until it is answered, and may be refused, so it is small.
+        const std::size_t bytes_wanted = to.state() == replication_state::probing
+                                             ? std::min<std::size_t>(options_.append_bytes_max, 4096)
+                                             : options_.append_bytes_max;
         std::size_t bytes = 0;
         log_index last = to.next().previous();
-        while (last < log_.last() && (bytes == 0 || bytes < options_.append_bytes_max)) {
+        while (last < log_.last() && (bytes == 0 || bytes < bytes_wanted)) {
             last = last.next();
             request.entries.push_back(log_.at(last));
             bytes += request.entries.back().cost();

@@ -1,6 +1,6 @@
 // The work of a leader: replicates its log, commits entries, and confirms reads.
 //
-// One instance exists for each term that a member leads. Its functions only take note of new work, and flush() sends
+// One instance exists for each term that a member leads. Its functions only record new work, and flush() sends
 // it. So all proposals of one turn travel in one message to each follower.
 #pragma once
 
@@ -33,7 +33,7 @@ public:
     void change(net::monotonic_time now, const member_id& from, const change_request& request);
     /// Hands over to the voter on a node. Does nothing while another transfer runs.
     void transfer(net::monotonic_time now, std::uint64_t node, election_cause cause);
-    /// Hands over to the voter with the longest log, if any voter answers.
+    /// Hands over to the voter with the longest log, if any voter has answered recently. Otherwise, call it again later.
     void resign(net::monotonic_time now, election_cause cause);
 
     // --- Events.
@@ -67,8 +67,8 @@ public:
         return time_before_ + std::chrono::duration_cast<std::chrono::microseconds>(now - began_);
     }
 
-    /// The lowest index that followers still need in the log while a snapshot is on its way to them.
-    [[nodiscard]] log_index needed_from() const noexcept;
+    /// The entry after which followers still need the log: those that answer, and those that receive a snapshot.
+    [[nodiscard]] log_index needed_from(net::monotonic_time now) const noexcept;
 
 private:
     struct handover {
@@ -84,14 +84,14 @@ private:
     void append(entry_kind kind, shared_bytes data, net::monotonic_time now);
     void append(const configuration& members, net::monotonic_time now);
     /// Adds a replica_progress for each new member, which first gets the entry `next`.
-    void add_peers(net::monotonic_time now, log_index next);
+    void add_peers(log_index next);
     /// Stops replicating to former members, once they know of their removal or no longer answer.
     void drop_former_peers(net::monotonic_time now);
     [[nodiscard]] std::optional<refusal> check_change(net::monotonic_time now, log_index base,
                                                       const configuration& wanted) const;
     /// True if the member takes new entries, and has answered recently.
     [[nodiscard]] bool is_responsive(const replica_progress& peer, net::monotonic_time now) const noexcept;
-    /// Returns the responsive voter with the longest log; null if there is none.
+    /// Returns the responsive voter with the longest log that can lead; null if there is none.
     [[nodiscard]] const replica_progress* successor(net::monotonic_time now) const noexcept;
     /// Commits the entries that a quorum has.
     void update_commit(net::monotonic_time now);
@@ -125,6 +125,10 @@ private:
     read_rounds rounds_;
     net::monotonic_time heartbeat_due_;
     net::monotonic_time worked_at_;
+    /// The beginning of the term, or the end of the last quiet period. Members get one election timeout to answer.
+    net::monotonic_time awake_since_;
+    /// No transfer to a member with a higher priority begins before this time.
+    net::monotonic_time preference_due_;
     /// When the oldest entry that is not durable here was appended.
     net::monotonic_time unwritten_since_ = net::no_deadline;
     std::optional<handover> transfer_;

@@ -8,10 +8,10 @@ namespace phoenix::replication::raft {
 
 // --- Members.
 
-void leadership::add_peers(net::monotonic_time now, log_index next) {
+void leadership::add_peers(log_index next) {
     for (const member& each : log_.members().all()) {
         if (each.id != out_.self() && find(each.id) == nullptr) {
-            peers_.emplace_back(each.id, next, now);
+            peers_.emplace_back(each.id, next);
         }
     }
 }
@@ -24,26 +24,31 @@ void leadership::drop_former_peers(net::monotonic_time now) {
 }
 
 bool leadership::is_responsive(const replica_progress& peer, net::monotonic_time now) const noexcept {
-    return peer.state() == replication_state::replicating && now - peer.heard_at < options_.election_timeout;
+    return peer.state() == replication_state::replicating &&
+           peer.has_answered_within(options_.election_timeout, now);
 }
 
 void leadership::append(const configuration& members, net::monotonic_time now) {
     append(entry_kind::configuration, members.encoded(), now);
-    add_peers(now, log_.last());
+    add_peers(log_.last());
 }
 
 std::optional<refusal> leadership::check_change(net::monotonic_time now, log_index base,
                                                 const configuration& wanted) const {
     // A leader that has not committed an entry of its term may be unaware of a change by its predecessor.
     const bool is_settled = log_.committed() >= std::max(first_, log_.members_since());
-    if (transfer_ || !is_settled || base < log_.members_since() || log_.members().is_joint()) {
+    if (transfer_ || !is_settled || base < log_.members_since() || log_.members().is_joint() ||
+        log_.spans_recovery()) {
         return refusal::change_pending;
     }
     const bool has_new_quorum = wanted.has_quorum([&](const member_id& id) {
         const auto peer = std::ranges::find(peers_, id, &replica_progress::id);
         return peer == peers_.end() || is_responsive(*peer, now);
     });
-    return has_new_quorum ? std::nullopt : std::optional(refusal::no_new_quorum);
+    if (has_new_quorum) {
+        return std::nullopt;
+    }
+    return now - awake_since_ < options_.election_timeout ? refusal::change_pending : refusal::no_new_quorum;
 }
 
 void leadership::change(net::monotonic_time now, const member_id& from, const change_request& request) {
@@ -87,7 +92,7 @@ void leadership::advance_members(net::monotonic_time now) {
 const replica_progress* leadership::successor(net::monotonic_time now) const noexcept {
     const replica_progress* best = nullptr;
     for (const replica_progress& each : peers_) {
-        if (log_.members().is_voter(each.id) && is_responsive(each, now) &&
+        if (log_.members().is_voter(each.id) && is_responsive(each, now) && !each.is_unfit &&
             (best == nullptr || each.matched() > best->matched())) {
             best = &each;
         }
@@ -104,8 +109,9 @@ void leadership::transfer(net::monotonic_time now, std::uint64_t node, election_
 }
 
 void leadership::resign(net::monotonic_time now, election_cause cause) {
-    wake(now);
-    if (const replica_progress* const next = successor(now)) {
+    if (is_quiet_) {
+        wake(now); // nobody has answered recently
+    } else if (const replica_progress* const next = successor(now)) {
         transfer(now, next->id.node, cause);
     }
 }
@@ -122,15 +128,16 @@ void leadership::check_own_fitness(net::monotonic_time now) {
         }
         return;
     }
-    // A preferred member that keeps failing must not cause one election after the other.
-    if (now - began_ < 10 * options_.election_timeout) {
+    if (now < preference_due_) {
         return;
     }
     const std::uint32_t own = log_.members().priority_of(out_.self());
     for (const replica_progress& each : peers_) {
-        if (log_.members().priority_of(each.id) > own && is_responsive(each, now) &&
+        if (log_.members().priority_of(each.id) > own && is_responsive(each, now) && !each.is_unfit &&
             each.matched() >= log_.committed()) {
             transfer(now, each.id.node, election_cause::priority);
+            // Proposals are refused during an attempt, so a preferred member that keeps failing must be tried rarely.
+            preference_due_ = net::later(now, 50 * options_.election_timeout);
         }
     }
 }

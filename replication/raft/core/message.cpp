@@ -11,7 +11,7 @@ std::string_view to_text(refusal why) noexcept {
     case refusal::transferring:
         return "the leader is handing over";
     case refusal::too_much:
-        return "too much waits to be committed";
+        return "too many uncommitted bytes";
     case refusal::change_pending:
         return "another change of members is pending";
     case refusal::invalid_members:

@@ -33,7 +33,7 @@ struct vote_reply {
     bool is_granted = false;
 };
 
-/// Replicates entries. Without entries, it is a heartbeat, or tells the commit index.
+/// Replicates entries. Without entries, it is a heartbeat or announces the commit index.
 struct append_request {
     /// The number of the leader's replication session with this follower. Replies from earlier sessions are ignored.
     std::uint64_t session = 0;
@@ -59,6 +59,8 @@ struct append_reply {
     /// If refused: a position up to which the logs may be equal, with its term.
     log_index hint;
     raft::term hint_term;
+    /// True if the sender cannot take over as the leader at the moment.
+    bool is_unfit = false;
 };
 
 /// Tells the receiver to start an election at once, because the leader wants to hand over to it.

@@ -15,6 +15,7 @@ void raft_options::validate() const {
     expect(append_bytes_max > 0, "append_bytes_max", "at least 1");
     expect(in_flight_messages_max > 0, "in_flight_messages_max", "at least 1");
     expect(in_flight_bytes_max >= append_bytes_max, "in_flight_bytes_max", "at least append_bytes_max");
+    expect(forwarded_bytes_max > 0, "forwarded_bytes_max", "at least 1");
     expect(uncommitted_bytes_max > 0, "uncommitted_bytes_max", "at least 1");
     expect(quiet_after >= heartbeat_interval, "quiet_after", "at least heartbeat_interval");
 }

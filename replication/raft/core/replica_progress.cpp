@@ -85,6 +85,13 @@ void replica_progress::restart() noexcept {
     bytes_in_flight_ = 0;
 }
 
+void replica_progress::reconnect() noexcept {
+    // If nothing is known about the member's log yet, it probably ends near the last probe, not at the beginning.
+    const log_index probed = state_ == replication_state::replicating ? matched_.next() : next_;
+    restart();
+    next_ = probed;
+}
+
 bool replica_progress::doubt() noexcept {
     ++doubts_;
     restart();

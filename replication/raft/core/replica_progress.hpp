@@ -9,6 +9,7 @@
 #include <cstddef>
 #include <cstdint>
 #include <deque>
+#include <optional>
 #include <string_view>
 
 namespace phoenix::replication::raft {
@@ -24,8 +25,7 @@ enum class replication_state : std::uint8_t {
 
 class replica_progress {
 public:
-    replica_progress(const member_id& its_id, log_index next, net::monotonic_time now) noexcept
-        : id(its_id), heard_at(now), next_(next) {}
+    replica_progress(const member_id& its_id, log_index next) noexcept : id(its_id), next_(next) {}
 
     [[nodiscard]] replication_state state() const noexcept { return state_; }
 
@@ -36,6 +36,10 @@ public:
     [[nodiscard]] log_index next() const noexcept { return next_; }
 
     [[nodiscard]] std::uint64_t session() const noexcept { return session_; }
+
+    [[nodiscard]] bool has_answered_within(net::nanoseconds time, net::monotonic_time now) const noexcept {
+        return heard_at && now - *heard_at < time;
+    }
 
     [[nodiscard]] bool can_send(const raft_options& how) const noexcept;
 
@@ -64,8 +68,8 @@ public:
     /// succeeded.
     void snapshot_ended() noexcept;
 
-    /// Searches for the last common entry again, in a new session.
-    void restart() noexcept;
+    /// Begins a new session, since messages may have been lost.
+    void reconnect() noexcept;
 
     /// Records that the member refuses entries that it has acknowledged. Returns true from the second time in a row on,
     /// since a single refusal may be older than the acknowledgement.
@@ -78,13 +82,19 @@ public:
     std::uint64_t answered_round = 0;
     /// The highest commit index that the member was told.
     log_index told_commit;
-    net::monotonic_time heard_at;
+    /// The time of the last reply in this term.
+    std::optional<net::monotonic_time> heard_at;
+    /// append_reply::is_unfit of that reply.
+    bool is_unfit = false;
 
 private:
     struct flight {
         log_index last;
         std::size_t bytes;
     };
+
+    /// Searches for the last common entry again, in a new session.
+    void restart() noexcept;
 
     replication_state state_ = replication_state::probing;
     std::uint64_t session_ = 1;

@@ -45,7 +45,7 @@ public:
     /// Begins a lease that ends `length` after this command, unless it is renewed.
     [[nodiscard]] lease_id grant(const command& at, std::chrono::microseconds length);
 
-    /// Starts the length of a lease again. Returns false if the lease has ended.
+    /// Renews a lease for its full length. Returns false if the lease has ended.
     bool renew(const command& at, lease_id which);
 
     /// Binds a key to a lease, and returns its fencing number. If the lease has the key already, the number stays the

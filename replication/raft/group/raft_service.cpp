@@ -48,10 +48,11 @@ namespace {
             net::log_level::error, raft_component, "damaged",
             "the Raft groups of this node get their data from the other members, and the files in " + folder +
                 " are renamed to damaged-*. The reason: " + doubt);
-        co_await set_aside(folder);
+        co_await set_aside(folder, *disk % 1'000'000);
         content = co_await read_directory(folder);
     }
     with->self.disk = *disk;
+    with->has_damaged_files = content.has_damaged_files;
     co_return content;
 }
 
@@ -136,7 +137,7 @@ void raft_service::link_up(net::monotonic_time /*now*/, link_id link, const link
                                std::to_string(peer.abilities.frame_bytes_max));
         return;
     }
-    context_->links.add(link, peer.replica);
+    context_->links.add(link, peer);
     if (is_running()) {
         runner_->reset_peer(node); // the link may replace one to an earlier process
     }

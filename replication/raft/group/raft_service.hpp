@@ -31,7 +31,7 @@
 namespace phoenix::replication::raft {
 
 class group_runner;
-struct service_context;
+class service_context;
 
 class raft_service final : public protocol {
 public:
@@ -49,7 +49,7 @@ public:
     /// start the process again.
     [[nodiscard]] net::task<> run();
 
-    /// True from the moment when the data on disk was read.
+    /// True once the data on disk has been loaded.
     [[nodiscard]] bool is_running() const noexcept;
 
 private:

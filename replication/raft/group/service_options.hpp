@@ -16,11 +16,11 @@ struct service_options {
     log_options log = {};
 
     /// A group saves a snapshot of its state after this many entries, or after this many bytes of entries. If not all
-    /// members are linked, it waits for half as many more. To limit the cost of large states, it also waits until the
+    /// members are linked, it waits for 50 % more. To limit the cost of large states, it also waits until the
     /// entries have a quarter of the size of the last snapshot.
     std::uint64_t snapshot_after_entries = 100'000;
     std::uint64_t snapshot_after_bytes = 64UL * 1024 * 1024;
-    /// Highest speed at which a snapshot is written to the disk, or sent to another member.
+    /// Highest speed at which this node writes snapshots to the disk and sends them to other members, for all groups together.
     std::uint64_t snapshot_bytes_per_second = 100UL * 1000 * 1000;
 
     /// Throws errc::invalid_options with the name of an invalid field.

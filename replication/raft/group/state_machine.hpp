@@ -55,7 +55,7 @@ public:
 
     // --- For states with leases or other deadlines.
 
-    /// Tells the group's time before each command, and when next_deadline() has passed.
+    /// Advances the state to the group's time. Called before each command, and when next_deadline() has passed.
     virtual void pass_time(std::chrono::microseconds /*now*/) {}
 
     /// Returns the earliest time at which something in the state ends. While there is one, the leader commits the time at

@@ -30,12 +30,12 @@ class watch {
 public:
     watch(hosted_group& of, log_index from) noexcept : group_(&of), next_(from) {}
 
-    /// The index from which the next command is searched.
+    /// The index at which next() resumes.
     [[nodiscard]] log_index position() const noexcept { return next_; }
 
     /// Waits for the next command. A cancelled wait skips nothing. Throws errc::compacted if a snapshot has replaced the
     /// entries: then read the state, and watch from there on. Throws errc::unavailable if this node has stopped applying
-    /// entries.
+    /// entries, or is no longer a member.
     [[nodiscard]] net::task<change> next();
 
 private:

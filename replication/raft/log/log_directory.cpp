@@ -16,6 +16,7 @@ namespace phoenix::replication::raft {
 namespace {
 
 constexpr std::string_view checkpoint_name = "checkpoint";
+constexpr std::string_view damaged_prefix = "damaged-";
 
 [[nodiscard]] std::string checkpoint_path(const std::string& folder) {
     return folder + "/" + std::string(checkpoint_name);
@@ -49,6 +50,9 @@ net::task<directory_content> read_directory(std::string folder) {
             found.files.push_back(*file);
         } else if (name == checkpoint_name) {
             first_record = co_await read_checkpoint_file(folder);
+            found.has_checkpoint = true;
+        } else if (name.starts_with(damaged_prefix)) {
+            found.has_damaged_files = true;
         } else if (name.ends_with(unfinished_ending)) {
             co_await net::remove_file(folder + "/" + name);
         }
@@ -72,7 +76,7 @@ net::task<directory_content> read_directory(std::string folder) {
     };
     found.journal = co_await read_journal(folder, first_record, visit);
     // The checkpoint file is written only after the records that it names are durable.
-    const bool lacks_checkpoint = first_record > 1 && found.journal.next <= first_record;
+    const bool lacks_checkpoint = found.has_checkpoint && found.journal.next <= first_record;
     if (!found.journal.damaged.empty() || lacks_checkpoint) {
         throw_error(errc::unreadable_data, "reading the write-ahead log in " + folder);
     }
@@ -95,11 +99,12 @@ net::task<> write_checkpoint_file(std::string folder, std::uint64_t first_record
     co_await file.commit(path);
 }
 
-net::task<> set_aside(std::string folder) {
+net::task<> set_aside(std::string folder, std::uint64_t number) {
+    const std::string prefix = folder + "/" + std::string(damaged_prefix) + std::to_string(number) + "-";
     const std::vector<std::string> names = co_await net::list_directory(folder);
     for (const std::string& name : names) {
         if (is_segment_name(name) || group_file::parse(name) || name == checkpoint_name) {
-            co_await net::rename_file(folder + "/" + name, folder + "/damaged-" + name);
+            co_await net::rename_file(folder + "/" + name, prefix + name);
         }
     }
     co_await net::sync_directory(std::move(folder));

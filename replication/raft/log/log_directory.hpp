@@ -30,6 +30,9 @@ struct directory_content {
     journal_content journal;
     /// The size of the records from the last checkpoint on.
     std::uint64_t journal_bytes = 0;
+    bool has_checkpoint = false;
+    /// True if there are files from set_aside().
+    bool has_damaged_files = false;
 };
 
 /// Reads and verifies all files. Throws errc::unreadable_data or crdt::decode_error if one is damaged or missing, and
@@ -42,7 +45,7 @@ struct directory_content {
 /// Records that the write-ahead log is needed only from this record on.
 [[nodiscard]] net::task<> write_checkpoint_file(std::string folder, std::uint64_t first_record);
 
-/// Renames all files with data to "damaged-NAME", so that a new member can use the directory.
-[[nodiscard]] net::task<> set_aside(std::string folder);
+/// Renames all files with data to "damaged-NUMBER-NAME", so that a new member can use the directory.
+[[nodiscard]] net::task<> set_aside(std::string folder, std::uint64_t number);
 
 } // namespace phoenix::replication::raft

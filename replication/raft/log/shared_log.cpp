@@ -30,6 +30,9 @@ shared_log::shared_log(net::loop& owner, std::string folder, const log_options& 
             groups_.at(each.group).segments.push_back(each.index);
         }
     }
+    if (!before.has_checkpoint) {
+        checkpoint_due_.set(); // without its file, a lost journal would look like one that was never used
+    }
     if (journal_.last() > 0) {
         is_used_.set();
     }
@@ -116,6 +119,8 @@ net::task<> shared_log::run_both(net::scope& children, shared_log* self) {
 net::task<> shared_log::checkpoint() {
     for (auto& [group, each] : groups_) {
         co_await remove_covered_segments(group, &each);
+    }
+    for (auto& [group, each] : groups_) {
         co_await write_segment(group, &each);
     }
     // These records free disk space, so they may use the last free segment of the journal.
@@ -126,9 +131,11 @@ net::task<> shared_log::checkpoint() {
         append_checkpoint(group);
     }
     bytes_since_checkpoint_ = 0;
-    checkpoint_due_.reset();
     co_await flush();
     co_await write_checkpoint_file(folder_, first);
+    if (bytes_since_checkpoint_ < options_.checkpoint_after_bytes) {
+        checkpoint_due_.reset();
+    }
     journal_.forget_before(first);
 }
 

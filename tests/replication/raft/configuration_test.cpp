@@ -1,5 +1,6 @@
 // The quorums of a configuration, compared with a count of the voters.
 #include <phoenix/replication/raft/core/configuration.hpp>
+#include <phoenix/replication/raft/core/consensus.hpp>
 
 #include <boost/test/unit_test.hpp>
 
@@ -83,6 +84,26 @@ BOOST_AUTO_TEST_CASE(trap_unsorted_commit) {
     }
     const configuration empty;
     BOOST_TEST(!empty.has_quorum([](const member_id& /*id*/) { return true; }));
+}
+
+BOOST_AUTO_TEST_CASE(a_group_has_at_most_32_voters_including_those_that_are_joining) {
+    configuration full;
+    for (std::uint64_t node = 1; node <= configuration::members_max; ++node) {
+        full.voters.push_back({{node, 1}});
+    }
+    full.learners.push_back({.id = {1, 2}, .is_joining = true}); // replaces a voter
+    BOOST_CHECK_NO_THROW(full.validate());
+    full.learners.push_back({.id = {99, 1}, .is_joining = true});
+    BOOST_CHECK_THROW(full.validate(), std::system_error);
+}
+
+/// A snapshot file can be durable before the vote of its term.
+BOOST_AUTO_TEST_CASE(a_member_starts_at_least_in_the_term_of_its_snapshot) {
+    saved_state saved;
+    saved.snapshot.index = log_index(7);
+    saved.snapshot.term = term(3);
+    const consensus member({1, 1}, saved, {}, 1, {});
+    BOOST_TEST(member.vote().term.value == 3U);
 }
 
 BOOST_AUTO_TEST_SUITE_END()

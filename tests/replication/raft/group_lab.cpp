@@ -218,6 +218,7 @@ void group_lab::deliver(const pending_snapshot& arrived) {
         to.saved_state_hash = to.state = arrived.state;
         to.applied = index;
     }
+    to.core->set_unfit(false);
     to.core->installed(to.now, arrived.from, arrived.task.session, arrived.point);
 }
 
@@ -232,7 +233,7 @@ void group_lab::take_snapshot(lab_member& which) {
     disk.entries.erase(disk.entries.begin(), disk.entries.begin() + gone);
     disk.snapshot = point;
     which.saved_state_hash = which.state;
-    which.core->compact(std::move(point));
+    which.core->compact(which.now, std::move(point));
 }
 
 void group_lab::read(lab_member& which, std::uint64_t id) {

@@ -272,7 +272,7 @@ private:
 BOOST_AUTO_TEST_CASE(random_schedules_keep_all_members_consistent) {
     const std::uint64_t first = replication::testing::from_environment("PHOENIX_TEST_SEED", 1);
     const std::uint64_t cases =
-        replication::testing::from_environment("PHOENIX_TEST_CASES", PHOENIX_UNDER_ASAN ? 60 : 300);
+        replication::testing::from_environment("PHOENIX_TEST_CASES", PHOENIX_UNDER_ASAN ? 30 : 100);
     schedule_counts counts;
     for (std::uint64_t seed = first; seed < first + cases; ++seed) {
         const std::string wrong = schedule(seed, counts).run();

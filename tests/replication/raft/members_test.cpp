@@ -75,11 +75,13 @@ BOOST_AUTO_TEST_CASE(any_member_can_change_the_members_and_the_leader) {
 BOOST_AUTO_TEST_CASE(a_member_that_removes_itself_refuses_requests_and_the_others_go_on) {
     for (const std::uint64_t gone : {1, 3}) {
         service_lab here;
+        const texts& seen = here.watch(gone);
         here.await(gone, here.group(gone).remove_member(gone));
         BOOST_TEST((here.time_of([&] { here.write(2, "tea"); }) < 50ms));
         const outcome refused = here.propose(gone, "milk");
         BOOST_TEST((refused.kind == outcome_kind::rejected));
         BOOST_TEST(mentions(refused.reason, "not a member"), refused.reason);
+        BOOST_TEST((seen.size() == 1 && mentions(seen.back(), "not a member")));
     }
 }
 
@@ -94,6 +96,14 @@ BOOST_AUTO_TEST_CASE(changes_that_would_stop_the_group_are_refused) {
     BOOST_TEST((here.failure_of(1, here.group(1).remove_member(1)).code() == errc::invalid_request));
     BOOST_TEST((here.failure_of(1, here.group(1).transfer(2)).code() == errc::invalid_request));
     BOOST_TEST(mentions(here.failure_of(1, here.group(1).add_member(9)).what(), "node 9 is not linked"));
+    here.write(1, "tea");
+}
+
+BOOST_AUTO_TEST_CASE(a_frozen_member_of_a_quiet_group_does_not_count_for_a_change) {
+    service_lab here;
+    here.all.run_for(5s);
+    here.all.pause(here.machine(3), 10s);
+    BOOST_TEST((here.failure_of(1, here.group(1).remove_member(2)).code() == errc::invalid_request));
     here.write(1, "tea");
 }
 
@@ -156,6 +166,19 @@ BOOST_AUTO_TEST_CASE(a_leader_that_is_stopped_hands_over_without_a_pause) {
     BOOST_TEST(last_cause(here) == to_text(election_cause::leader_stopping));
 }
 
+BOOST_AUTO_TEST_CASE(a_leader_that_cannot_apply_commands_hands_over_and_is_not_preferred_any_more) {
+    service_lab here;
+    here.await(1, here.group(1).add_member(1, member_kind::voter, 5));
+    here.state(1).is_broken = true;
+    here.write(2, "milk");
+    here.all.run_for(10ms);
+    BOOST_TEST(last_cause(here) == to_text(election_cause::leader_unfit));
+    for (int round = 0; round < 200; ++round) {
+        BOOST_TEST_REQUIRE((here.time_of([&] { here.write(2, "honey"); }) < 50ms));
+        here.all.run_for(100ms);
+    }
+}
+
 BOOST_AUTO_TEST_CASE(trap_stalled_disk_leader) {
     service_lab here;
     here.all.stall_disk(here.machine(1), 20s);
@@ -203,6 +226,41 @@ BOOST_AUTO_TEST_CASE(a_survivor_goes_on_alone_only_if_the_majority_is_lost) {
     }
     here.write(3, "honey");
     BOOST_TEST(here.has_converged());
+}
+
+BOOST_AUTO_TEST_CASE(a_recovered_group_with_a_long_history_takes_new_members) {
+    for (const std::uint64_t snapshot_after : {0, 20}) {
+        service_lab here({.snapshot_after = snapshot_after});
+        here.write(1, std::string(20'000, 'x'), 30);
+        here.kill(3);
+        here.restart(2, disk_image());
+        here.restart(3, disk_image());
+        here.all.run_for(6s);
+        here.group(1).recover();
+        for (const std::uint64_t id : {2, 3}) {
+            here.await(1, here.group(1).add_member(id));
+        }
+        BOOST_TEST(here.has_converged());
+    }
+}
+
+BOOST_AUTO_TEST_CASE(former_members_that_return_do_not_overwrite_a_recovered_group) {
+    service_lab here({.snapshot_after = 20});
+    here.write(1, "tea");
+    here.all.isolate(here.machine(1));
+    for (int number = 0; number < 100; ++number) {
+        BOOST_TEST(here.propose(2, "milk").is_committed());
+    }
+    here.all.run_for(30s);
+    here.group(1).recover();
+    here.write(1, "honey");
+    // While it restarts, node 1 is not a leader.
+    here.all.rejoin(here.machine(1));
+    for (int round = 0; round < 5; ++round) {
+        here.restart(1);
+        here.all.run_for(3s);
+    }
+    BOOST_TEST(here.state(1).all() == here.written);
 }
 
 BOOST_AUTO_TEST_CASE(a_group_whose_directories_were_all_copied_can_be_recovered) {

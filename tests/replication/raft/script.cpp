@@ -364,7 +364,7 @@ private:
          }},
         {"restoring",
          [this](const words& given) {
-             node(given).core->set_restoring(true);
+             node(given).core->set_unfit(true);
          }},
         {"restore",
          [this](const words& /*given*/) {

@@ -64,6 +64,13 @@ namespace {
     co_await net::with_scope(&serve_groups, &own);
 }
 
+[[nodiscard]] net::sim::plan plan_of(const lab_options& how) {
+    net::sim::plan made;
+    made.latency = how.latency;
+    made.bytes_per_second = how.bytes_per_second;
+    return made;
+}
+
 struct task_end {
     bool is_done = false;
     std::exception_ptr failure;
@@ -100,7 +107,7 @@ std::vector<std::byte> bytes_of(std::string_view text) {
 
 std::vector<std::byte> text_list::apply(const command& next) {
     const std::string text = text_in(next.data);
-    if (text == "throw") {
+    if (is_broken) {
         throw std::runtime_error("the state machine has a bug");
     }
     if (text == "lease") {
@@ -142,7 +149,7 @@ bool lab_node::has_said(std::string_view text) const {
     return std::ranges::any_of(said, [&](const std::string& each) { return mentions(each, text); });
 }
 
-service_lab::service_lab(const lab_options& how) : all(how.seed) {
+service_lab::service_lab(const lab_options& how) : all(how.seed, plan_of(how)) {
     texts addresses;
     for (std::uint64_t id = 1; id <= how.nodes; ++id) {
         addresses.push_back("10.0.0." + std::to_string(id) + ":7000");

@@ -39,7 +39,7 @@ using disk_image = std::map<std::string, std::vector<std::byte>>;
 [[nodiscard]] std::vector<std::byte> bytes_of(std::string_view text);
 
 /// Appends each command to a list, and returns the new length as text. The command "lease" also takes the key "lock" for
-/// five seconds, and "throw" throws.
+/// five seconds.
 class text_list final : public state_machine {
 public:
     [[nodiscard]] std::vector<std::byte> apply(const command& next) override;
@@ -62,6 +62,8 @@ public:
 
     snapshot_map<std::uint64_t, std::string> list;
     lease_table leases;
+    /// If true, apply() throws.
+    bool is_broken = false;
     /// The size of the largest part that restore_part() has got.
     std::size_t largest_part = 0;
 };
@@ -76,6 +78,9 @@ struct lab_options {
     std::uint64_t snapshot_after = 0;
     std::function<void(service_options&)> adjust = {};
     std::uint64_t seed = 1;
+    /// Of each link; see net::sim::plan.
+    net::nanoseconds latency = 100us;
+    std::uint64_t bytes_per_second = 0;
 };
 
 struct lab_node {

@@ -121,6 +121,47 @@ BOOST_AUTO_TEST_CASE(without_a_quorum_requests_end_within_two_election_timeouts_
     }
 }
 
+BOOST_AUTO_TEST_CASE(a_follower_of_a_leader_without_a_quorum_gives_up_in_time) {
+    for (std::uint64_t seed = 1; seed <= 5; ++seed) {
+        service_lab here({.nodes = 5, .seed = seed});
+        here.write(2, "tea");
+        for (const std::uint64_t id : {3, 4, 5}) {
+            here.all.pause(here.machine(id), 60s);
+        }
+        BOOST_TEST((here.time_of([&] { BOOST_TEST(!here.propose(2, "milk").is_committed()); }) <=
+                    2 * election_timeout + 15ms));
+    }
+}
+
+BOOST_AUTO_TEST_CASE(an_old_request_survives_an_ordinary_election) {
+    service_lab here;
+    here.write(2, "tea");
+    for (const std::uint64_t id : {1, 2, 3}) {
+        here.all.stall_disk(here.machine(id), 600ms);
+    }
+    const std::optional<outcome>& caught = here.offer(2, "milk");
+    const std::optional<outcome>& other = here.offer(3, "honey");
+    here.all.run_for(500ms);
+    here.all.pause(here.machine(1), 10s);
+    BOOST_TEST_REQUIRE(here.all.run_until([&] { return caught && other; }, 2s));
+    BOOST_TEST((caught->is_committed() && other->is_committed()));
+}
+
+BOOST_AUTO_TEST_CASE(thousands_of_unknown_outcomes_can_be_settled) {
+    service_lab here;
+    here.write(1, "tea");
+    here.all.isolate(here.machine(1));
+    const std::optional<outcome>& first = here.offer(1, "milk");
+    for (int number = 0; number < 2000; ++number) {
+        here.offer(1, "milk");
+    }
+    here.all.run_for(1s);
+    here.all.rejoin(here.machine(1));
+    here.all.run_for(5s);
+    here.write(1, "honey");
+    BOOST_TEST((here.await(2, here.group(2).resolve(first->id)).kind == outcome_kind::rejected));
+}
+
 BOOST_AUTO_TEST_CASE(an_unknown_outcome_is_settled_within_a_second_and_for_good) {
     service_lab here;
     here.write(1, "tea");
@@ -232,7 +273,8 @@ BOOST_AUTO_TEST_CASE(trap_unknown_entry_skipped) {
 
 BOOST_AUTO_TEST_CASE(a_state_machine_that_throws_is_no_longer_read) {
     service_lab here({.nodes = 1});
-    BOOST_TEST((here.propose(1, "throw").kind == outcome_kind::unknown));
+    here.state(1).is_broken = true;
+    BOOST_TEST((here.propose(1, "tea").kind == outcome_kind::unknown));
     BOOST_TEST(mentions(here.failure_of(1, here.group(1).catch_up()).what(), "has a bug"));
     BOOST_TEST(mentions(here.failure_of(1, here.group(1).allow_stale_read()).what(), "has a bug"));
 }
@@ -320,8 +362,8 @@ BOOST_AUTO_TEST_CASE(trap_watch_skips_changes) {
     const texts& seen = here.watch(3);
     BOOST_TEST(here.has_converged());
     here.all.isolate(here.machine(3));
-    here.write(1, "milk", 50);
     here.all.run_for(21s);
+    here.write(1, "milk", 50);
     here.all.rejoin(here.machine(3));
     BOOST_TEST(here.has_converged());
     // The node has got a snapshot instead of the changes, and the watch says so.

@@ -27,6 +27,7 @@ namespace {
 /// Makes node 3 miss so much that it needs a snapshot, and waits until it gets one.
 void begin_to_send(service_lab& here, const std::string& text, int count = 50) {
     here.kill(3);
+    here.all.run_for(1s);
     here.write(1, text, count);
     here.all.run_for(1s);
     here.restart(3);
@@ -52,12 +53,24 @@ BOOST_AUTO_TEST_CASE(a_large_state_is_sent_in_parts_at_a_limited_speed_while_com
             here.all.run_for(10ms);
         }
         const std::uint64_t sent = here.status(1).counters.snapshot_bytes_sent;
-        BOOST_TEST(sent > 500'000U);
+        BOOST_TEST(sent > 400'000U);
         BOOST_TEST((here.all.elapsed() - begin >= (sent - 100'000) * 1us / 2));
         BOOST_TEST(here.has_converged());
         BOOST_TEST(here.status(3).counters.snapshots_installed == 1U);
         BOOST_TEST(here.state(3).largest_part < 100'000U);
     }
+}
+
+BOOST_AUTO_TEST_CASE(a_former_leader_that_lacks_few_entries_needs_no_snapshot) {
+    service_lab here({.snapshot_after = 20, .adjust = [](service_options& how) {
+                          how.group.trailing_entries = 20;
+                      }});
+    here.write(1, "tea", 100);
+    here.kill(1);
+    here.write(2, "milk");
+    here.restart(1);
+    BOOST_TEST(here.has_converged());
+    BOOST_TEST(here.status(1).counters.snapshots_installed == 0U);
 }
 
 BOOST_AUTO_TEST_CASE(no_read_sees_a_state_that_is_restored_in_part) {

@@ -153,6 +153,18 @@ BOOST_AUTO_TEST_CASE(missing_files_are_noticed) {
     }
 }
 
+BOOST_AUTO_TEST_CASE(a_sole_member_that_lost_a_short_log_notices_it_and_does_not_begin_with_an_empty_state) {
+    service_lab here({.nodes = 1});
+    here.write(1, "tea");
+    here.all.run_for(100ms);
+    disk_image disk = here.copy_disk(1);
+    std::erase_if(disk, [](const auto& each) { return each.first.starts_with("segment-"); });
+    const member_id before = here.status(1).self;
+    here.restart(1, disk);
+    BOOST_TEST((here.status(1).self != before));
+    BOOST_TEST(mentions(here.failure_of(1, here.group(1).found()).what(), "Restore a backup"));
+}
+
 BOOST_AUTO_TEST_CASE(a_member_whose_disk_was_reset_joins_again) {
     service_lab here;
     here.write(1, "tea", 5);

@@ -13,7 +13,9 @@ namespace {
 
 /// Maximum number of sessions. A further session ends the one that was not used for the longest time.
 constexpr std::size_t sessions_max = 1000;
-constexpr std::size_t settled_max = 1000;
+/// Limits for the verdicts of fences. Above them, the oldest verdicts are forgotten.
+constexpr std::size_t settled_max = 65'536;
+constexpr std::size_t settled_bytes_max = 16UL * 1024 * 1024;
 
 /// The first byte of a fence's result.
 enum class verdict : std::uint8_t { applied, prevented, expired };
@@ -66,9 +68,10 @@ operation operation::decode(std::span<const std::byte> from) {
     return made;
 }
 
-std::vector<std::byte> encode_fence(const operation_id& settled) {
+std::vector<std::byte> encode_fence(const operation_id& settled, bool is_kept) {
     crdt::byte_writer out;
     write_id(out, settled);
+    out.write_byte(is_kept ? 1 : 0);
     return out.take();
 }
 
@@ -98,7 +101,8 @@ std::optional<outcome> applied_state::apply(log_index index, const entry& next) 
     PHOENIX_ASSERT(index == index_.next(), "entries are applied in order, each once", index.value,
                    index_.value);
     const bool has_operation = next.kind == command_entry || next.kind == fence_entry;
-    if (next.kind > entry_kind_max) {
+    if (next.kind > entry_kind_max ||
+        (next.kind > entry_kind::configuration && next.kind < first_group_kind)) {
         throw_error(errc::unsupported_format,
                     "applying entry " + std::to_string(index.value) + " of a Raft group: its kind " +
                         std::to_string(static_cast<unsigned>(next.kind)) + " is unknown: upgrade this node");
@@ -145,10 +149,9 @@ std::optional<outcome> applied_state::apply(const entry& next, const operation& 
     const auto [place, is_new] = in.results.try_emplace(from.id.number);
     stored_result& stored = place->second;
     if (is_new) {
-        crdt::byte_reader data(from.data);
         stored.index = index_;
         stored.bytes =
-            next.kind == fence_entry ? settle(read_id(data)) : machine_.apply({index_, time_, from.data});
+            next.kind == fence_entry ? settle(from.data) : machine_.apply({index_, time_, from.data});
     }
     found.index = stored.index;
     found.result = stored.bytes;
@@ -159,7 +162,10 @@ std::optional<outcome> applied_state::apply(const entry& next, const operation& 
     return found;
 }
 
-std::vector<std::byte> applied_state::settle(const operation_id& which) {
+std::vector<std::byte> applied_state::settle(std::span<const std::byte> fence) {
+    crdt::byte_reader in(fence);
+    const operation_id which = read_id(in);
+    const bool is_kept = in.read_byte() != 0;
     const auto before = settled_.find(which);
     const auto owner = sessions_.find(which.session);
     const stored_result* found = before != settled_.end() ? &before->second.result : nullptr;
@@ -178,16 +184,20 @@ std::vector<std::byte> applied_state::settle(const operation_id& which) {
         return encode_verdict(verdict::expired, {}, {});
     }
     const stored_result result = *found;
-    keep(which, result);
+    if (is_kept && before == settled_.end()) {
+        keep(which, {index_, result});
+    }
     const bool is_applied = result.index != log_index();
     return encode_verdict(is_applied ? verdict::applied : verdict::prevented, result.index, result.bytes);
 }
 
-void applied_state::keep(const operation_id& which, const stored_result& verdict) {
-    settled_.insert_or_assign(which, kept_verdict{index_, verdict});
-    if (settled_.size() > settled_max) {
-        settled_.erase(
-            std::ranges::min_element(settled_, {}, [](const auto& each) { return each.second.settled; }));
+void applied_state::keep(const operation_id& which, kept_verdict verdict) {
+    settled_bytes_ += verdict.result.bytes.size();
+    settled_order_.emplace(verdict.settled, which);
+    settled_.emplace(which, std::move(verdict));
+    while (settled_.size() > settled_max || (settled_bytes_ > settled_bytes_max && settled_.size() > 1)) {
+        const operation_id oldest = settled_order_.extract(settled_order_.begin()).mapped();
+        settled_bytes_ -= settled_.extract(oldest).mapped().result.bytes.size();
     }
 }
 
@@ -289,6 +299,8 @@ void applied_state::read(crdt::byte_reader& in) {
     time_ = std::chrono::microseconds(in.read_varint());
     sessions_.clear();
     settled_.clear();
+    settled_order_.clear();
+    settled_bytes_ = 0;
     constexpr std::size_t session_bytes_min = 11;
     constexpr std::size_t result_bytes_min = 3;
     for (std::size_t left = in.read_count(session_bytes_min, "sessions"); left > 0; --left) {
@@ -302,10 +314,12 @@ void applied_state::read(crdt::byte_reader& in) {
         }
     }
     for (std::size_t left = in.read_count(session_bytes_min, "verdicts"); left > 0; --left) {
-        kept_verdict& made = settled_[read_id(in)];
+        const operation_id which = read_id(in);
+        kept_verdict made;
         made.settled = log_index(in.read_varint());
         made.result.index = log_index(in.read_varint());
         made.result.bytes = read_bytes(in);
+        keep(which, std::move(made));
     }
     machine_.restore(in);
 }

@@ -28,7 +28,7 @@ inline constexpr entry_kind command_entry{16};
 inline constexpr entry_kind begin_session_entry{17};
 inline constexpr entry_kind end_session_entry{18};
 inline constexpr entry_kind fence_entry{19};
-/// An entry without data, which only tells the time.
+/// An entry without data that only advances the group's time.
 inline constexpr entry_kind time_entry{20};
 /// An entry without data: all members save a snapshot of the state at this entry.
 inline constexpr entry_kind save_entry{21};
@@ -51,8 +51,8 @@ struct operation {
     [[nodiscard]] static operation decode(std::span<const std::byte> from);
 };
 
-/// Returns the data of a fence for this operation.
-[[nodiscard]] std::vector<std::byte> encode_fence(const operation_id& settled);
+/// Returns the data of a fence for this operation. If `is_kept`, the group remembers the verdict for later fences.
+[[nodiscard]] std::vector<std::byte> encode_fence(const operation_id& settled, bool is_kept = true);
 
 /// Decodes the result of a fence. Returns the outcome of the operation `settled`.
 [[nodiscard]] outcome decode_verdict(const operation_id& settled, std::span<const std::byte> result);
@@ -115,8 +115,8 @@ private:
     void begin_session(std::uint64_t id);
     [[nodiscard]] std::optional<outcome> apply(const entry& next, const operation& from);
     /// Settles an operation, and returns the encoded verdict.
-    [[nodiscard]] std::vector<std::byte> settle(const operation_id& which);
-    void keep(const operation_id& which, const stored_result& verdict);
+    [[nodiscard]] std::vector<std::byte> settle(std::span<const std::byte> fence);
+    void keep(const operation_id& which, kept_verdict verdict);
 
     state_machine& machine_;
     log_index index_;
@@ -124,6 +124,9 @@ private:
     std::map<std::uint64_t, session> sessions_;
     /// The verdicts of the last fences.
     std::map<operation_id, kept_verdict> settled_;
+    /// The keys of settled_, oldest first, and the total size of their results.
+    std::map<log_index, operation_id> settled_order_;
+    std::size_t settled_bytes_ = 0;
     std::vector<open_snapshot*> snapshots_;
     /// The parts of the state before the first entry.
     std::vector<std::vector<std::byte>> initial_;

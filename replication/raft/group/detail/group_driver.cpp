@@ -26,11 +26,11 @@ group_driver::group_driver(hosted_group& group, shared_log* log, net::scope& wor
 void group_driver::receive(const message& received, std::uint64_t founding) {
     const std::uint64_t own = group_.core().log().members().founding;
     if (own != 0 && founding != 0 && own != founding) {
-        group_.context().loop.log(
-            net::log_level::error, raft_component, "founded",
-            "group " + group_.name() + " was founded twice, or recovered: node " +
-                std::to_string(received.from.node) +
-                " belongs to another one. Keep one of the two, and empty the Raft directories of the other");
+        group_.context().loop.log(net::log_level::error, raft_component, "founded",
+                                  "group " + group_.name() + " was founded twice, or recovered: node " +
+                                      std::to_string(received.from.node) +
+                                      " belongs to a different group of the same name. Keep one group, and "
+                                      "empty the Raft directories of the other group's nodes");
     } else if (foundings_ == 0 || own != 0) {
         group_.step(received);
     }
@@ -40,6 +40,16 @@ void group_driver::reset_peer(std::uint64_t node) {
     sender_.reset_peer(node);
     group_.reset_peer(node);
     replacement_due_ = {};
+}
+
+void group_driver::repeat_doubts(std::uint64_t node) {
+    if (const leadership* const leading = group_.core().leading()) {
+        for (const replica_progress& each : leading->peers()) {
+            if (each.id.node == node && each.state() == replication_state::unreliable) {
+                group_.context().links.send_doubt(each.id);
+            }
+        }
+    }
 }
 
 net::monotonic_time group_driver::run() {

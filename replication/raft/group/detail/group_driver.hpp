@@ -36,6 +36,9 @@ public:
     /// Reports that messages to and from a node may have been lost, and that it may have another directory now.
     void reset_peer(std::uint64_t node);
 
+    /// Tells a node again that it has lost entries, in case it has missed the first message.
+    void repeat_doubts(std::uint64_t node);
+
     /// Does all work that is due, and returns when to call it again.
     [[nodiscard]] net::monotonic_time run();
 

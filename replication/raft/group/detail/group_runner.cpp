@@ -170,7 +170,11 @@ void group_runner::reset_peer(std::uint64_t node) {
 void group_runner::receive(std::uint64_t node, const codec::raft_hello& greeting) {
     // The peer has ignored all messages before its greeting.
     reset_peer(node);
-    if (greeting.doubted == with_.self.disk) {
+    if (greeting.doubted == 0) {
+        for (auto& [id, each] : slots_) {
+            each.driver->repeat_doubts(node);
+        }
+    } else if (greeting.doubted == with_.self.disk) {
         renew("node " + std::to_string(node) +
               " has found that this node lacks entries which it had reported as durable");
     }
@@ -233,7 +237,7 @@ void group_runner::run_group(std::uint64_t group) {
     move_in(timers_, group, own.due, own.driver->run(), net::no_deadline);
     move_in(writers_, group, own.awaited_record, own.driver->awaited_record(), std::uint64_t{0});
     hosted_group& hosted = own.driver->group();
-    if (!hosted.doubt.empty() && hosted.failure().empty()) {
+    if (!hosted.doubt.empty() && doubt_.empty()) {
         // Until the restart, clients must not read a state that is known to be wrong.
         hosted.stop_applying(hosted.doubt);
         renew(hosted.doubt);

@@ -74,8 +74,16 @@ void hosted_group::reset_peer(std::uint64_t node) {
 }
 
 bool hosted_group::can_submit() const noexcept {
-    // A node that is not a member would never learn the outcome.
-    return core_->leader() && core_->log().members().has(core_->self());
+    // A node that is not a member would never learn the outcome. A new voter waits until it counts, because operators
+    // take its first answer as the sign that they can restart the next node.
+    const configuration& members = core_->log().members();
+    const auto own = std::ranges::find(members.learners, core_->self(), &member::id);
+    const bool is_joining =
+        own != members.learners.end()
+            ? own->is_joining
+            : members.is_joint() && std::ranges::find(members.old_voters, core_->self(), &member::id) ==
+                                        members.old_voters.end();
+    return core_->leader() && members.has(core_->self()) && (!is_joining || core_->leading() != nullptr);
 }
 
 output& hosted_group::tick() {
@@ -111,6 +119,8 @@ void hosted_group::notice_leader() {
                            ": this node is no longer the leader, since the majority does not answer");
     }
     leader_seen_ = leader;
+    leader_seen_at_ = with_.loop.now();
+    changed_.set();
     counters.leader_changes += is_new_term ? 1 : 0;
     proposals_.retry();
     reads_.retry(with_.loop.now());
@@ -230,7 +240,7 @@ snapshot_point hosted_group::point() const {
 
 void hosted_group::set_restoring(bool is_restoring) {
     is_restoring_ = is_restoring;
-    core_->set_restoring(is_restoring);
+    core_->set_unfit(is_restoring || !failure_.empty());
     // The outcomes of operations may have gone into the snapshot. Their next copies bring them back.
     proposals_.retry();
     changed_.set();
@@ -243,6 +253,8 @@ void hosted_group::stop_applying(const std::string& why) {
         with_.loop.log(net::log_level::error, raft_component, "stopped",
                        "group " + name_ + " applies no further entries here: " + why);
         end_requests(why);
+        core_->set_unfit(true);
+        wake();
     }
 }
 

@@ -53,7 +53,7 @@ protected:
 
 class hosted_group {
 public:
-    /// Returns a sentence about what a wait is waiting for, or an empty string when it is over.
+    /// Returns the reason to keep waiting, or an empty string.
     using obstacle = std::function<std::string()>;
 
     /// `with` and `machine` must outlive the group.
@@ -191,6 +191,8 @@ private:
     /// The term of the last leader that this member has known.
     term led_term_;
     member_id leader_seen_;
+    /// When leader_seen_ last changed.
+    net::monotonic_time leader_seen_at_;
     std::map<member_id, net::monotonic_time> heard_at_;
     /// The leader commits the time at most this often.
     net::monotonic_time time_allowed_;

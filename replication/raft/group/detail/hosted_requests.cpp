@@ -67,6 +67,10 @@ net::task<> hosted_group::until_applied(log_index index) {
         if (!failure_.empty()) {
             throw_unavailable("waiting for entry " + std::to_string(index.value) + " of", failure_);
         }
+        if (is_running() && !core_->leader() && !core_->log().members().voters.empty() &&
+            !core_->log().members().has(core_->self())) {
+            throw_unavailable("waiting for entry " + std::to_string(index.value) + " of", diagnose());
+        }
         changed_.reset();
         co_await changed_.wait();
     }
@@ -134,14 +138,19 @@ std::string hosted_group::diagnose() const {
     if (!missing.empty()) {
         return missing;
     }
-    return core_->leader() ? "the disks of the members are too slow" : "the group has no leader yet";
+    return core_->leader() ? "the disks of the members are too slow"
+                           : "the group has no leader yet, or has removed this node while it was away";
 }
 
 void hosted_group::give_up_without_quorum() {
-    if (can_submit()) {
+    // Followers hear from each other only in elections, so the others need some time to answer.
+    if (can_submit() || with_.loop.now() - leader_seen_at_ < options_.election_timeout / 4) {
         return;
     }
     const configuration& members = core_->log().members();
+    if (core_->leader() && members.has(core_->self())) {
+        return; // this node is joining
+    }
     const bool is_voter = members.is_voter(core_->self());
     const bool expects_leader = members.has_quorum(
         [&](const member_id& id) { return is_voter ? hears(id) : with_.links.reaches(id); });

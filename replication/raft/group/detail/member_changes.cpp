@@ -178,9 +178,10 @@ void recover_alone(hosted_group& group) {
         leader && leader != with.self && with.links.reaches(leader)) {
         refuse_request(group, action, "node " + std::to_string(leader.node) + " still leads the group");
     }
-    with.loop.log(net::log_level::warning, raft_component, "recovered",
-                  "group " + group.name() +
-                      ": this node goes on alone, as an operator has asked: " + group.diagnose());
+    with.loop.log(
+        net::log_level::warning, raft_component, "recovered",
+        "group " + group.name() +
+            ": this node continues as the only member, at an operator's request: " + group.diagnose());
     group.core().recover(with.loop.now(), with.loop.random() | 1);
     group.wake();
 }

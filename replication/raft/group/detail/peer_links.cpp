@@ -87,11 +87,18 @@ void peer_links::flush(protocol_output& out) {
 }
 
 void peer_links::flush_messages(peer& to, protocol_output& out) {
-    constexpr std::size_t frame_bytes_wanted = 256UL * 1024;
+    // A member hears nothing until a whole frame has arrived, so large frames on a slow link would cause elections.
+    constexpr std::size_t frame_bytes_wanted = 64UL * 1024;
+    constexpr std::size_t backlog_max = 16UL * 1024 * 1024;
+    std::size_t backlog = to.backlog ? to.backlog() : 0;
     codec::raft_steps steps;
     std::size_t bytes = 0;
     for (const group_message& each : to.messages) {
         const std::size_t size = bytes_of(each.content);
+        if (backlog > backlog_max && size > sizeof(codec::raft_step)) {
+            continue;
+        }
+        backlog += size;
         if (bytes > 0 && bytes + size > frame_bytes_wanted) {
             out.send(to.link, codec::encode(std::exchange(steps, {})));
             bytes = 0;
@@ -99,7 +106,9 @@ void peer_links::flush_messages(peer& to, protocol_output& out) {
         add_step(steps, each.group, each.founding, each.content);
         bytes += size;
     }
-    out.send(to.link, codec::encode(steps));
+    if (bytes > 0) {
+        out.send(to.link, codec::encode(steps));
+    }
     to.messages.clear();
 }
 

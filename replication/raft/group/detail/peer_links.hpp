@@ -1,7 +1,8 @@
 // The links that carry the messages of Raft groups. If a node has several, the one to its latest process is used.
 //
 // Nodes greet each other with the ids of their directories. Messages are sent only to the member that has greeted, and
-// those of all groups travel in the same frames.
+// those of all groups travel in the same frames. Each group limits its own data in flight, but many groups together could
+// overload a link. So messages with entries are dropped while its backlog is large; Raft sends them again.
 #pragma once
 
 #include <phoenix/codec/raft_messages.hpp>
@@ -21,7 +22,7 @@ public:
     explicit peer_links(std::function<void()> request_tick) noexcept
         : request_tick_(std::move(request_tick)) {}
 
-    void add(link_id link, const crdt::replica_id& process) { peers_.push_back({link, process}); }
+    void add(link_id link, const link_peer& to) { peers_.push_back({link, to.replica, to.backlog}); }
 
     /// Removes a link, and returns its node. Returns nothing if the link is unknown.
     std::optional<std::uint64_t> remove(link_id link) noexcept;
@@ -62,6 +63,7 @@ private:
     struct peer {
         link_id link;
         crdt::replica_id process;
+        std::function<std::size_t()> backlog;
         codec::raft_hello theirs = {};
         /// The last greeting that was sent.
         codec::raft_hello ours = {};

@@ -23,9 +23,12 @@ void proposal_queue::add(waiting_operation& added) {
 
 void proposal_queue::remove(waiting_operation& gone) {
     waiting_.erase(gone.id.number);
+    set_in_flight(gone, false);
     const bool is_unknown = !gone.result || gone.result->kind == outcome_kind::unknown;
     if (is_unknown && gone.copies > 0) {
-        add(fences_.try_emplace(last_number_ + 1, gone.id, loop_.now()).first->second.operation);
+        // The caller of a cancelled operation never learns its id, so nobody can ask for the verdict.
+        const bool is_kept = gone.result.has_value();
+        add(fences_.try_emplace(last_number_ + 1, gone.id, is_kept, loop_.now()).first->second.operation);
     }
 }
 
@@ -54,12 +57,27 @@ void proposal_queue::submit(consensus& to) {
         retry_due_ = net::no_deadline;
     }
     const std::uint64_t settled = settled_before();
+    // Neither a link nor the leader can take any amount at once. Later operations wait until earlier ones have ended.
+    const std::size_t window_bytes =
+        to.leading() != nullptr ? options_.uncommitted_bytes_max : options_.forwarded_bytes_max;
+    if (submitted_ == 0) {
+        for (const auto& [number, each] : waiting_) {
+            set_in_flight(*each, each->is_in_flight && now < each->due);
+        }
+    }
     for (auto next = waiting_.upper_bound(submitted_); next != waiting_.end(); ++next) {
         waiting_operation& each = *next->second;
         if (each.result) {
             continue; // it may have been reported as rejected
         }
         if (now >= each.due) {
+            is_window_full_ = bytes_in_flight_ >= window_bytes;
+            if (is_window_full_) {
+                submitted_ = next->first - 1;
+                // Operations further on may be in flight, and lost.
+                retry_due_ = std::min(retry_due_, net::later(now, 4 * options_.election_timeout));
+                return;
+            }
             propose(each, settled, to);
         }
         retry_due_ = std::min(retry_due_, each.due);
@@ -69,6 +87,7 @@ void proposal_queue::submit(consensus& to) {
 
 void proposal_queue::propose(waiting_operation& which, std::uint64_t settled, consensus& to) {
     const net::monotonic_time now = loop_.now();
+    set_in_flight(which, true);
     if (which.copies++ == 0) {
         which.id.session = session_;
     }
@@ -91,6 +110,14 @@ void proposal_queue::end_session(consensus& to) {
     if (is_open_ && waiting_.empty()) {
         propose_session(end_session_entry, to);
         choose_session();
+    }
+}
+
+void proposal_queue::set_in_flight(waiting_operation& which, bool is_in_flight) noexcept {
+    if (std::exchange(which.is_in_flight, is_in_flight) != is_in_flight) {
+        bytes_in_flight_ =
+            is_in_flight ? bytes_in_flight_ + which.data.size() : bytes_in_flight_ - which.data.size();
+        is_window_full_ = is_window_full_ && is_in_flight;
     }
 }
 
@@ -126,6 +153,7 @@ void proposal_queue::applied(outcome found) {
         return;
     }
     waiting_operation& own = *place->second;
+    set_in_flight(own, false);
     if (found.kind == outcome_kind::expired) {
         // The group has ended the session to make room for others.
         if (found.id.session == session_) {
@@ -165,7 +193,7 @@ net::monotonic_time proposal_queue::next_due() const noexcept {
     if (!is_open_) {
         return session_due_;
     }
-    return submitted_ < last_number_ ? net::monotonic_time() : retry_due_;
+    return submitted_ < last_number_ && !is_window_full_ ? net::monotonic_time() : retry_due_;
 }
 
 net::monotonic_time proposal_queue::oldest() const noexcept {

@@ -40,6 +40,8 @@ struct waiting_operation {
     operation_id id;
     /// Copies that may be applied: those that were sent and not refused.
     unsigned copies = 0;
+    /// True from when a copy is sent until it is applied, or considered lost.
+    bool is_in_flight = false;
     /// When to propose it, or to propose it again.
     net::monotonic_time due;
     /// Set together with `result`.
@@ -91,8 +93,8 @@ public:
 private:
     /// A fence that no coroutine waits for.
     struct background_fence {
-        background_fence(const operation_id& which, net::monotonic_time now)
-            : operation(fence_entry, encode_fence(which), now), settles(which.number) {}
+        background_fence(const operation_id& which, bool is_kept, net::monotonic_time now)
+            : operation(fence_entry, encode_fence(which, is_kept), now), settles(which.number) {}
 
         waiting_operation operation;
         const std::uint64_t settles;
@@ -101,6 +103,7 @@ private:
     [[nodiscard]] std::uint64_t settled_before() const noexcept;
     void propose(waiting_operation& which, std::uint64_t settled, consensus& to);
     void propose_session(entry_kind kind, consensus& to);
+    void set_in_flight(waiting_operation& which, bool is_in_flight) noexcept;
     void set_due(waiting_operation& which, net::monotonic_time due) noexcept;
     void choose_session();
 
@@ -121,6 +124,8 @@ private:
     /// submit() has seen all operations up to this number, and none of them is due before retry_due_.
     std::uint64_t submitted_ = 0;
     net::monotonic_time retry_due_ = net::no_deadline;
+    std::size_t bytes_in_flight_ = 0;
+    bool is_window_full_ = false;
     /// By the number of the fence.
     std::map<std::uint64_t, background_fence> fences_;
 };

@@ -2,17 +2,24 @@
 #pragma once
 
 #include <phoenix/net/loop.hpp>
+#include <phoenix/net/semaphore.hpp>
+#include <phoenix/net/sleep.hpp>
 #include <phoenix/replication/raft/core/ids.hpp>
 #include <phoenix/replication/raft/group/detail/peer_links.hpp>
 #include <phoenix/replication/raft/group/service_options.hpp>
 
+#include <algorithm>
+#include <chrono>
+#include <cstddef>
 #include <cstdint>
 #include <functional>
+#include <map>
 #include <utility>
 
 namespace phoenix::replication::raft {
 
-struct service_context {
+class service_context {
+public:
     service_context(net::loop& owner, std::uint64_t node, service_options how, std::function<void()> wake)
         : loop(owner), options(std::move(how)), self(node, 0), request_tick(std::move(wake)),
           links(request_tick) {}
@@ -24,6 +31,27 @@ struct service_context {
     /// Makes the node call the service's tick() at the end of this turn.
     const std::function<void()> request_tick;
     peer_links links;
+    /// True if the directory has files that were set aside because of damage.
+    bool has_damaged_files = false;
+
+    /// Waits until these bytes of a snapshot are within service_options::snapshot_bytes_per_second. Always lets other work
+    /// on the loop run.
+    [[nodiscard]] net::sleep_awaiter pace(std::size_t bytes) noexcept {
+        // Timers can be late. The next bytes may make up for that, but not for a long pause.
+        constexpr net::nanoseconds credit_max = std::chrono::milliseconds(10);
+        const net::nanoseconds length(bytes * 1'000'000'000 / options.snapshot_bytes_per_second);
+        paced_until_ = net::later(std::max(paced_until_, loop.now() - credit_max), length);
+        return net::sleep_until(paced_until_);
+    }
+
+    /// Limits the number of snapshots that are sent to one node at a time.
+    [[nodiscard]] net::semaphore& transfers_to(std::uint64_t node) {
+        return transfers_.try_emplace(node, 4).first->second;
+    }
+
+private:
+    net::monotonic_time paced_until_;
+    std::map<std::uint64_t, net::semaphore> transfers_;
 };
 
 } // namespace phoenix::replication::raft

@@ -12,7 +12,7 @@
 namespace phoenix::replication::raft {
 
 void snapshot_receiver::receive(std::uint64_t node, codec::raft_snapshot part) {
-    // More than several leaders have in flight together.
+    // Enough for the parts that several leaders can have in flight.
     constexpr std::size_t parts_max = 32;
     arrived_part arrived{node, std::move(part)};
     if (parts_.size() == parts_max) {

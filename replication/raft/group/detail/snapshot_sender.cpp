@@ -64,13 +64,13 @@ net::task<> snapshot_sender::run(std::list<transfer>::iterator own) {
 
 net::task<> snapshot_sender::send_records(transfer* to) {
     constexpr std::size_t in_flight_max = 8;
-    if (!group_.core().needs_snapshot(to->task)) {
+    service_context& with = group_.context();
+    const net::semaphore::permit permit = co_await with.transfers_to(to->task.to.node).acquire();
+    if (to->is_lost || !group_.core().needs_snapshot(to->task)) {
         co_return;
     }
-    service_context& with = group_.context();
     const std::unique_ptr<record_source> records = co_await store_.open();
     codec::raft_snapshot part{group_.id(), with.self.disk, to->task.to.disk, to->task.session};
-    snapshot_pace pace(with);
     for (std::uint64_t end = 0; !to->is_over;) {
         const std::span<const std::byte> next = co_await records->next();
         if (next.empty()) {
@@ -94,7 +94,7 @@ net::task<> snapshot_sender::send_records(transfer* to) {
         to->in_flight.push_back(end);
         with.links.send(to->task.to.node, codec::encode(part));
         group_.counters.snapshot_bytes_sent += next.size();
-        co_await pace.after(next.size());
+        co_await with.pace(next.size());
     }
     co_await until_in_flight(to, 0);
 }

@@ -1,6 +1,7 @@
 #include <phoenix/replication/raft/group/detail/snapshot_store.hpp>
 
 #include <phoenix/net/error.hpp>
+#include <phoenix/net/sleep.hpp>
 #include <phoenix/replication/core/error.hpp>
 #include <phoenix/replication/raft/log/group_file.hpp>
 
@@ -14,13 +15,12 @@ namespace phoenix::replication::raft {
 namespace {
 
 /// Replaces a file by the records, and returns their size. If `path` is empty, only reads the records.
-[[nodiscard]] net::task<std::uint64_t> write_records(const service_context* with, record_source* from,
+[[nodiscard]] net::task<std::uint64_t> write_records(service_context* with, record_source* from,
                                                      std::string path) {
     std::optional<record_writer> file;
     if (!path.empty()) {
         file = co_await record_writer::create(path + std::string(unfinished_ending));
     }
-    snapshot_pace pace(*with);
     std::uint64_t bytes = 0;
     for (;;) {
         const std::span<const std::byte> next = co_await from->next();
@@ -31,7 +31,7 @@ namespace {
             co_await file->add(next);
         }
         bytes += next.size();
-        co_await pace.after(next.size());
+        co_await with->pace(next.size());
     }
     if (file) {
         co_await file->commit(std::move(path));
@@ -79,14 +79,6 @@ private:
 
 } // namespace
 
-net::sleep_awaiter snapshot_pace::after(std::size_t bytes) noexcept {
-    // Timers are late by up to a millisecond or so. The next bytes may make up for that, but not for a long pause.
-    constexpr net::nanoseconds credit_max = std::chrono::milliseconds(10);
-    const net::nanoseconds length(bytes * 1'000'000'000 / with_.options.snapshot_bytes_per_second);
-    free_at_ = net::later(std::max(free_at_, with_.loop.now() - credit_max), length);
-    return net::sleep_until(free_at_);
-}
-
 std::string snapshot_store::path() const {
     const group_file own{group_file::kind::snapshot, group_.id()};
     return log_ != nullptr ? own.path_in(group_.context().options.directory) : std::string();
@@ -108,6 +100,9 @@ void snapshot_store::save_if_due() {
     consensus& core = group_.core();
     const log_index latest = core.log().snapshot().index;
     const std::uint64_t bytes = group_.applied_bytes() - saved_at_bytes_;
+    if (core.log().spans_recovery() && group_.applied() >= core.log().members_since()) {
+        save(false); // no member can be added until then
+    }
     if (group_.applied() <= latest || bytes < snapshot_bytes_ / 4 || busy_.available() == 0) {
         return;
     }
@@ -133,7 +128,7 @@ void snapshot_store::save(bool is_common) {
     }
     saved_at_bytes_ = group_.applied_bytes();
     if (log_ == nullptr && !is_common) {
-        group_.core().compact(group_.point());
+        group_.core().compact(group_.context().loop.now(), group_.point());
         return;
     }
     work_.spawn(
@@ -158,7 +153,7 @@ net::task<> snapshot_store::run_save(net::semaphore::permit, snapshot_encoder re
         co_return;
     }
     ++group_.counters.snapshots_saved;
-    group_.core().compact(records.point());
+    group_.core().compact(with.loop.now(), records.point());
     if (is_common) {
         const std::vector<std::byte> data =
             state_report{records.point().index, with.self, records.hash()}.encode();
@@ -168,6 +163,9 @@ net::task<> snapshot_store::run_save(net::semaphore::permit, snapshot_encoder re
 }
 
 net::task<std::unique_ptr<record_source>> snapshot_store::open() {
+    if (!group_.failure().empty()) {
+        throw_error(errc::unavailable, group_.failure()); // the state may be wrong
+    }
     if (log_ == nullptr) {
         co_return std::make_unique<snapshot_encoder>(group_.point(), group_.state().snapshot());
     }
@@ -230,6 +228,11 @@ net::task<> snapshot_store::install(partial_snapshot* arrived, member_id from, s
     net::semaphore::permit permit = co_await busy_.acquire();
     consensus& core = group_.core();
     const snapshot_point point = arrived->point();
+    const std::uint64_t founding = core.log().members().founding;
+    if (founding != 0 && founding != point.members.founding) {
+        throw_error(errc::protocol_violation,
+                    "node " + std::to_string(from.node) + " belongs to a different group of the same name");
+    }
     const auto is_needed = [&] {
         return point.index > core.log().committed() && core.leading() == nullptr;
     };
@@ -264,6 +267,12 @@ net::task<> snapshot_store::found(std::string backup) {
     if (!group_.core().log().members().voters.empty() || group_.core().vote().term != term()) {
         throw_error(errc::invalid_request, "founding group " + group_.name() + ": it exists already");
     }
+    if (with.has_damaged_files && backup.empty()) {
+        throw_error(errc::invalid_request,
+                    "founding group " + group_.name() + ": its data may be in the files " +
+                        with.options.directory +
+                        "/damaged-*. Restore a backup, or remove these files and start this node again");
+    }
     saved_state first;
     if (!backup.empty()) {
         first.snapshot = co_await verify_snapshot(backup);
@@ -273,6 +282,9 @@ net::task<> snapshot_store::found(std::string backup) {
     first.snapshot.members.voters.push_back({with.self});
     if (!backup.empty() && log_ != nullptr) {
         co_await copy_backup(backup, &first.snapshot);
+    }
+    if (!group_.is_running()) {
+        throw_error(errc::unavailable, "founding group " + group_.name() + ": this node stops");
     }
     first.vote.term = first.snapshot.term;
     group_.start(group_.host(), std::move(first));

@@ -5,7 +5,6 @@
 
 #include <phoenix/net/scope.hpp>
 #include <phoenix/net/semaphore.hpp>
-#include <phoenix/net/sleep.hpp>
 #include <phoenix/net/task.hpp>
 #include <phoenix/replication/raft/group/detail/hosted_group.hpp>
 #include <phoenix/replication/raft/log/partial_snapshot.hpp>
@@ -17,19 +16,6 @@
 #include <string>
 
 namespace phoenix::replication::raft {
-
-/// Limits the speed of a snapshot to service_options::snapshot_bytes_per_second.
-class snapshot_pace {
-public:
-    explicit snapshot_pace(const service_context& with) noexcept : with_(with), free_at_(with.loop.now()) {}
-
-    /// Waits until these bytes are within the limit. Always lets other work on the loop run.
-    [[nodiscard]] net::sleep_awaiter after(std::size_t bytes) noexcept;
-
-private:
-    const service_context& with_;
-    net::monotonic_time free_at_;
-};
 
 class snapshot_store {
 public:

@@ -19,7 +19,7 @@ namespace phoenix::replication::raft {
 struct state_report {
     log_index at;
     member_id by;
-    /// group_snapshot::hash()
+    /// snapshot_encoder::hash()
     std::uint64_t hash;
 
     [[nodiscard]] std::vector<std::byte> encode() const;

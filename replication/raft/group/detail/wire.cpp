@@ -4,6 +4,7 @@
 #include <phoenix/replication/raft/core/configuration.hpp>
 
 #include <algorithm>
+#include <memory>
 #include <string>
 #include <utility>
 #include <variant>
@@ -18,6 +19,7 @@ using codec::raft_step;
 // Bits of raft_step::flags.
 constexpr std::uint8_t is_last = 1;
 constexpr std::uint8_t is_refused = 1;
+constexpr std::uint8_t is_unfit = 2;
 constexpr std::uint8_t is_trial = 1;
 constexpr std::uint8_t is_transfer = 2;
 constexpr std::uint8_t is_granted = 2;
@@ -57,7 +59,7 @@ struct step_writer {
         to.index = from.index.value;
         to.index_term = from.hint_term.value;
         to.committed = from.hint.value;
-        to.flags = flag(from.is_refused, is_refused);
+        to.flags = flag(from.is_refused, is_refused) | flag(from.is_unfit, is_unfit);
     }
 
     void operator()(const vote_request& from) {
@@ -115,6 +117,14 @@ struct step_writer {
 };
 
 [[nodiscard]] append_request append_request_of(const raft_step& from, std::vector<entry> entries) {
+    const bool is_in_order = std::ranges::is_sorted(entries, {}, &entry::term) &&
+                             (entries.empty() || (from.index_term <= entries.front().term.value &&
+                                                  entries.back().term.value <= from.term));
+    if (!is_in_order) {
+        throw_error(errc::protocol_violation,
+                    "a Raft append request: expected entries whose terms ascend from " +
+                        std::to_string(from.index_term) + " to at most " + std::to_string(from.term));
+    }
     append_request made;
     made.session = from.session;
     made.round = from.round;
@@ -131,6 +141,7 @@ struct step_writer {
     made.session = from.session;
     made.round = from.round;
     made.is_refused = (from.flags & is_refused) != 0;
+    made.is_unfit = (from.flags & is_unfit) != 0;
     made.index = log_index(from.index);
     made.hint = log_index(from.committed);
     made.hint_term = term(from.index_term);
@@ -171,29 +182,20 @@ std::size_t bytes_of(const message& from) noexcept {
     return bytes;
 }
 
-step_reader::step_reader(const codec::raft_steps& all) : all_(all) {
+std::vector<entry> step_reader::take_entries(std::uint32_t count) {
+    const std::span<const codec::raft_entry> own = std::span(all_.entries).subspan(entry_, count);
+    entry_ += count;
     std::size_t bytes = 0;
-    for (const codec::raft_entry& each : all.entries) {
+    for (const codec::raft_entry& each : own) {
         bytes += each.data.size();
     }
-    if (bytes == 0) {
-        return;
-    }
-    const std::shared_ptr<std::byte[]> copy = std::make_shared_for_overwrite<std::byte[]>(bytes);
-    std::byte* to = copy.get();
-    for (const codec::raft_entry& each : all.entries) {
-        to = std::ranges::copy(each.data, to).out;
-    }
-    data_ = copy;
-}
-
-std::vector<entry> step_reader::take_entries(std::uint32_t count) {
+    const auto copy = bytes > 0 ? std::make_shared_for_overwrite<std::byte[]>(bytes) : nullptr;
+    std::byte* end = copy.get();
     std::vector<entry> taken;
     taken.reserve(count);
-    for (; count > 0; --count) {
-        const codec::raft_entry& from = all_.entries[entry_++];
-        const std::span<const std::byte> data(data_.get() + data_at_, from.data.size());
-        data_at_ += data.size();
+    for (const codec::raft_entry& from : own) {
+        const std::span<const std::byte> data(end, from.data.size());
+        end = std::ranges::copy(from.data, end).out;
         if (from.kind > 0xFF) {
             throw_error(errc::protocol_violation,
                         "a Raft entry: expected a kind of at most 255, found " + std::to_string(from.kind));
@@ -205,7 +207,7 @@ std::vector<entry> step_reader::take_entries(std::uint32_t count) {
         }
         taken.push_back({term(from.term), std::chrono::microseconds(from.time),
                          static_cast<entry_kind>(from.kind),
-                         data.empty() ? shared_bytes() : shared_bytes(data_, data)});
+                         data.empty() ? shared_bytes() : shared_bytes(copy, data)});
     }
     return taken;
 }

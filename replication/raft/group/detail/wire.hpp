@@ -5,7 +5,6 @@
 #include <phoenix/replication/raft/core/message.hpp>
 
 #include <cstdint>
-#include <memory>
 #include <vector>
 
 namespace phoenix::replication::raft {
@@ -16,11 +15,12 @@ void add_step(codec::raft_steps& to, std::uint64_t group, std::uint64_t founding
 /// Returns the approximate size of a message in a frame.
 [[nodiscard]] std::size_t bytes_of(const message& from) noexcept;
 
-/// Reads the messages of a frame, in order. All of their entries share one copy of the data.
+/// Reads the messages of a frame, in order. The entries of a message share one copy of their data. Messages share
+/// nothing, since one group may keep its entries much longer than another.
 class step_reader {
 public:
     /// `all` and the payload that it refers to must outlive the reader.
-    explicit step_reader(const codec::raft_steps& all);
+    explicit step_reader(const codec::raft_steps& all) noexcept : all_(all) {}
 
     /// Returns the next message. `sender` and `receiver` are the nodes at the ends of the link. Throws
     /// errc::protocol_violation. Precondition: fewer than raft_steps::steps.size() messages were read.
@@ -30,8 +30,6 @@ private:
     [[nodiscard]] std::vector<entry> take_entries(std::uint32_t count);
 
     const codec::raft_steps& all_;
-    std::shared_ptr<const std::byte[]> data_;
-    std::size_t data_at_ = 0;
     std::size_t step_ = 0;
     std::size_t entry_ = 0;
 };

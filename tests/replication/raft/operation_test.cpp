@@ -1,0 +1,353 @@
+// Everyday operation of Raft groups: situations in which users of other systems have had trouble.
+#include <phoenix/net/sim/random.hpp>
+#include <phoenix/replication/core/error.hpp>
+
+#include "service_lab.hpp"
+
+#include <boost/test/unit_test.hpp>
+
+#include <algorithm>
+#include <array>
+#include <optional>
+#include <string>
+#include <vector>
+
+namespace phoenix::replication::raft::testing {
+
+BOOST_AUTO_TEST_SUITE(raft_operation)
+
+namespace {
+
+/// A text that cannot be compressed.
+[[nodiscard]] std::string noise(std::size_t size) {
+    net::sim::random_source random(size, "noise");
+    std::string made(size, ' ');
+    std::ranges::generate(made, [&] { return static_cast<char>(random.below(256)); });
+    return made;
+}
+
+using offers = std::vector<const std::optional<outcome>*>;
+
+[[nodiscard]] offers offer_many(service_lab& here, std::uint64_t on, const std::string& text, int count) {
+    offers all;
+    for (; count > 0; --count) {
+        all.push_back(&here.offer(on, text));
+    }
+    return all;
+}
+
+[[nodiscard]] std::size_t count_committed(service_lab& here, const offers& all) {
+    const auto has_ended = [](const auto* each) {
+        return each->has_value();
+    };
+    while (!std::ranges::all_of(all, has_ended)) {
+        here.all.run_for(10ms);
+    }
+    return std::ranges::count_if(all, [](const auto* each) { return (*each)->is_committed(); });
+}
+
+void stop(service_lab& here, std::uint64_t id) {
+    here.all.stop(here.machine(id));
+    BOOST_TEST_REQUIRE(here.all.run_until([&] { return !here.machine(id).is_up(); }, 5s));
+}
+
+} // namespace
+
+// --- Restarts.
+
+BOOST_AUTO_TEST_CASE(the_next_node_without_a_disk_can_be_restarted_as_soon_as_the_last_one_serves_reads) {
+    for (std::uint64_t seed = 1; seed <= 50; ++seed) {
+        service_lab here({.has_disks = false, .seed = seed, .latency = 2ms});
+        here.write(1, "tea", 5);
+        for (const std::uint64_t id : {3, 2, 1}) {
+            stop(here, id);
+            here.restart(id);
+            BOOST_CHECK_NO_THROW(here.await(id, here.group(id).catch_up()));
+        }
+        BOOST_TEST(here.has_converged(), "seed " << seed);
+    }
+}
+
+BOOST_AUTO_TEST_CASE(a_node_can_be_stopped_at_any_moment_of_its_start) {
+    service_lab here({.snapshot_after = 20});
+    here.write(1, std::string(20'000, 'x'), 50);
+    for (net::nanoseconds delay = 0us; delay < 30ms; delay += delay / 8 + 20us) {
+        stop(here, 3);
+        here.write(1, "tea");
+        here.all.start(here.machine(3));
+        here.all.run_for(delay);
+    }
+    BOOST_TEST(here.has_converged());
+    BOOST_TEST(here.machine(3).failure() == "");
+    BOOST_TEST(!here.at(3).has_said("damaged"));
+}
+
+BOOST_AUTO_TEST_CASE(many_groups_all_have_leaders_after_their_nodes_were_killed_in_turn) {
+    constexpr std::size_t groups = 50;
+    for (const bool has_disks : {true, false}) {
+        service_lab here({.has_disks = has_disks, .groups = groups});
+        for (std::size_t which = 1; which < groups; ++which) {
+            here.found(which);
+        }
+        for (const std::uint64_t id : {1, 2, 3}) {
+            here.all.run_for(3s);
+            here.restart(id);
+        }
+        here.all.run_for(3s);
+        for (std::size_t which = 0; which < groups; ++which) {
+            BOOST_TEST(here.await(3, here.group(3, which).propose(bytes_of("tea"), 50ms)).is_committed());
+        }
+    }
+}
+
+// --- Members.
+
+BOOST_AUTO_TEST_CASE(a_group_can_shrink_to_one_node_and_grow_again) {
+    for (const bool has_disks : {true, false}) {
+        service_lab here({.has_disks = has_disks, .snapshot_after = 20});
+        for (const std::uint64_t kept : {1, 3, 2}) {
+            const std::array gone{kept % 3 + 1, (kept + 1) % 3 + 1};
+            for (const std::uint64_t id : gone) {
+                here.await(id, here.group(id).remove_member(id));
+                here.kill(id);
+            }
+            here.all.run_for(1s);
+            here.write(kept, "tea", 50);
+            for (const std::uint64_t id : gone) {
+                here.restart(id);
+                here.await(kept, here.group(kept).add_member(id));
+            }
+            BOOST_TEST_REQUIRE(here.has_converged());
+        }
+    }
+}
+
+BOOST_AUTO_TEST_CASE(one_of_two_nodes_can_be_switched_off_as_soon_as_its_removal_has_returned) {
+    for (std::uint64_t seed = 1; seed <= 10; ++seed) {
+        for (const std::uint64_t gone : {1, 2}) {
+            for (const std::uint64_t asked : {1, 2}) {
+                service_lab here({.nodes = 2, .seed = seed});
+                here.await(asked, here.group(asked).remove_member(gone));
+                here.all.lose_power(here.machine(gone));
+                here.all.run_for(1s);
+                const outcome added = here.propose(3 - gone, "tea");
+                BOOST_TEST(added.is_committed(), seed << " " << gone << " " << asked << added.reason);
+            }
+        }
+    }
+}
+
+BOOST_AUTO_TEST_CASE(a_node_that_was_removed_while_it_was_down_disturbs_nobody_and_can_be_added_again) {
+    service_lab here({.snapshot_after = 20});
+    here.kill(3);
+    here.await(1, here.group(1).remove_member(3));
+    here.write(1, "tea", 50);
+    const term before = here.status(1).term;
+    here.restart(3);
+    here.all.run_for(10s);
+    BOOST_TEST(here.status(1).term.value == before.value);
+    const outcome refused = here.propose(3, "milk");
+    BOOST_TEST((refused.kind == outcome_kind::rejected));
+    BOOST_TEST(mentions(refused.reason, "removed this node"), refused.reason);
+    here.await(1, here.group(1).add_member(3));
+    BOOST_TEST(here.has_converged());
+}
+
+BOOST_AUTO_TEST_CASE(any_node_can_be_restarted_while_a_member_is_added) {
+    for (const std::uint64_t victim : {1, 2, 3}) {
+        for (net::nanoseconds delay = 0us; delay < 5ms; delay += 250us) {
+            BOOST_TEST_INFO_SCOPE("node " << victim << " after " << delay.count());
+            service_lab here({.snapshot_after = 20});
+            here.await(1, here.group(1).remove_member(3));
+            here.write(1, "tea", 30);
+            here.machine(1).here().spawn(here.group(1).add_member(3));
+            here.all.run_for(delay);
+            here.restart(victim, victim == 3 ? std::optional(disk_image()) : std::nullopt);
+            here.all.run_for(2s);
+            here.await(2, here.group(2).add_member(3));
+            BOOST_TEST(here.has_converged());
+        }
+    }
+}
+
+BOOST_AUTO_TEST_CASE(a_directory_can_be_used_under_another_node_id) {
+    service_lab here({.snapshot_after = 20});
+    here.write(1, "tea", 30);
+    here.at(3).node_how.id = 4;
+    here.restart(3);
+    here.all.run_for(5s);
+    BOOST_TEST(mentions(here.propose(3, "milk").reason, "not a member"));
+    here.await(1, here.group(1).add_member(4));
+    here.await(1, here.group(1).remove_member(3));
+    here.write(3, "honey");
+    BOOST_TEST(here.has_converged());
+}
+
+BOOST_AUTO_TEST_CASE(a_start_under_a_wrong_node_id_can_be_undone) {
+    for (const std::uint64_t nodes : {1, 3}) {
+        service_lab here({.nodes = nodes});
+        here.write(1, "tea", 3);
+        for (const std::uint64_t id : {7, 1}) {
+            here.at(1).node_how.id = id;
+            here.restart(1);
+            here.all.run_for(6s);
+        }
+        here.write(1, "honey");
+        BOOST_TEST(here.has_converged());
+    }
+}
+
+// --- Backups.
+
+BOOST_AUTO_TEST_CASE(a_restored_group_is_not_overwritten_by_a_snapshot_of_the_old_one) {
+    service_lab here({.nodes = 5, .snapshot_after = 20});
+    here.await(1, here.group(1).transfer(5));
+    here.write(1, "tea");
+    here.await(1, here.group(1).backup("/monday"));
+    const disk_image saved{{"monday", here.copy_disk(1).at("monday")}};
+    here.write(5, "old", 100);
+    // The other three cannot be reached, so an operator restores the backup on nodes 1 and 2.
+    const auto each_link = [&](auto change) {
+        for (const std::uint64_t one : {1, 2}) {
+            for (const std::uint64_t other : {3, 4, 5}) {
+                (here.all.*change)(here.machine(one), here.machine(other));
+            }
+        }
+    };
+    each_link(&net::sim::world::cut);
+    here.restart(1, saved);
+    here.restart(2, disk_image());
+    here.await(1, here.group(1).found("/monday"));
+    here.await(1, here.group(1).add_member(2));
+    here.write(1, "new");
+    each_link(&net::sim::world::heal);
+    here.all.run_for(30s);
+    here.all.reset_connection(here.machine(5), here.machine(2));
+    here.all.run_for(10s);
+    BOOST_TEST((here.state(2).all() == texts{"tea", "new"}));
+    BOOST_TEST(here.propose(1, "milk").is_committed());
+}
+
+// --- Slow links and disks.
+
+BOOST_AUTO_TEST_CASE(many_small_commands_on_a_slow_link_do_not_depose_the_leader) {
+    service_lab here({.bytes_per_second = 1'000'000});
+    BOOST_TEST(count_committed(here, offer_many(here, 1, noise(1000), 2000)) == 2000U);
+    BOOST_TEST(here.status(1).term.value == 1U);
+}
+
+BOOST_AUTO_TEST_CASE(a_burst_of_commands_on_a_follower_does_not_depose_the_leader) {
+    service_lab here({.bytes_per_second = 12'500'000});
+    here.kill(3);
+    // The link needs 0.4 s for all of them.
+    BOOST_TEST(count_committed(here, offer_many(here, 2, noise(100'000), 50)) == 50U);
+    BOOST_TEST(here.status(1).term.value == 1U);
+}
+
+BOOST_AUTO_TEST_CASE(commands_that_wait_for_a_busy_link_are_not_sent_again) {
+    service_lab here({.bytes_per_second = 12'500'000});
+    BOOST_TEST(count_committed(here, offer_many(here, 2, noise(100'000), 150)) == 150U);
+    BOOST_TEST(here.status(1).last.value < 175U);
+}
+
+BOOST_AUTO_TEST_CASE(a_group_with_distant_members_elects_a_leader) {
+    service_lab here({.is_founded = false, .latency = 75ms});
+    here.all.run_for(3s);
+    here.found();
+    here.write(2, "tea", 5);
+    here.kill(1);
+    BOOST_TEST((here.time_of([&] { here.write(2, "milk"); }) < 2s));
+}
+
+BOOST_AUTO_TEST_CASE(a_group_with_slow_disks_elects_a_leader) {
+    service_lab here;
+    for (const std::uint64_t id : {1, 2, 3}) {
+        here.all.change_disk(here.machine(id), {.sync = 250ms});
+    }
+    here.write(2, "tea", 5);
+    here.kill(1);
+    here.all.run_for(30s);
+    const outcome added = here.propose(2, "milk");
+    BOOST_TEST(added.is_committed(), added.reason);
+}
+
+BOOST_AUTO_TEST_CASE(a_member_that_the_majority_needs_gets_a_snapshot_over_a_slow_link) {
+    service_lab here({.snapshot_after = 20, .bytes_per_second = 1'000'000});
+    here.all.isolate(here.machine(3));
+    here.write(1, noise(50'000), 100);
+    here.all.run_for(25s);
+    here.kill(2);
+    here.all.rejoin(here.machine(3));
+    BOOST_TEST(here.all.run_until([&] { return here.state(3).list.size() == 100; }, 30s));
+}
+
+BOOST_AUTO_TEST_CASE(a_member_catches_up_by_one_snapshot_under_steady_writes) {
+    service_lab here({.snapshot_after = 20,
+                      .adjust =
+                          [](service_options& how) {
+                              how.group.append_bytes_max = how.group.in_flight_bytes_max = 50'000;
+                          },
+                      .bytes_per_second = 1'500'000});
+    const std::string text = noise(10'000);
+    here.kill(3);
+    here.all.run_for(1s);
+    here.write(1, text, 100);
+    here.restart(3);
+    // The commands take two thirds of the link.
+    offers all;
+    while (all.size() < 1000) {
+        all.push_back(&here.offer(1, text));
+        here.all.run_for(10ms);
+    }
+    BOOST_TEST(count_committed(here, all) == all.size());
+    BOOST_TEST(here.status(3).counters.snapshots_installed == 1U);
+    BOOST_TEST(here.status(3).applied.value + 10 > here.status(1).applied.value);
+}
+
+BOOST_AUTO_TEST_CASE(thousands_of_waiting_proposals_are_applied_once_across_a_change_of_leader) {
+    service_lab here({.snapshot_after = 1000});
+    offers all;
+    for (int number = 0; number < 5000; ++number) {
+        all.push_back(&here.offer(2 + number % 2, std::to_string(number)));
+    }
+    BOOST_TEST_REQUIRE(here.all.run_until([&] { return here.state(2).list.size() > 0; }, 1s));
+    here.kill(1);
+    BOOST_TEST(count_committed(here, all) == all.size());
+    here.await(2, here.group(2).catch_up());
+    BOOST_TEST(here.state(2).list.size() == all.size());
+}
+
+BOOST_AUTO_TEST_CASE(a_group_whose_disks_were_all_full_goes_on_when_there_is_space) {
+    for (const bool is_restarted : {false, true}) {
+        service_lab here({.snapshot_after = 50});
+        for (const std::uint64_t id : {1, 2, 3}) {
+            here.all.change_disk(here.machine(id), {.capacity_bytes = 400'000});
+        }
+        const std::string text = noise(2000);
+        outcome last = here.propose(2, text);
+        for (; last.is_committed(); last = here.propose(2, text)) {
+            here.written.push_back(text);
+        }
+        here.await(2, here.group(2).catch_up());
+        for (const std::uint64_t id : {1, 2, 3}) {
+            if (is_restarted) {
+                here.kill(id);
+                here.all.start(here.machine(id));
+            }
+        }
+        here.all.run_for(10s);
+        for (const std::uint64_t id : {1, 2, 3}) {
+            here.all.change_disk(here.machine(id), {});
+        }
+        here.all.run_for(5s);
+        if (here.await(2, here.group(2).resolve(last.id)).is_committed()) {
+            here.written.push_back(text);
+        }
+        here.write(3, "tea");
+        BOOST_TEST(here.has_converged());
+    }
+}
+
+BOOST_AUTO_TEST_SUITE_END()
+
+} // namespace phoenix::replication::raft::testing
