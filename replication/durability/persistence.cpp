@@ -66,8 +66,7 @@ net::task<> persistence::recover(bool has_peers) {
         // With a gap, the durable batches are unknown until the next snapshot.
         present_.journaled = delta_.joined();
         for (const auto& [origin, number] : delta_.joined()) {
-            // The journal appends its last records again after a restart. The batches count as durable once these
-            // copies are durable.
+            // After a restart, the journal appends its last records again. These copies must become durable first.
             present_.waiting.push_back({journal_->last(), origin, number});
         }
     }
@@ -299,8 +298,7 @@ net::task<> persistence::write_snapshot() {
     delta_.close_batch(loop_.now());
     const std::uint64_t transfers = delta_.counters().transfers_joined;
     snapshot_head head;
-    // Snapshots alternate between two files. After a failure, the next snapshot uses the same file again, since the
-    // other file contains the last complete one.
+    // Snapshots alternate between two files. A failed one is overwritten, so the last complete one stays intact.
     head.id = snapshot_id_ + 1;
     head.next_record = journal_->last() + 1;
     head.owner = owner();

@@ -260,6 +260,15 @@ private:
     std::uint64_t keep_bytes_ = 0;
 };
 
+/// Adds the damaged records of a segment, from number `from` on.
+void add_damage(const segment_walk& walk, std::uint64_t from, journal_content& found) {
+    for (const record_range& each : walk.damaged()) {
+        if (each.last >= from) {
+            found.damaged.push_back({std::max(each.first, from), each.last});
+        }
+    }
+}
+
 } // namespace
 
 bool is_segment_name(std::string_view name) noexcept {
@@ -347,11 +356,7 @@ net::task<journal_content> read_journal(std::string folder, std::uint64_t from,
                 }
             }
         }
-        for (const record_range& each : walk.damaged()) {
-            if (each.last >= from) {
-                found.damaged.push_back({std::max(each.first, from), each.last});
-            }
-        }
+        add_damage(walk, from, found);
         found.next = std::max(found.next, walk.expected());
     }
     tail.move_to(found);

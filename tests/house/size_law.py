@@ -1,6 +1,6 @@
 """The size law: one concept per file, most files under 400 lines, none over 900.
 
-The script checks only the limit of 900 lines. With --long, it lists all files over 400 lines instead.
+The script checks the limit of 900 lines, and that of 400 lines in replication/. With --long, it lists all files over 400 lines instead.
 """
 
 import sys
@@ -18,9 +18,13 @@ def lines(root, files):
             yield path, tree.read(root, path).count("\n")
 
 
+def limit_of(path):
+    return LONG if path.startswith("replication/") else LIMIT
+
+
 def check(root, files):
-    return [tree.Finding(path, count, f"expected at most {LIMIT} lines, found {count}")
-            for path, count in lines(root, files) if count > LIMIT]
+    return [tree.Finding(path, count, f"expected at most {limit_of(path)} lines, found {count}")
+            for path, count in lines(root, files) if count > limit_of(path)]
 
 
 def long_files(root, files):
@@ -32,11 +36,12 @@ def prove():
     import tempfile
     from pathlib import Path
     with tempfile.TemporaryDirectory() as folder:
-        (Path(folder) / "net").mkdir()
-        (Path(folder) / "net/long.cpp").write_text("\n" * (LIMIT + 1))
-        (Path(folder) / "net/short.cpp").write_text("\n" * LIMIT)
-        found = check(folder, ["net/long.cpp", "net/short.cpp"])
-    return [] if [finding.path for finding in found] == ["net/long.cpp"] else [f"expected net/long.cpp only, found {found}"]
+        sizes = {"net/long.cpp": LIMIT + 1, "net/short.cpp": LIMIT, "replication/long.cpp": LONG + 1, "replication/short.cpp": LONG}
+        for path, count in sizes.items():
+            (Path(folder) / path).parent.mkdir(exist_ok=True)
+            (Path(folder) / path).write_text("\n" * count)
+        found = [finding.path for finding in check(folder, list(sizes))]
+    return [] if found == ["net/long.cpp", "replication/long.cpp"] else [f"expected the two long files, found {found}"]
 
 
 if __name__ == "__main__":
