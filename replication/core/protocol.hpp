@@ -45,7 +45,7 @@ struct link_peer {
     /// Optional parts of the wire protocol that the peer supports: codec::welcome::features.
     std::uint64_t features = 0;
     codec::member abilities = {};
-    /// Returns the size of the frames of all protocols that wait for this link, in bytes. Call it only while the link is up.
+    /// Returns the size of the frames that wait in this link's control lane, in bytes. Call it only while the link is up.
     /// May be empty in tests.
     std::function<std::size_t()> backlog = {};
 

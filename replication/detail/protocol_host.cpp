@@ -59,7 +59,7 @@ void protocol_host::link_up(net::monotonic_time now, session& added) {
     const link_id link = link_of(added);
     const session_peer& peer = added.peer();
     const link_peer described{peer.replica, peer.window_bytes, peer.features, peer.abilities, [&added] {
-                                  return added.queued_bytes();
+                                  return added.queued_control_bytes();
                               }};
     try {
         for (const hosted& each : protocols_) {

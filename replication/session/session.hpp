@@ -82,6 +82,8 @@ public:
     /// Round-trip time of the latest ping that was answered before the next one was sent; zero if there was none.
     [[nodiscard]] net::nanoseconds round_trip() const noexcept { return round_trip_; }
 
+    [[nodiscard]] std::size_t queued_control_bytes() const noexcept { return control_.bytes; }
+
     /// Number of queued bytes in both lanes, before compression. Bytes that were passed to the transport do not count.
     [[nodiscard]] std::size_t queued_bytes() const noexcept {
         return control_.bytes + bulk_.bytes + packer_.waiting_bytes();

@@ -52,8 +52,10 @@ void consensus::receive(net::monotonic_time now, const message& from, const appe
 }
 
 void consensus::receive(net::monotonic_time now, const message& /*from*/, const campaign_request& request) {
-    cause_ = request.cause;
-    start_election(now, true);
+    if (!is_unfit_) {
+        cause_ = request.cause;
+        start_election(now, true);
+    }
 }
 
 void consensus::receive(net::monotonic_time now, const message& /*from*/, const transfer_request& request) {
@@ -230,7 +232,8 @@ void consensus::written(net::monotonic_time now, std::uint64_t write) {
     if (was_voting && out_.is_durable() && !leader_) {
         // The election only begins now, and the disks of the others are probably as slow as this one.
         restart_timer(now);
-        timer_.extend(now - vote_written_at_);
+        vote_write_time_ = now - vote_written_at_;
+        timer_.extend(vote_write_time_);
     }
     log_.note_durable(write);
     if (leading_) {
@@ -270,6 +273,7 @@ void consensus::installed(net::monotonic_time now, const member_id& from, std::u
         restart_timer(now);
         append_reply reply;
         reply.session = session;
+        reply.is_unfit = is_unfit_;
         reply.index = std::min(log_.committed(), log_.durable());
         out_.send(from, reply);
     }

@@ -84,11 +84,12 @@ public:
     /// Reports that this member has saved a snapshot at `point`. Removes entries that are no longer needed.
     void compact(net::monotonic_time now, snapshot_point point);
 
-    /// An unfit member does not become the leader, and hands over if it is. Set this while its state is incomplete, or
+    /// An unfit member campaigns only if no other member has been elected for a long time, and hands over as soon as it can.
+    /// Set this while its state is incomplete, or
     /// cannot be changed.
     void set_unfit(bool is_unfit) noexcept { is_unfit_ = is_unfit; }
 
-    /// Reports that a snapshot from the leader `from` is durable here, and was restored. `session` is that of its
+    /// Reports that a snapshot from the leader `from` is durable here. `session` is that of its
     /// snapshot_task.
     void installed(net::monotonic_time now, const member_id& from, std::uint64_t session,
                    snapshot_point point);
@@ -188,6 +189,8 @@ private:
     std::optional<term> yielded_in_;
     /// When the vote that is not durable yet was handed out to be written.
     net::monotonic_time vote_written_at_;
+    /// How long the last vote took to become durable.
+    net::nanoseconds vote_write_time_{0};
     /// The reason for the next election that this member starts.
     election_cause cause_ = election_cause::no_leader_known;
     /// True if the leader has announced that it sends no heartbeats for now.

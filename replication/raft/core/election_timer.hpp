@@ -22,6 +22,9 @@ public:
         return now - heard_at_ < timeout_;
     }
 
+    /// The time since a leader was last heard, or since the start.
+    [[nodiscard]] net::nanoseconds silence(net::monotonic_time now) const noexcept { return now - heard_at_; }
+
     /// Sets due() to a random time between one and one and a half timeouts from now, or a quarter of a timeout later if `is_patient`.
     void restart(net::monotonic_time now, bool is_patient) noexcept {
         due_ = draw(now, is_patient ? timeout_ + timeout_ / 4 : timeout_, timeout_ / 2);

@@ -69,7 +69,8 @@ void consensus::receive(net::monotonic_time now, const message& from, const vote
         votes_.push_back({from.from, reply.is_granted});
     }
     if (!reply.is_granted) {
-        timer_.hurry(now); // the votes may be split
+        // The votes may be split. But a vote that decides the election may still be on its way to a disk.
+        timer_.hurry(net::later(now, reply.is_trial ? net::nanoseconds(0) : vote_write_time_));
     }
     count_votes(now);
 }
@@ -106,11 +107,12 @@ bool consensus::can_lead() const noexcept {
     // A voter whose removal is not committed may be the only one with a complete log.
     const bool is_voter =
         log_.members().is_voter(self()) || log_.members_at(log_.committed()).is_voter(self());
-    return is_voter && !leading_ && !is_unfit_;
+    return is_voter && !leading_;
 }
 
 void consensus::campaign(net::monotonic_time now) {
-    if (can_lead()) {
+    // An unfit member may be the only one with a complete log. It then leads until another member has that log.
+    if (can_lead() && (!is_unfit_ || timer_.silence(now) >= 10 * options_.election_timeout)) {
         start_trial(now);
     }
     check();

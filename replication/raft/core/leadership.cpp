@@ -219,6 +219,8 @@ bool leadership::flush(net::monotonic_time now) {
     std::uint64_t round = 0;
     if (is_beat || rounds_.needs_round()) {
         round = rounds_.begin(now);
+    }
+    if (is_beat) {
         heartbeat_due_ = net::later(now, options_.heartbeat_interval);
     }
     for (replica_progress& each : peers_) {

@@ -218,7 +218,6 @@ void group_lab::deliver(const pending_snapshot& arrived) {
         to.saved_state_hash = to.state = arrived.state;
         to.applied = index;
     }
-    to.core->set_unfit(false);
     to.core->installed(to.now, arrived.from, arrived.task.session, arrived.point);
 }
 

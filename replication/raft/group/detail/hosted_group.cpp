@@ -24,6 +24,7 @@ void hosted_group::start(group_host& host, saved_state before) {
     doubt.clear();
     skipped_.clear();
     history_.clear();
+    was_member_ = false;
     core_.emplace(with_.self, std::move(before), options_, with_.loop.random(), started_at_);
     logged_until_ = core_->log().last();
     set_restoring(core_->log().snapshot().index != log_index());
@@ -99,6 +100,7 @@ output& hosted_group::tick() {
     }
     core_->tick(now, out_);
     notice_leader();
+    was_member_ = was_member_ || core_->log().members().has(core_->self());
     take_answers();
     apply();
     reads_.applied(applied());

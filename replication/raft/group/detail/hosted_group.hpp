@@ -119,7 +119,7 @@ public:
     /// Returns the position of the state in the log. Precondition: !is_restoring().
     [[nodiscard]] snapshot_point point() const;
 
-    /// While this is set, the state is incomplete: no entry is applied, no read ends, and the member does not campaign.
+    /// While this is set, the state is incomplete: no entry is applied, no read ends, and the member avoids leading.
     void set_restoring(bool is_restoring);
 
     [[nodiscard]] bool is_restoring() const noexcept { return is_restoring_; }
@@ -190,6 +190,8 @@ private:
     output out_;
     /// The term of the last leader that this member has known.
     term led_term_;
+    /// True once a configuration has contained this member.
+    bool was_member_ = false;
     member_id leader_seen_;
     /// When leader_seen_ last changed.
     net::monotonic_time leader_seen_at_;

@@ -67,8 +67,7 @@ net::task<> hosted_group::until_applied(log_index index) {
         if (!failure_.empty()) {
             throw_unavailable("waiting for entry " + std::to_string(index.value) + " of", failure_);
         }
-        if (is_running() && !core_->leader() && !core_->log().members().voters.empty() &&
-            !core_->log().members().has(core_->self())) {
+        if (is_running() && was_member_ && !core_->leader() && !core_->log().members().has(core_->self())) {
             throw_unavailable("waiting for entry " + std::to_string(index.value) + " of", diagnose());
         }
         changed_.reset();

@@ -164,6 +164,9 @@ void recover_alone(hosted_group& group) {
                        "this node has just started, and may not be linked to the others yet: try again in a "
                        "few seconds");
     }
+    if (!group.failure().empty()) {
+        refuse_request(group, action, "this node cannot apply commands: " + group.failure());
+    }
     const service_context& with = group.context();
     const configuration& members = group.core().log().members();
     // The disk id of this node may differ, since its directory may be a copy.

@@ -166,6 +166,9 @@ net::task<std::unique_ptr<record_source>> snapshot_store::open() {
     if (!group_.failure().empty()) {
         throw_error(errc::unavailable, group_.failure()); // the state may be wrong
     }
+    if (log_ == nullptr && group_.is_restoring()) {
+        throw_error(errc::unavailable, "the state is still being restored");
+    }
     if (log_ == nullptr) {
         co_return std::make_unique<snapshot_encoder>(group_.point(), group_.state().snapshot());
     }
@@ -243,8 +246,8 @@ net::task<> snapshot_store::install(partial_snapshot* arrived, member_id from, s
     if (!is_needed()) {
         co_return; // a snapshot file that is ahead of the state does no harm
     }
-    core.installed(group_.context().loop.now(), from, session, point);
     group_.set_restoring(true);
+    core.installed(group_.context().loop.now(), from, session, point);
     ++group_.counters.snapshots_installed;
     if (log_ != nullptr) {
         log_->append_checkpoint(group_.id());
