@@ -30,7 +30,7 @@ void raft_clients::note_applied(std::uint64_t node, raft::log_index index, std::
     }
 }
 
-net::task<> raft_clients::use(raft::group group, const register_file* state, bool resolves) {
+net::task<> raft_clients::use(raft::group group, const register_file* state) {
     net::loop& here = co_await net::this_loop();
     while (is_running_) {
         const std::uint64_t luck = here.random() % 8;
@@ -42,7 +42,7 @@ net::task<> raft_clients::use(raft::group group, const register_file* state, boo
         } else {
             const auto what = luck < 6 ? register_command::kind::write : register_command::kind::swap;
             const register_command wanted{what, place, ++last_value_, state->values[place]};
-            co_await write(group, wanted, resolves);
+            co_await write(group, wanted);
         }
         co_await net::sleep_for(1ns + 1us * (here.random() % 40'000));
     }
@@ -61,32 +61,51 @@ net::task<> raft_clients::read(raft::group group, const register_file* state, st
     }
 }
 
-net::task<> raft_clients::write(raft::group group, register_command wanted, bool resolves) {
+net::task<> raft_clients::write(raft::group group, register_command wanted) {
     const bool is_swap = wanted.what == register_command::kind::swap;
     std::vector<register_operation>& history = histories_[wanted.place];
     const std::size_t at = history.size();
     history.push_back(
         {now(), 0, is_swap ? operation_kind::swap : operation_kind::write, wanted.value, wanted.expected});
-    raft::outcome found = co_await group.propose(wanted.encode(), 1s);
-    if (found.kind == raft::outcome_kind::unknown && resolves) {
-        const raft::operation_id open = found.id;
-        found = co_await group.resolve(open, 1s);
+    // Short timeouts cause many unknown outcomes.
+    const net::nanoseconds timeout = wanted.value % 4 == 0 ? 5ms : 1s;
+    const raft::outcome found = co_await group.propose(wanted.encode(), timeout);
+    const open_write made{found.id, wanted.place, at};
+    if (found.kind == raft::outcome_kind::expired) {
+        blame("the session of a running process has ended");
     }
-    register_operation& done = history[at];
+    record(made, found);
+}
+
+net::task<> raft_clients::resolve(raft::group group) {
+    net::loop& here = co_await net::this_loop();
+    for (;;) {
+        co_await net::sleep_for(1ms + 1us * (here.random() % 100'000));
+        if (!open_.empty() && is_running_) {
+            const open_write next = open_.back();
+            open_.pop_back();
+            const raft::outcome found = co_await group.resolve(next.id, 300ms);
+            record(next, found);
+        }
+    }
+}
+
+void raft_clients::record(const open_write& which, const raft::outcome& found) {
+    register_operation& done = histories_[which.place][which.at];
     if (found.is_committed()) {
         ++operations_;
         const auto before = crdt::decode<std::uint64_t>(found.result);
         done.end = now();
-        done.has_swapped = before == wanted.expected;
-        if (is_swap && !done.has_swapped) {
+        done.has_swapped = before == done.expected;
+        if (done.kind == operation_kind::swap && !done.has_swapped) {
             // A swap that wrote nothing counts as a read of the value that it found.
             done = {done.begin, done.end, operation_kind::read, before};
         }
     } else if (found.kind == raft::outcome_kind::rejected) {
         // A rejected operation never takes effect. If a client reads its value, the check fails.
         done = {done.begin, 0, operation_kind::read, 0};
-    } else if (found.kind == raft::outcome_kind::expired) {
-        blame("the session of a running process has ended");
+    } else if (found.kind == raft::outcome_kind::unknown) {
+        open_.push_back(which);
     }
 }
 

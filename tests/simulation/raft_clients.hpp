@@ -24,7 +24,10 @@ public:
     explicit raft_clients(const net::sim::world& in) noexcept : world_(in) {}
 
     /// Reads, writes and locks at random, until the task is cancelled.
-    [[nodiscard]] net::task<> use(replication::raft::group group, const register_file* state, bool resolves);
+    [[nodiscard]] net::task<> use(replication::raft::group group, const register_file* state);
+
+    /// Settles writes of unknown outcome that any client has made, until the task is cancelled.
+    [[nodiscard]] net::task<> resolve(replication::raft::group group);
 
     [[nodiscard]] net::task<> watch(replication::raft::group group);
 
@@ -40,6 +43,13 @@ public:
     [[nodiscard]] std::string judge() const;
 
 private:
+    struct open_write {
+        replication::raft::operation_id id;
+        std::size_t place;
+        /// The position in the register's history.
+        std::size_t at;
+    };
+
     struct held_lock {
         net::nanoseconds asked;
         net::nanoseconds learned;
@@ -47,8 +57,9 @@ private:
 
     [[nodiscard]] net::task<> read(replication::raft::group group, const register_file* state,
                                    std::size_t place);
-    [[nodiscard]] net::task<> write(replication::raft::group group, register_command wanted, bool resolves);
+    [[nodiscard]] net::task<> write(replication::raft::group group, register_command wanted);
     [[nodiscard]] net::task<> lock(replication::raft::group group);
+    void record(const open_write& which, const replication::raft::outcome& found);
     [[nodiscard]] std::uint64_t now() const noexcept;
     void blame(const std::string& what);
 
@@ -59,6 +70,7 @@ private:
     std::map<replication::raft::log_index, std::uint64_t> executed_;
     /// The clients that got the lock, by the index of their command.
     std::map<replication::raft::log_index, held_lock> locks_;
+    std::vector<open_write> open_;
     std::string wrong_;
     std::uint64_t last_value_ = 0;
     std::uint64_t operations_ = 0;

@@ -157,8 +157,9 @@ net::task<> raft_cluster::serve(net::scope& children, raft_cluster* all, process
     children.spawn(own->peer.run());
     children.spawn(all->administer(own));
     children.spawn(all->make_change(own));
-    children.spawn(all->clients_.use(own->group, &own->state, true));
-    children.spawn(all->clients_.use(own->group, &own->state, false));
+    children.spawn(all->clients_.use(own->group, &own->state));
+    children.spawn(all->clients_.use(own->group, &own->state));
+    children.spawn(all->clients_.resolve(own->group));
     children.spawn(all->clients_.watch(own->group));
     co_await children.join();
 }
