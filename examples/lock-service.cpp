@@ -1,9 +1,10 @@
 // A lock on which three nodes agree. In three terminals:
 //   lock-service 2 bob
 //   lock-service 3 carol
-//   lock-service 1 alice found       # creates the group: only at the first start
-// Each process asks for the lock twice per second, and holds it for three seconds. If you kill one process, the others
-// continue. The fencing number increases with each holder, so a resource can refuse requests of former holders.
+//   lock-service 1 alice found       # creates the group: first start only
+// Each process asks for the lock twice per second. The winner holds it for three seconds. If you kill one process, the
+// others continue. The fencing number increases with each holder, so a resource can refuse requests from former
+// holders.
 #include <phoenix/net/loop.hpp>
 #include <phoenix/net/signals.hpp>
 #include <phoenix/net/sleep.hpp>
@@ -71,7 +72,7 @@ int main(int count, char** arguments) {
     how.peers = {"127.0.0.1:7901", "127.0.0.1:7902", "127.0.0.1:7903"};
     net::loop here;
     lock_state state;
-    raft::raft_service service(here, how.id, {}); // with a directory, the lock would survive a restart of all
+    raft::raft_service service(here, how.id, {}); // with a directory, the lock would survive a full restart
     replication::node self(here, {}, how);
     self.add(service);
     net::task<> client = take_locks(service.open("locks", state), arguments[2], count > 3);

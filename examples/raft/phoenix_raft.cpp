@@ -1,4 +1,4 @@
-// phoenix-raft: shows, recovers, backs up and restores the Raft group of phoenix-peer, by the command PHOENIX.RAFT.
+// phoenix-raft: shows, recovers, backs up and restores the Raft group of phoenix-peer, using the PHOENIX.RAFT command.
 #include <phoenix/config.hpp>
 #include <phoenix/net/connect.hpp>
 #include <phoenix/net/loop.hpp>
@@ -22,17 +22,17 @@ using namespace std::chrono_literals;
 namespace net = phoenix::net;
 
 constexpr const char* usage =
-    R"(phoenix-raft: manages the Raft group that holds phoenix-peer's keys that begin with raft:
+    R"(phoenix-raft: manages the Raft group behind phoenix-peer's "raft:" keys
 
   phoenix-raft status HOST:PORT...     Show the role and the log of each peer
-  phoenix-raft recover HOST:PORT...    Let the best survivor go on alone, after a majority was lost for good.
+  phoenix-raft recover HOST:PORT...    Let the best survivor continue alone if a majority is lost for good.
                                        List all peers. Writes that only the lost peers had are gone
   phoenix-raft backup NAME HOST:PORT   Save the keys as NAME.raft in the peer's --data directory
   phoenix-raft restore NAME HOST:PORT  Found a new group from NAME.raft in the peer's --data directory
   phoenix-raft --help | --version
 
 HOST:PORT is an address at which a peer serves clients (--resp).
-Exit status: 0 after success; 1 if the request was refused, or if `status` has found a problem; 2 after other errors.
+Exit status: 0 on success; 1 if the request was refused or `status` found a problem; 2 on other errors.
 )";
 
 enum exit_code : int { succeeded = 0, refused = 1, failed = 2 };
@@ -40,7 +40,7 @@ enum exit_code : int { succeeded = 0, refused = 1, failed = 2 };
 constexpr std::chrono::seconds status_timeout = 3s;
 constexpr std::chrono::seconds file_timeout = 1h;
 
-/// A node with its data directory. A copy of the directory has another disk id.
+/// A node with its data directory. A copy of the directory has a different disk id.
 struct member {
     std::string node;
     std::string disk;
@@ -48,7 +48,7 @@ struct member {
     friend bool operator==(const member&, const member&) = default;
 };
 
-/// Parses a list of texts such as "node=1 disk=345 priority=0".
+/// Parses a list of strings such as "node=1 disk=345 priority=0".
 std::vector<member> members_of(const reply& list) {
     std::vector<member> all;
     for (const reply& each : list.elements) {
@@ -107,7 +107,7 @@ struct peer {
 struct survey {
     survey(net::loop& here, std::span<const std::string> addresses) {
         for (const std::string& each : addresses) {
-            // A typing error must not look like a lost peer.
+            // A typo must not look like a lost peer.
             (void)net::host_and_port::parse(each);
             try {
                 peers.emplace_back(each, ask(here, each, {"PHOENIX.RAFT", "STATUS"}, status_timeout));
@@ -134,7 +134,7 @@ struct survey {
     }
 
     std::vector<peer> peers;
-    /// One sentence for each address without an answer.
+    /// One message for each address that did not answer.
     std::vector<std::string> silent;
 };
 
@@ -195,7 +195,7 @@ const peer& choose_survivor(const survey& found) {
     }
     if (best == nullptr) {
         throw refusal(
-            "no peer that answers has data of the group. If there is a backup, use `phoenix-raft restore`");
+            "no peer that answers has data for the group. If there is a backup, use `phoenix-raft restore`");
     }
     if (found.has_majority(best->voters) && found.has_majority(best->old_voters)) {
         throw refusal(
@@ -226,7 +226,7 @@ void recover(net::loop& here, const survey& found) {
               << "Next, for each of the other peers, including lost ones that come back:\n"
               << "  1. Stop it, and remove the directory `raft` from its --data directory.\n"
               << "  2. Start it, and send PHOENIX.RAFT ADD with its id to " << best.address << ".\n"
-              << "Never start lost peers with their old directories: they could go on as a second group.\n";
+              << "Never start lost peers with their old directories: they could form a second group.\n";
 }
 
 exit_code run(std::span<const std::string> arguments) {

@@ -23,7 +23,7 @@ constexpr int depth_max = 4;
         "expected the address at which phoenix-peer serves clients (--resp), found another service");
 }
 
-/// Removes one value from the front of `input`. Returns nothing if the value is incomplete.
+/// Removes one value from the front of `input`. Returns nullopt if the value is incomplete.
 [[nodiscard]] std::optional<reply> take_value(std::string_view& input, int depth) {
     if (input.empty()) {
         return std::nullopt;

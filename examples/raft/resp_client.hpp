@@ -29,7 +29,7 @@ public:
     using std::runtime_error::runtime_error;
 };
 
-/// Runs `here` until the reply has arrived. Throws refusal for an error reply or another protocol, and
+/// Runs `here` until the reply has arrived. Throws refusal if the reply is an error or is not RESP, and
 /// std::runtime_error if there is no reply in time. The messages begin with the address.
 reply ask(phoenix::net::loop& here, const std::string& address, const std::vector<std::string>& command,
           std::chrono::seconds timeout);

@@ -22,7 +22,8 @@ struct member {
     member_id id;
     /// Of the voters with a complete log, those with the highest priority are preferred as leaders.
     std::uint32_t priority = 0;
-    /// True for a learner that becomes a voter as soon as it has the log. It then replaces any old voter on its node.
+    /// True for a learner that becomes a voter as soon as it has caught up. It then replaces any old voter on its
+    /// node.
     bool is_joining = false;
 
     friend bool operator==(const member&, const member&) = default;
@@ -61,10 +62,10 @@ struct configuration {
         return is_voter(id) || contains(learners, id);
     }
 
-    /// Returns all members once, sorted by id.
+    /// Returns all members, sorted by id and without duplicates.
     [[nodiscard]] std::vector<member> all() const;
 
-    /// The priority of a member; 0 if there is no such member.
+    /// Returns the priority of a member of `voters`; 0 for any other id.
     [[nodiscard]] std::uint32_t priority_of(const member_id& id) const noexcept;
 
     /// Returns the highest number N such that number_of(id) is at least N for a quorum of the voters.
@@ -80,7 +81,7 @@ struct configuration {
         return reached([&](const member_id& id) { return agrees(id) ? 1U : 0U; }) == 1;
     }
 
-    /// Throws errc::invalid_options with the reason if a group cannot have these members.
+    /// Throws errc::invalid_options with the reason if the configuration is invalid.
     void validate() const;
 
     /// Returns the joint configuration in which a learner becomes a voter. It replaces any other voter on its node.

@@ -93,7 +93,7 @@ void consensus::receive(net::monotonic_time now, const message& from, const read
 }
 
 void consensus::receive(net::monotonic_time /*now*/, const message& /*from*/, const read_reply& reply) {
-    // A reply is ignored if the read was given up meanwhile, for example because the leader changed.
+    // A reply is ignored if the read has been abandoned, for example because the leader changed.
     if (std::erase(forwarded_reads_, reply.id) > 0) {
         out_.out.reads.push_back({reply.id, reply.index, reply.why});
     }
@@ -101,7 +101,7 @@ void consensus::receive(net::monotonic_time /*now*/, const message& /*from*/, co
 
 void consensus::refuse(const message& from, const append_request& request) {
     append_reply reply;
-    // Sessions and rounds are numbered anew in each term, and the sender of an old request may be the leader again.
+    // Session and round numbers restart in each term, and the sender of an old request may be the leader again.
     if (from.term == vote().term) {
         reply.session = request.session;
         reply.round = request.round;
@@ -230,7 +230,7 @@ void consensus::written(net::monotonic_time now, std::uint64_t write) {
     const bool was_voting = !out_.is_durable();
     out_.note_durable(write);
     if (was_voting && out_.is_durable() && !leader_) {
-        // The election only begins now, and the disks of the others are probably as slow as this one.
+        // The vote messages go out only now, and the other members' disks are probably as slow as this one.
         restart_timer(now);
         vote_write_time_ = now - vote_written_at_;
         timer_.extend(vote_write_time_);

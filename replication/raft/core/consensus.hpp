@@ -8,8 +8,8 @@
 //   group.written(now, out.write);                    // once the write is durable
 //
 // It has no socket, clock, disk or random device, so a test can drive it with any schedule. Requests can be
-// made on any member, which forwards them to the leader. A forwarded proposal can get lost with its message, and is
-// not retried; the caller must propose it again.
+// made on any member, which forwards them to the leader. A forwarded proposal is not retried if its message is lost;
+// the caller must propose it again.
 //
 // Sources: D. Ongaro, "Consensus: Bridging Theory and Practice", 2014; H. Howard et al., "Raft Refloated", 2015.
 #pragma once
@@ -30,10 +30,10 @@
 
 namespace phoenix::replication::raft {
 
-/// The data of a member that survived a restart.
+/// A member's persistent state, as loaded after a restart.
 struct saved_state {
     vote_record vote;
-    /// For a new group: index 0 with the first members.
+    /// For a new group: index 0 with the initial members.
     snapshot_point snapshot;
     /// The entries after the snapshot.
     std::vector<entry> entries;
@@ -63,16 +63,16 @@ public:
     /// Replaces voters and learners. Only a refusal is reported, in output::refused. `wanted.old_voters` is ignored.
     void change(net::monotonic_time now, std::uint64_t id, configuration wanted);
 
-    /// Makes the voter on a node the leader. The present leader gives up after two election timeouts.
+    /// Makes the voter on a node the leader. The current leader abandons the transfer after two election timeouts.
     void transfer(net::monotonic_time now, std::uint64_t node);
 
-    /// Hands over to another voter if this member is the leader, because its process is about to end. Call it repeatedly
+    /// Hands leadership to another voter, if this member is the leader, before the process exits. Call it repeatedly
     /// while this member leads.
     void resign(net::monotonic_time now);
 
-    /// Makes this member the only one, and commits its whole log. Only for a group that has lost its majority for good:
-    /// entries that other members had committed may be missing. `founding` makes it a new group, so that a former member
-    /// which returns cannot disturb it.
+    /// Makes this member the only one, and commits its whole log. Only for a group that has lost its majority for
+    /// good: entries that other members had committed may be missing. `founding` makes it a new group, so that a
+    /// former member which returns cannot disturb it.
     void recover(net::monotonic_time now, std::uint64_t founding);
 
     /// Starts an election now.
@@ -84,22 +84,20 @@ public:
     /// Reports that this member has saved a snapshot at `point`. Removes entries that are no longer needed.
     void compact(net::monotonic_time now, snapshot_point point);
 
-    /// An unfit member campaigns only if no other member has been elected for a long time, and hands over as soon as it can.
-    /// Set this while its state is incomplete, or
-    /// cannot be changed.
+    /// An unfit member campaigns only after a long time without a leader, and hands over as soon as it can. Set this
+    /// while the state is incomplete or entries cannot be applied.
     void set_unfit(bool is_unfit) noexcept { is_unfit_ = is_unfit; }
 
-    /// Reports that a snapshot from the leader `from` is durable here. `session` is that of its
-    /// snapshot_task.
+    /// Reports that a snapshot from the leader `from` is durable here. `session` comes from the snapshot_task.
     void installed(net::monotonic_time now, const member_id& from, std::uint64_t session,
                    snapshot_point point);
 
-    /// True if a member still waits for this snapshot.
+    /// True if a member is still waiting for this snapshot.
     [[nodiscard]] bool needs_snapshot(const snapshot_task& task) const noexcept {
         return leading_ && leading_->needs_snapshot(task);
     }
 
-    /// Reports that the transfer of a snapshot to a member has ended, with or without success.
+    /// Reports that the transfer of a snapshot to a member has ended, successfully or not.
     void snapshot_ended(const snapshot_task& task) noexcept;
 
     /// Reports that the connection to a member was lost.
@@ -107,7 +105,7 @@ public:
 
     // --- Output.
 
-    /// Handles timeouts, and replaces `out` by the work that is due.
+    /// Handles timeouts, and replaces `out` with the work that is due.
     void tick(net::monotonic_time now, output& out);
 
     /// The time of the next timeout.
@@ -121,7 +119,7 @@ public:
 
     [[nodiscard]] const vote_record& vote() const noexcept { return out_.vote(); }
 
-    /// The leader of the present term, if this member knows it.
+    /// The leader of the current term, if this member knows it.
     [[nodiscard]] const member_id& leader() const noexcept { return leader_; }
 
     [[nodiscard]] const entry_log& log() const noexcept { return log_; }
@@ -160,7 +158,7 @@ private:
     void start_trial(net::monotonic_time now);
     void start_election(net::monotonic_time now, bool is_transfer);
     void ask_for_votes(net::monotonic_time now, term wanted, bool is_transfer);
-    /// Gives up this member's trial if that of a better rival runs at the same time, so that they do not split the votes.
+    /// Abandons this member's trial (pre-vote) in favour of a better rival's concurrent one, to avoid a split vote.
     void yield_to(net::monotonic_time now, const member_id& rival, const vote_request& request);
     void count_votes(net::monotonic_time now);
     void lead(net::monotonic_time now);
@@ -187,13 +185,13 @@ private:
     std::vector<received_vote> votes_;
     /// The last term in which this member has given up a trial in favour of another member.
     std::optional<term> yielded_in_;
-    /// When the vote that is not durable yet was handed out to be written.
+    /// The time at which the latest vote was handed out to be written.
     net::monotonic_time vote_written_at_;
     /// How long the last vote took to become durable.
     net::nanoseconds vote_write_time_{0};
     /// The reason for the next election that this member starts.
     election_cause cause_ = election_cause::no_leader_known;
-    /// True if the leader has announced that it sends no heartbeats for now.
+    /// True if the leader has announced that it is pausing its heartbeats.
     bool is_quiet_ = false;
     bool is_unfit_ = false;
     /// Reads that were forwarded to leader_.

@@ -11,7 +11,7 @@ enum class election_cause : std::uint8_t {
     no_leader_known = 0, ///< the candidate has not heard of any leader since it started
     leader_silent = 1,
     connection_lost = 2,
-    quorum_lost = 3, ///< the candidate was the leader before, and too few members answered
+    quorum_lost = 3, ///< the candidate was the leader until too few members answered
     requested = 4,
     leader_stopping = 5,
     disk_stalled = 6,

@@ -1,4 +1,4 @@
-// The time at which a member that hears no leader starts an election.
+// The time at which a member that has not heard from a leader starts an election.
 #pragma once
 
 #include <phoenix/net/time.hpp>
@@ -25,7 +25,7 @@ public:
     /// The time since a leader was last heard, or since the start.
     [[nodiscard]] net::nanoseconds silence(net::monotonic_time now) const noexcept { return now - heard_at_; }
 
-    /// Sets due() to a random time between one and one and a half timeouts from now, or a quarter of a timeout later if `is_patient`.
+    /// Sets due() to a random time 1 to 1.5 timeouts from now. `is_patient` adds a quarter of a timeout.
     void restart(net::monotonic_time now, bool is_patient) noexcept {
         due_ = draw(now, is_patient ? timeout_ + timeout_ / 4 : timeout_, timeout_ / 2);
     }
@@ -35,7 +35,7 @@ public:
         due_ = std::min(due_, draw(now, timeout_ / 8, timeout_ / 8 * 3));
     }
 
-    /// Allows for members whose disks need this long to store a vote.
+    /// Postpones due() to allow for disks that take `write_time` to store a vote.
     void extend(net::nanoseconds write_time) noexcept {
         due_ = net::later(due_, std::min(write_time, 10 * timeout_));
     }

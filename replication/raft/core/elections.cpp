@@ -12,8 +12,8 @@ bool consensus::is_bound(net::monotonic_time now) const noexcept {
 }
 
 void consensus::receive(net::monotonic_time now, const message& from, const vote_request& request) {
-    // A former member may not know that it was removed, and ask for votes for ever. Its requests must not wake the
-    // group.
+    // A former member may not know that it was removed, and may keep asking for votes forever. Its requests must not
+    // wake the group.
     const bool is_member = log_.members().has(from.from);
     if (leading_ && is_member) {
         leading_->wake(now); // tells the candidate that there is a leader

@@ -1,4 +1,4 @@
-// An entry of the log: a command for the state machine, or data of the group itself.
+// An entry of the log: a command for the state machine, or the group's own metadata.
 #pragma once
 
 #include <phoenix/replication/raft/core/ids.hpp>
@@ -41,23 +41,23 @@ private:
     std::span<const std::byte> bytes_;
 };
 
-/// Kinds from first_group_kind on mean nothing to the consensus algorithm.
+/// Kinds from first_group_kind upwards are opaque to the consensus algorithm.
 enum class entry_kind : std::uint8_t {
     no_op = 0,         ///< begins a term. Its data is the election_cause, and the leader's node
-    configuration = 1, ///< the members of the group, active from the moment when the entry is appended
+    configuration = 1, ///< the members of the group, effective as soon as the entry is appended
 };
 
 inline constexpr entry_kind first_group_kind{16};
 
 struct entry {
     raft::term term;
-    /// The group's time when the entry was appended: a clock that runs while there is a leader, and never goes back. Each
-    /// leader continues from the last entry in its log.
+    /// The group's time when the entry was appended: a clock that runs while there is a leader, and never goes back.
+    /// Each leader continues from the last entry in its log.
     std::chrono::microseconds time{0};
     entry_kind kind = entry_kind::no_op;
     shared_bytes data;
 
-    /// Size that counts for limits, in bytes. It includes an allowance for the entry itself.
+    /// The size that counts towards limits, in bytes. It includes an allowance for the entry itself.
     [[nodiscard]] std::size_t cost() const noexcept { return sizeof(entry) + data.size(); }
 };
 

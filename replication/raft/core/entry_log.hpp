@@ -1,12 +1,13 @@
 // The log of a group: all entries since its last snapshot, in memory.
 //
 //   entry_log log(snapshot_point, entries);
-//   const log_index added = log.append({term, entry_kind::command, data});
+//   const log_index added = log.append({term, time, kind, data});
 //   const index_range fresh = log.take_unwritten(write);      // write these to the disk, then
 //   log.note_durable(write);
 //
-// Each entry passes four stages: it is appended, handed out to be written, durable, and handed out to be applied. Only
-// entries that are committed and durable here are applied. So a restart never finds a state ahead of the log.
+// Each entry passes through four stages: it is appended, handed out to be written, durable, and handed out to be
+// applied. Only entries that are committed and durable here are applied, so the state is never ahead of the log after
+// a restart.
 #pragma once
 
 #include <phoenix/replication/raft/core/configuration.hpp>
@@ -21,7 +22,7 @@
 
 namespace phoenix::replication::raft {
 
-/// A position up to which the state machine's state is saved. Index 0 is the empty state of a new group.
+/// The position in the log up to which a snapshot covers the state. Index 0 is the empty state of a new group.
 struct snapshot_point {
     log_index index;
     /// The term of the entry at `index`.
@@ -65,14 +66,14 @@ public:
         return entries_[index.value - base_.value - 1];
     }
 
-    /// Returns the term of the entry at `index`; nothing if the log does not know it.
+    /// Returns the term of the entry at `index`; nullopt if the log does not know it.
     [[nodiscard]] std::optional<term> term_at(log_index index) const noexcept;
 
     /// Returns the last index <= `from` whose term is at most `limit`. The result may be before base().
     [[nodiscard]] log_index last_within(log_index from, term limit) const noexcept;
 
-    /// `its_last` is the last entry of another log. Returns true if that log has all entries of this log that may be
-    /// committed.
+    /// Returns true if a log that ends with the given entry is at least as up to date as this one. It then has every
+    /// entry of this log that may be committed.
     [[nodiscard]] bool is_covered_by(log_index its_last, term its_last_term) const noexcept {
         return its_last_term != last_term() ? its_last_term > last_term() : its_last >= last();
     }
@@ -96,7 +97,7 @@ public:
 
     [[nodiscard]] bool has_unwritten() const noexcept { return written_ < last(); }
 
-    /// Returns the entries that were appended since the last call. `write` is a number of your choice, higher than any
+    /// Returns the entries that were appended since the last call. `write` is any number higher than those passed
     /// before. If the range begins at or before an entry that was returned earlier, it replaces that entry and all
     /// later ones.
     [[nodiscard]] index_range take_unwritten(std::uint64_t write);
@@ -107,21 +108,21 @@ public:
     /// Commits the entries up to `index`, which is at most last(). The commit index never moves back.
     void commit(log_index index);
 
-    /// Returns the next entries to apply, of about `bytes_max` bytes, at least one if there is any.
+    /// Returns the next entries to apply: about `bytes_max` bytes, but at least one entry if any is ready.
     [[nodiscard]] index_range take_applicable(std::size_t bytes_max) noexcept;
 
     // --- Snapshots.
 
     [[nodiscard]] const snapshot_point& snapshot() const noexcept { return snapshot_; }
 
-    /// Returns the point of a snapshot that contains the entries up to `index`. Precondition: snapshot().index < index <=
-    /// applied().
+    /// Returns the point of a snapshot that contains the entries up to `index`. Precondition: snapshot().index < index
+    /// <= applied().
     [[nodiscard]] snapshot_point point_at(log_index index) const;
 
     /// Records that a snapshot at `point` was saved here, and removes entries up to min(point.index, keep_after).
     void compact(snapshot_point point, log_index keep_after);
 
-    /// Continues from a snapshot of another member. Entries after it are kept if the log contains its last entry, and
+    /// Continues from another member's snapshot. Entries after it are kept if the log contains its last entry, and
     /// removed otherwise.
     void install(snapshot_point point);
 
@@ -133,11 +134,11 @@ public:
     /// The index of the latest configuration.
     [[nodiscard]] log_index members_since() const noexcept { return configurations_.back().index; }
 
-    /// True if the group was recovered after the snapshot. The entries before the recovery belong to another group, and must
-    /// not be sent to new members.
+    /// True if the group was recovered after the snapshot. The entries before the recovery belong to another group,
+    /// and must not be sent to new members.
     [[nodiscard]] bool spans_recovery() const noexcept;
 
-    /// Returns the members at an index that is at least that of snapshot().
+    /// Returns the members at `index`. Precondition: index >= snapshot().index.
     [[nodiscard]] const configuration& members_at(log_index index) const noexcept;
 
 private:

@@ -1,4 +1,4 @@
-// The numbers of Raft: terms, positions in the log, and the members of a group.
+// The identifiers of Raft: terms, log indexes and member ids.
 #pragma once
 
 #include <compare>
@@ -6,7 +6,7 @@
 
 namespace phoenix::replication::raft {
 
-/// A term: a period with at most one leader. Terms are numbered from 1 on; 0 means "before the first election".
+/// A term: a period with at most one leader. Terms are numbered from 1; 0 means "before the first election".
 struct term {
     constexpr term() noexcept = default;
 
@@ -36,7 +36,7 @@ struct log_index {
 };
 
 /// A member of a group: a node with the data directory that it uses. A node whose directory was emptied or copied has
-/// a new disk id, and is therefore a new member. As the old member, it could vote twice in the same term.
+/// a new disk id, and is therefore a new member. Under its old identity, it could vote twice in the same term.
 struct member_id {
     constexpr member_id() noexcept = default;
 

@@ -227,7 +227,7 @@ bool leadership::flush(net::monotonic_time now) {
         if (is_beat) {
             each.retry();
         }
-        // The reply to a probe waits for the member's disk, but that to a heartbeat does not.
+        // The reply to a probe waits for the member's disk; the reply to a heartbeat does not.
         const bool is_enough = send_entries(each, round, now) &&
                                (each.state() != replication_state::probing || !is_beat || now == began_);
         if (!is_enough && (round != 0 || each.is_behind(log_.committed()))) {

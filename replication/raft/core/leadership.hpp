@@ -1,7 +1,7 @@
 // The work of a leader: replicates its log, commits entries, and confirms reads.
 //
-// One instance exists for each term that a member leads. Its functions only record new work, and flush() sends
-// it. So all proposals of one turn travel in one message to each follower.
+// One instance exists for each term that a member leads. New entries are only recorded until flush() sends them, so
+// all proposals of one turn travel in one message to each follower.
 #pragma once
 
 #include <phoenix/net/time.hpp>
@@ -31,9 +31,10 @@ public:
     void propose(net::monotonic_time now, const member_id& from, const proposal& offered);
     void read(net::monotonic_time now, const member_id& from, std::uint64_t id);
     void change(net::monotonic_time now, const member_id& from, const change_request& request);
-    /// Hands over to the voter on a node. Does nothing while another transfer runs.
+    /// Hands over to the voter on a node. Does nothing while another transfer is in progress.
     void transfer(net::monotonic_time now, std::uint64_t node, election_cause cause);
-    /// Hands over to the voter with the longest log, if any voter has answered recently. Otherwise, call it again later.
+    /// Hands over to the voter with the longest log, among those that have answered recently. If there is none, does
+    /// nothing; call it again later.
     void resign(net::monotonic_time now, election_cause cause);
 
     // --- Events.
@@ -67,7 +68,8 @@ public:
         return time_before_ + std::chrono::duration_cast<std::chrono::microseconds>(now - began_);
     }
 
-    /// The entry after which followers still need the log: those that answer, and those that receive a snapshot.
+    /// Returns the index after which followers still need the log. Counts only followers that are answering or
+    /// receiving a snapshot.
     [[nodiscard]] log_index needed_from(net::monotonic_time now) const noexcept;
 
 private:
@@ -83,22 +85,22 @@ private:
     void answer(const read_rounds::read& asked, log_index index, refusal why);
     void append(entry_kind kind, shared_bytes data, net::monotonic_time now);
     void append(const configuration& members, net::monotonic_time now);
-    /// Adds a replica_progress for each new member, which first gets the entry `next`.
+    /// Adds a replica_progress for each new member, starting replication at the entry `next`.
     void add_peers(log_index next);
     /// Stops replicating to former members, once they know of their removal or no longer answer.
     void drop_former_peers(net::monotonic_time now);
     [[nodiscard]] std::optional<refusal> check_change(net::monotonic_time now, log_index base,
                                                       const configuration& wanted) const;
-    /// True if the member takes new entries, and has answered recently.
+    /// True if the member is accepting new entries, and has answered recently.
     [[nodiscard]] bool is_responsive(const replica_progress& peer, net::monotonic_time now) const noexcept;
     /// Returns the responsive voter with the longest log that can lead; null if there is none.
     [[nodiscard]] const replica_progress* successor(net::monotonic_time now) const noexcept;
     /// Commits the entries that a quorum has.
     void update_commit(net::monotonic_time now);
-    /// Ends a joint configuration once it is committed. Turns waiting learners into voters once they have the log.
+    /// Ends a joint configuration once it is committed. Turns waiting learners into voters once they have caught up.
     void advance_members(net::monotonic_time now);
     [[nodiscard]] bool is_ready_to_read() const noexcept;
-    /// Renews the lease, and answers reads, if a quorum has answered further rounds.
+    /// Renews the lease, and answers reads, if a quorum has answered newer rounds.
     void confirm_reads();
     void advance_transfer(net::monotonic_time now);
     /// Hands over if this member's disk does not respond, or if a member with a higher priority is ready.
@@ -116,9 +118,9 @@ private:
     const raft_options& options_;
     outbox& out_;
     const net::monotonic_time began_;
-    /// entry::time of the last entry of former terms.
+    /// entry::time of the last entry from earlier terms.
     const std::chrono::microseconds time_before_;
-    /// The index of the no-op that began the term. Reads and changes of members wait until it is committed.
+    /// The index of the no-op that began the term. Reads and membership changes wait until it is committed.
     const log_index first_;
 
     std::vector<replica_progress> peers_;
@@ -129,7 +131,7 @@ private:
     net::monotonic_time awake_since_;
     /// No transfer to a member with a higher priority begins before this time.
     net::monotonic_time preference_due_;
-    /// When the oldest entry that is not durable here was appended.
+    /// The time since which entries have been waiting for this member's disk without any progress.
     net::monotonic_time unwritten_since_ = net::no_deadline;
     std::optional<handover> transfer_;
     bool is_quiet_ = false;

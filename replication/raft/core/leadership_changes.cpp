@@ -136,7 +136,8 @@ void leadership::check_own_fitness(net::monotonic_time now) {
         if (log_.members().priority_of(each.id) > own && is_responsive(each, now) && !each.is_unfit &&
             each.matched() >= log_.committed()) {
             transfer(now, each.id.node, election_cause::priority);
-            // Proposals are refused during an attempt, so a preferred member that keeps failing must be tried rarely.
+            // Proposals are refused during an attempt, so a preferred member that keeps failing is retried only
+            // rarely.
             preference_due_ = net::later(now, 50 * options_.election_timeout);
         }
     }

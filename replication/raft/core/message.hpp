@@ -21,8 +21,8 @@ struct vote_request {
     /// The end of the candidate's log.
     log_index last;
     raft::term last_term;
-    /// Only asks whether the receiver would vote. So a node that was cut off does not disturb the others with its
-    /// higher term when it returns.
+    /// True for a trial (pre-vote), which only asks whether the receiver would vote. This keeps a node that was cut
+    /// off from disrupting the others with a higher term when it returns.
     bool is_trial = false;
     /// The leader has asked for this election, so its lease does not count.
     bool is_transfer = false;
@@ -37,7 +37,7 @@ struct vote_reply {
 struct append_request {
     /// The number of the leader's replication session with this follower. Replies from earlier sessions are ignored.
     std::uint64_t session = 0;
-    /// The leader's counter of heartbeats and reads; 0 if no reply is needed.
+    /// The leader's counter of heartbeats and reads; 0 if no reply is needed, except to acknowledge entries.
     std::uint64_t round = 0;
     /// The entry before `entries`.
     log_index previous;
@@ -82,7 +82,7 @@ struct change_request {
     shared_bytes wanted;
 };
 
-/// Asks the leader to append an entry, or to confirm a read. `id` is chosen by the sender.
+/// Asks the leader to append an entry. `id` is chosen by the sender.
 struct proposal {
     std::uint64_t id = 0;
     entry_kind kind = first_group_kind;
@@ -95,9 +95,9 @@ enum class refusal : std::uint8_t {
     no_leader = 1,   ///< no leader is known at the moment
     leader_changed,  ///< the leader changed before it answered; a proposal may still be committed
     transferring,    ///< the leader is handing over to another member
-    too_much,        ///< too many bytes wait to be committed
-    change_pending,  ///< another change of members is not complete, or the leader is too new for one
-    invalid_members, ///< the group cannot have these members
+    too_much,        ///< too many bytes are waiting to be committed
+    change_pending,  ///< another membership change is in progress, or the leader is too new for one
+    invalid_members, ///< the requested configuration is invalid
     no_new_quorum,   ///< too few of the new voters answer, so the change would stop the group
 };
 
@@ -122,7 +122,8 @@ struct read_reply {
 struct message {
     member_id from;
     member_id to;
-    /// The sender's term. In a trial vote_request, and in a reply that grants it, the term that would begin.
+    /// The sender's term. In a trial vote_request, and in a reply that grants it, the term that the election would
+    /// start.
     raft::term term;
     std::variant<append_request, append_reply, vote_request, vote_reply, campaign_request, proposal,
                  proposal_refused, read_request, read_reply, transfer_request, change_request>

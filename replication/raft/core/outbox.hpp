@@ -1,4 +1,4 @@
-// Sends the messages of one member, each as soon as everything that it promises is durable.
+// The outgoing messages of one member. Each is held back until everything that it promises is durable.
 #pragma once
 
 #include <phoenix/config.hpp>
@@ -28,7 +28,7 @@ public:
 
     [[nodiscard]] bool has_unwritten() const noexcept { return vote_ != written_; }
 
-    /// Records that the present vote is part of the write with this number.
+    /// Records that the current vote is part of the write with this number.
     void note_written(std::uint64_t write) {
         written_ = vote_;
         writes_.emplace_back(write, vote_);
@@ -41,7 +41,7 @@ public:
         }
     }
 
-    /// Sends a message in the present term. `waits` is true if it depends on entries that are not durable yet.
+    /// Sends a message in the current term. `waits` is true if it depends on entries that are not durable yet.
     void send(const member_id& to, decltype(message::body) body, bool waits = false) {
         send_in(vote_.term, to, std::move(body), waits);
     }

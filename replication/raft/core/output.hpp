@@ -53,7 +53,8 @@ struct output {
 
     /// Members that need the latest snapshot. Send it, and have the receiver call consensus::installed().
     std::vector<snapshot_task> snapshots;
-    /// Members that lack entries which they had reported as durable. They no longer count, and must be replaced.
+    /// Members that have lost entries they had reported as durable. They no longer count towards a quorum, and must be
+    /// replaced.
     std::vector<member_id> unreliable;
 
     void clear() noexcept {

@@ -29,7 +29,7 @@ public:
 
     [[nodiscard]] bool has_reads() const noexcept { return !reads_.empty(); }
 
-    /// True if a read waits for a round that has not begun.
+    /// True if a read is waiting for a round that has not begun.
     [[nodiscard]] bool needs_round() const noexcept { return has_reads() && reads_.back().round > latest_; }
 
     /// True if no other member can be the leader at this time.

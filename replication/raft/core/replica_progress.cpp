@@ -45,7 +45,8 @@ void replica_progress::sent(log_index last, std::size_t bytes) {
 }
 
 void replica_progress::acknowledged(log_index index) {
-    // Replies to heartbeats may name an earlier index: they say nothing about the entries or the snapshot on their way.
+    // Replies to heartbeats may name an earlier index: they say nothing about the entries or the snapshot on their
+    // way.
     const bool has_arrived = index.next() >= next_;
     matched_ = std::max(matched_, index);
     next_ = std::max(next_, matched_.next());

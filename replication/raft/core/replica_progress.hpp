@@ -18,7 +18,7 @@ enum class replication_state : std::uint8_t {
     probing,     ///< searches for the last common entry, one message at a time
     replicating, ///< sends new entries without waiting for replies
     restoring,   ///< waits until the member has installed a snapshot
-    unreliable,  ///< the member has lost durable entries, and gets nothing more
+    unreliable,  ///< the member has lost durable entries, and is sent nothing more
 };
 
 [[nodiscard]] std::string_view to_text(replication_state state) noexcept;
@@ -52,14 +52,14 @@ public:
     /// Records that entries up to `last` were sent.
     void sent(log_index last, std::size_t bytes);
 
-    /// Allows the next probe even if the last one has no answer.
+    /// Allows the next probe even if the last one is unanswered.
     void retry() noexcept { is_waiting_ = false; }
 
     /// Records that the member has all entries up to `index`.
     void acknowledged(log_index index);
 
-    /// Records that the member lacks the entry before `next`. Continues at `common` + 1, or at matched() + 1 if that is
-    /// later.
+    /// Records that the member lacks the entry before next(). Continues at `common` + 1, or at matched() + 1 if that
+    /// is later.
     void refused(log_index common);
 
     void wait_for_snapshot(log_index index);
@@ -71,8 +71,8 @@ public:
     /// Begins a new session, since messages may have been lost.
     void reconnect() noexcept;
 
-    /// Records that the member refuses entries that it has acknowledged. Returns true from the second time in a row on,
-    /// since a single refusal may be older than the acknowledgement.
+    /// Records that the member refuses entries that it has acknowledged. Returns true only if this happens at least
+    /// twice in a row, since a single refusal may be older than the acknowledgement.
     [[nodiscard]] bool doubt() noexcept;
 
     void distrust() noexcept;
@@ -80,7 +80,7 @@ public:
     member_id id;
     /// The last round that the member has answered.
     std::uint64_t answered_round = 0;
-    /// The highest commit index that the member was told.
+    /// The highest commit index that was sent to the member.
     log_index told_commit;
     /// The time of the last reply in this term.
     std::optional<net::monotonic_time> heard_at;
@@ -101,7 +101,7 @@ private:
     /// matched_ < next_
     log_index matched_;
     log_index next_;
-    /// True while a probe has no answer.
+    /// True while a probe is unanswered.
     bool is_waiting_ = false;
     unsigned doubts_ = 0;
     std::deque<flight> in_flight_;

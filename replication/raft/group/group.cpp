@@ -12,7 +12,7 @@ namespace phoenix::replication::raft {
 
 namespace {
 
-// The tasks of a group take the hosted_group as an argument, so that they do not depend on the life of the handle.
+// The tasks of a group take the hosted_group as an argument, so that they do not depend on the lifetime of the handle.
 
 [[nodiscard]] net::task<outcome> propose_at_leader(hosted_group* to, std::vector<std::byte> command,
                                                    net::nanoseconds timeout) {

@@ -3,10 +3,10 @@
 //   const raft::outcome sold = co_await stock.propose(encode(order));
 //   if (!sold.is_committed()) { ... sold.kind, sold.reason ... }
 //
-//   co_await stock.catch_up();          // then read the state machine, before the next co_await: nothing is stale
+//   co_await stock.catch_up();          // then read the state machine before the next co_await: it is up to date
 //
-// All functions work on every member. Requests are passed to the leader, and to the next one if it fails. They can be
-// cancelled. If a majority does not answer, they end within two election timeouts, and name the missing nodes.
+// All functions work on every member. Requests are forwarded to the leader, or to its successor if it fails. Requests
+// can be cancelled. If a majority does not answer, they end within two election timeouts, and name the missing nodes.
 //
 // A group is a handle that can be copied. Use it only on the loop's thread, and only while its raft_service exists.
 #pragma once
@@ -36,7 +36,7 @@ inline constexpr std::size_t command_bytes_max = 512UL * 1024;
 
 enum class member_kind : std::uint8_t {
     voter,
-    learner, ///< has the state and serves clients, but neither votes nor counts for a majority
+    learner, ///< has the state and serves clients, but neither votes nor counts towards a majority
 };
 
 class group {
@@ -45,13 +45,13 @@ public:
 
     // --- Writing.
 
-    /// Proposes a command, and waits until this node has applied it. It is applied at most once, even if the leader fails
-    /// meanwhile. A cancelled command may still be applied.
+    /// Proposes a command, and waits until this node has applied it. It is applied at most once, even if the leader
+    /// fails meanwhile. A cancelled command may still be applied.
     [[nodiscard]] net::task<outcome> propose(std::vector<std::byte> command,
                                              net::nanoseconds timeout = default_timeout);
 
-    /// Like propose(), but rejects the command if another node leads the group. outcome::leader then names that node, so
-    /// that the client can send its commands there.
+    /// Like propose(), but rejects the command if another node leads the group. outcome::leader then names that node,
+    /// so that the client can send its commands there.
     [[nodiscard]] net::task<outcome> propose_if_leading(std::vector<std::byte> command,
                                                         net::nanoseconds timeout = default_timeout);
 
@@ -59,15 +59,15 @@ public:
     /// applied or never will be. The outcome is `unknown` only if the group does not answer in time.
     [[nodiscard]] net::task<outcome> resolve(operation_id which, net::nanoseconds timeout = default_timeout);
 
-    // --- Reading. The state machine is incomplete while a snapshot is restored, so read it only right after one of the
-    // next two calls, or after a committed proposal.
+    // --- Reading. The state machine is incomplete while a snapshot is being restored, so read it only right after one
+    // of the next two calls, or after a committed proposal.
 
     /// Prepares a linearizable read: waits until this node's state contains everything that was committed on any node
     /// before the call. Throws errc::unavailable with the reason.
     [[nodiscard]] net::task<> catch_up(net::nanoseconds timeout = default_timeout);
 
-    /// Prepares a read that needs no other node, and may be stale by any amount. Waits only while this node starts or
-    /// restores a snapshot. Throws errc::unavailable with the reason.
+    /// Prepares a read that needs no other node, and may be stale by any amount. Waits only while this node is
+    /// starting or restoring a snapshot. Throws errc::unavailable with the reason.
     [[nodiscard]] net::task<> allow_stale_read(net::nanoseconds timeout = default_timeout);
 
     /// The index of the last entry in this node's state.
@@ -76,18 +76,18 @@ public:
     /// Returns a watch that begins at index `from` of the log. The first index of a group is 1.
     [[nodiscard]] raft::watch watch(log_index from);
 
-    // --- Administration. These functions throw errc::invalid_request if they are refused, and errc::unavailable if they
-    // do not complete in time. A change that has timed out may still complete.
+    // --- Administration. These functions throw errc::invalid_request if they are refused, and errc::unavailable if
+    // they do not complete in time. A change that has timed out may still complete.
 
     /// Creates the group, with this node as its only member. Do this once for each group, on one node. Refused if this
     /// node already belongs to the group.
     ///
-    /// With the path of a backup, the group begins with that state, and with higher indexes than before. Then also throws
-    /// errc::unreadable_data and the errors of net::file.
+    /// With the path of a backup, the group starts from that state, and its indexes continue from the backup's. In
+    /// that case, it also throws errc::unreadable_data and the errors of net::file.
     [[nodiscard]] net::task<> found(std::string backup = {});
 
-    /// Adds a node, or changes its kind or priority. A new voter first receives the state as a learner. Of the voters with
-    /// a complete log, one with the highest priority becomes the leader.
+    /// Adds a node, or changes its kind or priority. A new voter first receives the state as a learner. Of the voters
+    /// with a complete log, one with the highest priority becomes the leader.
     [[nodiscard]] net::task<> add_member(std::uint64_t node, member_kind kind = member_kind::voter,
                                          std::uint32_t priority = 0,
                                          net::nanoseconds timeout = default_timeout);
@@ -98,13 +98,13 @@ public:
     /// Makes a voter the leader.
     [[nodiscard]] net::task<> transfer(std::uint64_t node, net::nanoseconds timeout = default_timeout);
 
-    /// Replaces the file `to` by a backup with all commands that were committed before the call. Also throws the errors of
-    /// net::file.
+    /// Replaces the file `to` with a backup of all commands that were committed before the call. Also throws the
+    /// errors of net::file.
     [[nodiscard]] net::task<> backup(std::string to);
 
-    /// Lets this node go on alone after the majority of the voters was lost for good. Commands that only lost members had
-    /// are gone, so do this on the survivor with the highest group_status::last_term and `last`. Refused while a majority
-    /// is linked. Add other nodes afterwards; former members first need empty directories.
+    /// Lets this node continue alone after a majority of the voters has been lost for good. Commands that only lost
+    /// members had are gone, so do this on the survivor with the highest group_status::last_term and `last`. Refused
+    /// while a majority is linked. Add other nodes afterwards; former members first need empty directories.
     void recover();
 
     // --- Inspection.

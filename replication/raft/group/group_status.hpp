@@ -13,16 +13,17 @@
 
 namespace phoenix::replication::raft {
 
-/// Totals of this process.
+/// Totals since this process started.
 struct group_counters {
-    /// Calls of propose() and resolve(), by their outcome. Expired ones count as unknown.
+    /// Calls of propose() and resolve(), by outcome. Expired ones count as unknown. For resolve(), the outcome of the
+    /// fence counts, not the verdict.
     std::uint64_t committed = 0;
     std::uint64_t rejected = 0;
     std::uint64_t unknown = 0;
     /// Calls of catch_up().
     std::uint64_t reads = 0;
     std::uint64_t failed_reads = 0;
-    /// Terms in which this node has known a leader.
+    /// The number of terms in which this node has known a leader.
     std::uint64_t leader_changes = 0;
     std::uint64_t snapshots_saved = 0;
     std::uint64_t snapshots_installed = 0;
@@ -49,7 +50,8 @@ struct group_status {
 
     std::string name;
     member_id self;
-    /// False while the service starts or after it has stopped. The fields from `role` to `followers` are then empty.
+    /// False while the service is starting or after it has stopped. The fields from `role` to `followers` are then
+    /// empty.
     bool is_running = false;
 
     raft::role role = raft::role::follower;
@@ -61,7 +63,7 @@ struct group_status {
     raft::term last_term;
     log_index durable;
     log_index committed;
-    /// 0 while the state is restored from a snapshot.
+    /// 0 while the state is being restored from a snapshot.
     log_index applied;
     log_index snapshot;
     configuration members;

@@ -1,18 +1,18 @@
 // Leases and locks, as a part of your own state machine.
 //
 //   const lease_id mine = leases_.grant(next, 5s);                  // in apply(next)
-//   const auto fence = leases_.acquire(next, mine, "printer");      // nothing if another lease has the key
+//   const auto fence = leases_.acquire(next, mine, "printer");      // nullopt if another lease has the key
 //   leases_.renew(next, mine);                                      // in a later command, within 5 s
 //   void pass_time(microseconds now) override { for (const std::string& key : leases_.expire(now)) { ... } }
 //   std::optional<microseconds> next_deadline() const override { return leases_.next_deadline(); }
 //
-// A lease holds any number of keys, and releases all of them when it ends. It is measured by the group's time, so it
+// A lease holds any number of keys, and releases all of them when it ends. It is measured in the group's time, so it
 // never ends early: a holder may rely on it for its length, counted from when it proposed the grant or the renewal. A
-// change of leader lengthens it by at most an election and one second.
+// change of leader extends it by at most the duration of an election plus one second.
 //
 // A holder can be paused for longer than its lease without noticing. So it should send its fencing number with each
-// request to a shared resource, which refuses numbers below the highest one it has seen. Source: M. Burrows, "The Chubby
-// lock service for loosely-coupled distributed systems", 2006, section 2.4.
+// request to a shared resource, which refuses numbers below the highest one it has seen. Source: M. Burrows, "The
+// Chubby lock service for loosely-coupled distributed systems", 2006, section 2.4.
 #pragma once
 
 #include <phoenix/crdt/core/byte_stream.hpp>
@@ -49,7 +49,7 @@ public:
     bool renew(const command& at, lease_id which);
 
     /// Binds a key to a lease, and returns its fencing number. If the lease has the key already, the number stays the
-    /// same. Returns nothing if the lease has ended, or if another one has the key.
+    /// same. Returns nullopt if the lease has ended, or if another one holds the key.
     std::optional<log_index> acquire(const command& at, lease_id by, std::string_view key);
 
     /// Frees a key. Returns false if this lease does not have it.
@@ -58,10 +58,10 @@ public:
     /// Ends a lease now, and returns the keys that it had.
     std::vector<std::string> revoke(lease_id which);
 
-    /// Ends the leases whose time is over, and returns the keys that they had. Call this from pass_time().
+    /// Ends the expired leases, and returns the keys that they held. Call this from pass_time().
     std::vector<std::string> expire(std::chrono::microseconds now);
 
-    /// Returns nothing if the key is free.
+    /// Returns nullopt if the key is free.
     [[nodiscard]] std::optional<holding> holder(std::string_view key) const;
 
     /// The time at which the next lease ends.
@@ -81,9 +81,9 @@ private:
 
     std::uint64_t last_id_ = 0;
     std::map<lease_id, lease> leases_;
-    /// Has one element for each lease.
+    /// One element for each lease.
     std::set<std::pair<std::chrono::microseconds, lease_id>> ends_;
-    /// Has the keys of all leases.
+    /// The keys of all leases.
     std::map<std::string, holding, std::less<>> holders_;
 };
 

@@ -11,7 +11,7 @@
 
 namespace phoenix::replication::raft {
 
-/// Identifies a proposal. Every node of the group can find out with it whether the proposal was applied.
+/// Identifies a proposal. Any node of the group can use it to find out whether the proposal was applied.
 struct operation_id {
     /// The session of the process that made the proposal.
     std::uint64_t session = 0;
@@ -24,7 +24,7 @@ enum class outcome_kind : std::uint8_t {
     committed, ///< applied exactly once, and durable on a quorum
     rejected,  ///< not applied, and never will be
     unknown,   ///< may have been applied, or may still be: group::resolve() settles it
-    expired,   ///< no longer known, because the session of the proposal has ended
+    expired,   ///< no longer known, for example because the proposal's session has ended
 };
 
 [[nodiscard]] std::string_view to_text(outcome_kind kind) noexcept;

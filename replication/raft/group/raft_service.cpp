@@ -39,7 +39,8 @@ namespace {
         doubt = e.what();
     }
     if (!disk || !doubt.empty()) {
-        // The new id is written before the files are renamed: a node without its old data must not vote as the old member.
+        // The new id is written before the files are renamed: a node without its old data must not vote as the old
+        // member.
         disk = new_disk_id(with->loop);
         co_await write_disk_id(folder, *disk);
     }
@@ -72,7 +73,7 @@ group raft_service::open(const std::string& name, state_machine& machine) {
     auto made = std::make_unique<hosted_group>(*context_, name, machine);
     const auto [place, is_new] = groups_.try_emplace(made->id(), std::move(made));
     if (!is_new) {
-        throw_error(errc::invalid_options, "opening a Raft group: \"" + name + "\" is open already");
+        throw_error(errc::invalid_options, "opening a Raft group: \"" + name + "\" is already open");
     }
     return group(*place->second);
 }

@@ -11,8 +11,8 @@
 // Each node opens the same groups. A new group is founded once, on one node: `co_await stock.found()`. Then the others
 // are added: `co_await stock.add_member(2)`.
 //
-// A member of a group is a node together with its data directory. A node whose directory was emptied or copied joins
-// again as a new member, without anybody's help. Without a directory, that happens at every start.
+// A member of a group is a node together with its data directory. A node whose directory was emptied or copied
+// automatically rejoins as a new member. Without a directory, that happens at every start.
 #pragma once
 
 #include <phoenix/net/loop.hpp>
@@ -40,13 +40,13 @@ public:
     raft_service(net::loop& owner, std::uint64_t node, const service_options& how);
     ~raft_service() override;
 
-    /// Opens a group. Call this before run(). `machine` must outlive the service, and be in the same initial state on all
-    /// nodes. Throws errc::invalid_options if the group is open already.
+    /// Opens a group. Call this before run(). `machine` must outlive the service, and be in the same initial state on
+    /// all nodes. Throws errc::invalid_options if the group is already open.
     [[nodiscard]] group open(const std::string& name, state_machine& machine);
 
-    /// Takes part in the groups until it is cancelled. It then hands over the groups that this node leads, if the node is
-    /// still running. Throws the errors of net::file and errc::storage_in_use. Throws errc::not_durable if the disk fails:
-    /// start the process again.
+    /// Takes part in the groups until it is cancelled. It then hands over the groups that this node leads, if the node
+    /// is still running. Throws the errors of net::file and errc::storage_in_use. Throws errc::not_durable if the disk
+    /// fails; restart the process in that case.
     [[nodiscard]] net::task<> run();
 
     /// True once the data on disk has been loaded.
@@ -60,8 +60,8 @@ private:
     void tick(net::monotonic_time now, protocol_output& out) override;
     [[nodiscard]] net::monotonic_time next_tick() const noexcept override;
 
-    /// Runs the groups under one member id. `doubt` is the reason for dropping the old data, or empty. Returns the reason
-    /// for another such restart, or an empty string.
+    /// Runs the groups under one member id. `doubt` is the reason for dropping the old data, or empty. Returns the
+    /// reason for another such restart, or an empty string.
     [[nodiscard]] net::task<std::string> run_as_member(std::string doubt);
 
     const std::unique_ptr<service_context> context_;

@@ -10,17 +10,18 @@
 namespace phoenix::replication::raft {
 
 struct service_options {
-    /// An existing directory for the data of this node's groups alone. Empty to keep everything in memory.
+    /// An existing directory, used only for the data of this node's groups. Empty to keep everything in memory.
     std::string directory = {};
     raft_options group = {};
     log_options log = {};
 
     /// A group saves a snapshot of its state after this many entries, or after this many bytes of entries. If not all
-    /// members are linked, it waits for 50 % more. To limit the cost of large states, it also waits until the
-    /// entries have a quarter of the size of the last snapshot.
+    /// members are linked, it waits for 50% more. To limit the cost of large states, it also waits until the entries
+    /// add up to a quarter of the size of the last snapshot.
     std::uint64_t snapshot_after_entries = 100'000;
     std::uint64_t snapshot_after_bytes = 64UL * 1024 * 1024;
-    /// Highest speed at which this node writes snapshots to the disk and sends them to other members, for all groups together.
+    /// Maximum rate at which this node writes snapshots to the disk and sends them to other members, for all groups
+    /// together.
     std::uint64_t snapshot_bytes_per_second = 100UL * 1000 * 1000;
 
     /// Throws errc::invalid_options with the name of an invalid field.

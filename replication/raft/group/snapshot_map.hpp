@@ -6,8 +6,8 @@
 //   void restore(crdt::byte_reader&) override { stock_.clear(); }
 //   void restore_part(crdt::byte_reader& in) override { stock_.restore_part(in); }
 //
-// A snapshot walks through the keys in order. Before a value that it has not reached yet is changed, the old value is
-// copied for it. So a snapshot needs memory only for the values that change while it runs.
+// A snapshot walks through the keys in order. If a command changes a value that the snapshot has not reached yet, the
+// old value is copied first. A snapshot therefore needs memory only for the values that change while it runs.
 #pragma once
 
 #include <phoenix/config.hpp>
@@ -52,8 +52,8 @@ public:
         return found != entries_.end() ? &found->second : nullptr;
     }
 
-    /// Returns a value to change, after inserting a default value if the key is missing. Use the reference only within
-    /// the current command.
+    /// Returns a mutable reference to a value. Inserts a default value if the key is missing. Use the reference only
+    /// within the current command.
     template <class Like>
     Value& edit(const Like& key) {
         auto place = entries_.lower_bound(key);
@@ -86,7 +86,7 @@ public:
         entries_.clear();
     }
 
-    /// Returns the present content. The map must outlive the result.
+    /// Returns a snapshot of the current contents. The map must outlive the result.
     [[nodiscard]] std::unique_ptr<snapshot_parts> stream_parts() { return std::make_unique<cursor>(*this); }
 
     /// Adds the entries of the next part, and returns them, so that indexes can be rebuilt. Throws crdt::decode_error.
@@ -142,7 +142,7 @@ private:
         snapshot_map& map_;
         /// The last key that was written or skipped.
         std::optional<Key> passed_;
-        /// The original values of later keys that have changed; nothing for keys that did not exist.
+        /// The original values of later keys that have changed; nullopt for keys that did not exist.
         std::map<Key, std::optional<Value>> before_;
     };
 

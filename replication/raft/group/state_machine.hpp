@@ -6,12 +6,13 @@
 //       void restore(crdt::byte_reader& in) override { ... }
 //   };
 //
-// apply() must depend on nothing but the commands so far. It must not read clocks or random numbers, nor anything else
-// that differs between nodes. command::time may be used instead of a clock. All functions are called on the loop's thread.
+// apply() must depend on nothing but the commands so far. It must not read clocks or random numbers, or anything else
+// that differs between nodes. command::time may be used instead of a clock. All functions are called on the loop's
+// thread.
 //
-// snapshot() writes its output at once. If the state has more than a megabyte or so, keep the bulk of it in a
-// snapshot_map, and override stream_parts() and restore_part(). It is then saved, sent and restored in small parts, and
-// is never held twice in memory.
+// snapshot() writes its output at once. If the state is larger than a megabyte or so, keep the bulk of it in a
+// snapshot_map, and override stream_parts() and restore_part(). It is then saved, sent and restored in small parts,
+// and is never held twice in memory.
 #pragma once
 
 #include <phoenix/crdt/core/byte_stream.hpp>
@@ -43,14 +44,14 @@ public:
     state_machine& operator=(const state_machine&) = delete;
     virtual ~state_machine() = default;
 
-    /// Applies a committed command, and returns its result for the caller of propose(). If this throws, the node applies
-    /// no further commands of the group. So report an invalid command in the result.
+    /// Applies a committed command, and returns its result for the caller of propose(). If this throws, the node
+    /// applies no further commands of the group, so report an invalid command in the result instead.
     [[nodiscard]] virtual std::vector<std::byte> apply(const command& next) = 0;
 
     /// Writes the state, except for the data of stream_parts(). Equal states must write equal bytes.
     virtual void snapshot(crdt::byte_writer& out) const = 0;
 
-    /// Replaces the whole state by the one that snapshot() has written. Calls of restore_part() follow.
+    /// Replaces the whole state with one written by snapshot(). Calls of restore_part() follow.
     virtual void restore(crdt::byte_reader& in) = 0;
 
     // --- For states with leases or other deadlines.
@@ -58,17 +59,17 @@ public:
     /// Advances the state to the group's time. Called before each command, and when next_deadline() has passed.
     virtual void pass_time(std::chrono::microseconds /*now*/) {}
 
-    /// Returns the earliest time at which something in the state ends. While there is one, the leader commits the time at
-    /// least once per second, so that a new leader continues from nearly the same time.
+    /// Returns the earliest time at which something in the state expires. While there is one, the leader commits the
+    /// time at least once per second, so that a new leader continues from nearly the same time.
     [[nodiscard]] virtual std::optional<std::chrono::microseconds> next_deadline() const {
         return std::nullopt;
     }
 
     // --- For large states.
 
-    /// Returns the rest of the state as it is now, or null if there is none. Called right after snapshot(). Commands are
-    /// applied while the parts are written, and several results may exist at a time. They are all destroyed before
-    /// restore() is called.
+    /// Returns the rest of the state as it is now, or null if there is none. Called right after snapshot(). Commands
+    /// are applied while the parts are written, and several of the returned objects may exist at once. They are all
+    /// destroyed before restore() is called.
     [[nodiscard]] virtual std::unique_ptr<snapshot_parts> stream_parts() { return nullptr; }
 
     /// Adds a part that stream_parts() has written. The parts arrive in order, and no command is applied meanwhile.

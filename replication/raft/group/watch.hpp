@@ -4,7 +4,8 @@
 //   raft::watch changes = stock.watch(stock.applied().next());
 //   for (;;) { const raft::change next = co_await changes.next(); ... }
 //
-// Indexes are the same on all nodes. So a client whose node has failed can continue from its last index on another one.
+// Indexes are the same on all nodes. So a client whose node has failed can continue from its last index on another
+// one.
 #pragma once
 
 #include <phoenix/net/task.hpp>
@@ -33,9 +34,9 @@ public:
     /// The index at which next() resumes.
     [[nodiscard]] log_index position() const noexcept { return next_; }
 
-    /// Waits for the next command. A cancelled wait skips nothing. Throws errc::compacted if a snapshot has replaced the
-    /// entries: then read the state, and watch from there on. Throws errc::unavailable if this node has stopped applying
-    /// entries, or is no longer a member.
+    /// Waits for the next command. A cancelled wait skips nothing. Throws errc::compacted if a snapshot has replaced
+    /// the entries: then read the state, and watch from there on. Throws errc::unavailable if this node has stopped
+    /// applying entries, or is no longer a member.
     [[nodiscard]] net::task<change> next();
 
 private:

@@ -25,7 +25,7 @@ constexpr std::size_t id_bytes = 24;
     return folder + "/disk";
 }
 
-/// Returns the content of the file; nothing if it does not exist or has another size.
+/// Returns up to id_bytes + 1 bytes, so that an oversized file is noticed; empty if the file does not exist.
 [[nodiscard]] net::task<std::vector<std::byte>> read_content(std::string path) {
     std::vector<std::byte> content(id_bytes + 1);
     try {

@@ -1,4 +1,4 @@
-// The id of a data directory. With the id of its node, it identifies a member of a Raft group.
+// The id of a data directory. Together with the node id, it identifies a member of a Raft group.
 //
 // The file with the id also records its own inode and creation time, so a copy of the directory is recognized.
 #pragma once
@@ -11,8 +11,8 @@
 
 namespace phoenix::replication::raft {
 
-/// Returns nothing if the directory has no id, or is a copy of another directory. The node must then join its groups as a
-/// new member, since the old member may have made promises that are not recorded in this directory.
+/// Returns nullopt if the directory has no id, or is a copy of another directory. The node must then join its groups
+/// as a new member, since the old member may have made promises that are not recorded in this directory.
 [[nodiscard]] net::task<std::optional<std::uint64_t>> read_disk_id(std::string folder);
 
 /// Gives the directory a new id.

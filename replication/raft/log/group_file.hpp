@@ -10,7 +10,7 @@
 
 namespace phoenix::replication::raft {
 
-/// The ending of files that are still being written. They are removed at the next start.
+/// The suffix of files that are still being written. They are removed at the next start.
 inline constexpr std::string_view unfinished_ending = ".new";
 
 struct group_file {
@@ -27,7 +27,7 @@ struct group_file {
     /// Returns a path such as "FOLDER/entries-00c0ffee00c0ffee-00000000000004d2". Names sort by index.
     [[nodiscard]] std::string path_in(const std::string& folder) const;
 
-    /// Returns nothing for the names of other files.
+    /// Returns nullopt for the names of other files.
     [[nodiscard]] static std::optional<group_file> parse(std::string_view name);
 };
 

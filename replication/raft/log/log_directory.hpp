@@ -1,4 +1,4 @@
-// Reads the directory with the Raft groups of a node after a restart.
+// Reads a node's Raft directory after a restart.
 //
 //   lock             locked by the process that uses the directory
 //   disk             the id of the directory (disk_id.hpp)
@@ -20,7 +20,7 @@
 
 namespace phoenix::replication::raft {
 
-/// The kind of all records with a log_record, in the write-ahead log and in segments.
+/// The kind of every record that holds a log_record, in the write-ahead log and in segments.
 inline constexpr record_kind log_record_kind{1};
 
 struct directory_content {
@@ -45,7 +45,7 @@ struct directory_content {
 /// Records that the write-ahead log is needed only from this record on.
 [[nodiscard]] net::task<> write_checkpoint_file(std::string folder, std::uint64_t first_record);
 
-/// Renames all files with data to "damaged-NUMBER-NAME", so that a new member can use the directory.
+/// Renames all data files to "damaged-NUMBER-NAME", so that a new member can use the directory.
 [[nodiscard]] net::task<> set_aside(std::string folder, std::uint64_t number);
 
 } // namespace phoenix::replication::raft

@@ -1,7 +1,7 @@
 // The records in which the votes and entries of Raft groups are kept on disk, and their replay after a restart.
 //
-// A record resembles an append_request: it names the entry before its own ones. It is replayed as a follower would
-// handle it, so replaying a record twice, or after a later snapshot, does no harm.
+// A record resembles an append_request: it names the entry that precedes its own entries. It is replayed as a follower
+// would handle it, so replaying a record twice, or after a later snapshot, does no harm.
 #pragma once
 
 #include <phoenix/crdt/core/byte_stream.hpp>
@@ -26,10 +26,10 @@ struct log_record {
     log_index previous = {};
     raft::term previous_term = {};
 
-    /// Returns the payload of this record, followed by the entries that write_entry() adds.
+    /// Returns a writer with the start of this record's payload. Append the entries with write_entry().
     [[nodiscard]] crdt::byte_writer begin() const;
 
-    /// Returns the payload of this record with some entries of a log. Ignores `previous` and `previous_term`.
+    /// Returns the payload of this record with a range of entries from `log`. Ignores `previous` and `previous_term`.
     [[nodiscard]] std::vector<std::byte> encode(const entry_log& log, index_range entries) const;
 };
 
@@ -50,8 +50,8 @@ public:
     /// The index of a group's snapshot; 0 if it has none.
     [[nodiscard]] log_index snapshot_of(std::uint64_t group) { return groups_[group].snapshot.index; }
 
-    /// Replays the payload of a record. Throws crdt::decode_error, and errc::unreadable_data if a checkpoint relies on a
-    /// file that is missing.
+    /// Replays the payload of a record. Throws crdt::decode_error, and errc::unreadable_data if a checkpoint relies on
+    /// a file that is missing.
     void take(std::span<const std::byte> payload);
 
     /// Returns the data of each group.

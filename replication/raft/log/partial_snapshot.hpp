@@ -1,7 +1,7 @@
 // A snapshot that arrives record by record.
 //
 // The records are kept in a file, which gets the name of a snapshot only when it is complete and intact. So half a
-// snapshot is never taken for a state, and after an interruption only the missing records are sent.
+// snapshot is never mistaken for a complete one, and after an interruption only the missing records are sent.
 #pragma once
 
 #include <phoenix/net/task.hpp>
@@ -19,8 +19,8 @@ namespace phoenix::replication::raft {
 
 class partial_snapshot {
 public:
-    /// Continues after the intact records in the file at `path`, which is created if it is missing. If `path` is empty,
-    /// keeps the records in memory.
+    /// Continues after the intact records in the file at `path`, which is created if it is missing. If `path` is
+    /// empty, keeps the records in memory.
     [[nodiscard]] static net::task<partial_snapshot> open(std::string path);
 
     /// The total size of the records that have arrived.

@@ -73,7 +73,7 @@ net::task<record_writer> record_writer::create(std::string path, std::uint64_t k
 }
 
 net::task<> record_writer::add(std::span<const std::byte> record) {
-    // Synchronizing much data at once would delay the journal on the same disk.
+    // Syncing a lot of data at once would delay the journal on the same disk.
     constexpr std::uint64_t unsynced_bytes_max = 8UL * 1024 * 1024;
     co_await file_.write_at(size_, record);
     size_ += record.size();

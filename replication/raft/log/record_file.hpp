@@ -24,7 +24,7 @@
 
 namespace phoenix::replication::raft {
 
-/// Returns a record with its header. The records of a file are numbered from 0 on.
+/// Returns a record with its header. The records of a file are numbered from 0.
 [[nodiscard]] std::vector<std::byte> make_record(record_kind kind, std::uint64_t number,
                                                  std::span<const std::byte> payload);
 
@@ -38,11 +38,12 @@ public:
     record_source& operator=(record_source&&) = default;
     virtual ~record_source() = default;
 
-    /// Returns the next record with its header, or nothing after the last one. The bytes are valid until the next call.
+    /// Returns the next record with its header, or an empty span after the last one. The bytes are valid until the
+    /// next call.
     [[nodiscard]] virtual net::task<std::span<const std::byte>> next() = 0;
 };
 
-/// The records of a file. The file can be replaced while it is read.
+/// The records of a file. The file can be replaced while it is being read.
 class file_records final : public record_source {
 public:
     [[nodiscard]] static net::task<file_records> open(std::string path);
@@ -59,7 +60,7 @@ private:
     std::vector<std::byte> record_;
 };
 
-/// Records in memory. Each one is freed after it was read.
+/// Records in memory. Each one is freed after it has been read.
 class memory_records final : public record_source {
 public:
     void add(std::vector<std::byte> record) { records_.push_back(std::move(record)); }
@@ -73,7 +74,7 @@ private:
 
 class record_writer {
 public:
-    /// Creates a file, or cuts an existing one to its first `kept_bytes`.
+    /// Creates a file, or truncates an existing one to its first `kept_bytes`.
     [[nodiscard]] static net::task<record_writer> create(std::string path, std::uint64_t kept_bytes = 0);
 
     [[nodiscard]] std::uint64_t size() const noexcept { return size_; }

@@ -6,10 +6,10 @@
 //   log.track(group, member);
 //   const std::uint64_t record = log.append(group, out);      // durable once log.durable() >= record
 //
-// All groups append to one write-ahead log, so one synchronization serves all of them. A checkpoint keeps this log
+// All groups append to one write-ahead log, so one sync serves all of them. A checkpoint keeps this log
 // short: it moves each group's committed entries to a segment of that group, appends the group's vote and remaining
-// entries again, and then releases all earlier records. A segment is removed once a snapshot covers it. So an idle group
-// never keeps the records of a busy one on the disk.
+// entries again, and then releases all earlier records. A segment is removed once a snapshot covers it. So an idle
+// group never keeps the records of a busy one on the disk.
 #pragma once
 
 #include <phoenix/net/event.hpp>
@@ -40,7 +40,8 @@ public:
     /// Writes records and checkpoints until the task is cancelled.
     [[nodiscard]] net::task<> run();
 
-    /// Returns the data that a group had before the restart. The data of groups that are never taken stays on the disk.
+    /// Returns the data that a group had before the restart. The data of groups that are never taken stays on the
+    /// disk.
     [[nodiscard]] saved_state take(std::uint64_t group);
 
     /// Makes checkpoints include this member's vote and log. The member must live until run() has ended.
@@ -55,11 +56,11 @@ public:
     /// The number of the last durable record.
     [[nodiscard]] std::uint64_t durable() const noexcept { return journal_.durable(); }
 
-    /// True after a failed write or synchronization. Records that were not durable then are lost.
+    /// True after a failed write or sync. Records that were not yet durable are lost.
     [[nodiscard]] bool has_failed() const noexcept { return journal_.interruptions() > 0; }
 
-    /// Waits until all records are durable, including those of the previous process, which may exist only in the kernel's
-    /// memory. Throws errc::not_durable.
+    /// Waits until all records are durable, including those of the previous process, which may exist only in the
+    /// kernel's memory. Throws errc::not_durable.
     [[nodiscard]] net::task<> flush() { return journal_.until_durable(journal_.last()); }
 
     /// Like flush(), but also marks the end of the log, so that damage to its last records is noticed.
@@ -85,7 +86,8 @@ private:
 
     [[nodiscard]] static net::task<> run_both(net::scope& children, shared_log* self);
     [[nodiscard]] net::task<> checkpoint();
-    /// Moves the committed entries of a group to a new segment, unless they are so few that repeating them is cheaper.
+    /// Moves the committed entries of a group to a new segment, unless there are so few that appending them to the log
+    /// again is cheaper.
     [[nodiscard]] net::task<> write_segment(std::uint64_t group, group_log* of);
     [[nodiscard]] net::task<> remove_covered_segments(std::uint64_t group, group_log* of);
     std::uint64_t append_record(std::span<const std::byte> payload);

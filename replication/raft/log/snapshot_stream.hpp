@@ -2,10 +2,10 @@
 //
 //   snapshot_encoder records(point, state.snapshot());     // a record_source
 //   snapshot_decoder decoder;
-//   if (const auto part = decoder.take(record)) { state.restore(*part); }
+//   if (const auto part = decoder.take(record)) { state.restore(*part, is_first); }
 //
-// The first record has the position in the log, the last one a hash of the state. Each part of the state takes one
-// record or several, of at most 64 KiB. All members produce equal records for the same entry, so an interrupted
+// The first record holds the position in the log, and the last one a hash of the state. Each part of the state takes
+// one or more records of at most 64 KiB. All members produce identical records for the same entry, so an interrupted
 // transfer can continue from another member.
 #pragma once
 
@@ -34,7 +34,7 @@ public:
 
     [[nodiscard]] const snapshot_point& point() const noexcept { return point_; }
 
-    /// The hash of the state, once all records were returned.
+    /// The hash of the state, once all records have been returned.
     [[nodiscard]] std::uint64_t hash() const noexcept { return hash_; }
 
     [[nodiscard]] net::task<std::span<const std::byte>> next() override;
@@ -55,9 +55,9 @@ private:
 
 class snapshot_decoder {
 public:
-    /// Adds the next record. If it completes a part of the state, returns that part, which is valid until the next call.
-    /// Throws errc::unreadable_data or crdt::decode_error if the record is missing, damaged or out of order, or if the
-    /// state has the wrong hash.
+    /// Adds the next record. If it completes a part of the state, returns that part, which is valid until the next
+    /// call. Throws errc::unreadable_data or crdt::decode_error if the record is missing, damaged or out of order, or
+    /// if the state has the wrong hash.
     std::optional<std::span<const std::byte>> take(std::span<const std::byte> bytes);
 
     /// True after the last record.

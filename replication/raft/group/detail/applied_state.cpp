@@ -11,9 +11,9 @@ namespace phoenix::replication::raft {
 
 namespace {
 
-/// Maximum number of sessions. A further session ends the one that was not used for the longest time.
+/// Maximum number of sessions. Beyond it, the least recently used session is evicted.
 constexpr std::size_t sessions_max = 1000;
-/// Limits for the verdicts of fences. Above them, the oldest verdicts are forgotten.
+/// Limits for the verdicts of fences. Beyond them, the oldest verdicts are forgotten.
 constexpr std::size_t settled_max = 65'536;
 constexpr std::size_t settled_bytes_max = 16UL * 1024 * 1024;
 
@@ -223,7 +223,7 @@ public:
 
     void write_next(crdt::byte_writer& out) override {
         if (owner_ == nullptr) {
-            throw_error(errc::unavailable, "writing a snapshot: the state was replaced meanwhile");
+            throw_error(errc::unavailable, "writing a snapshot: the state has been replaced");
         }
         if (first_.size() > 0) {
             out = std::exchange(first_, {});

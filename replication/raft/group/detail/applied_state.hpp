@@ -1,10 +1,11 @@
 // The state that results from the log of a group: the user's state machine, and the sessions that apply each operation
 // only once.
 //
-// A process proposes its operations in a session, numbered from 1 on. If it does not learn the result of an operation,
+// A process proposes its operations in a session, numbered from 1. If it does not learn the result of an operation,
 // it proposes the same number again, perhaps to another leader. The group remembers each result until the process has
-// received it, so the second copy has no effect. A fence settles an operation of unknown outcome: if it was not applied
-// before the fence, it never will be. Source: D. Ongaro, "Consensus: Bridging Theory and Practice", 2014, section 6.3.
+// received it, so the second copy has no effect. A fence settles an operation of unknown outcome: if it was not
+// applied before the fence, it never will be. Source: D. Ongaro, "Consensus: Bridging Theory and Practice", 2014,
+// section 6.3.
 #pragma once
 
 #include <phoenix/crdt/core/byte_stream.hpp>
@@ -34,7 +35,7 @@ inline constexpr entry_kind time_entry{20};
 inline constexpr entry_kind save_entry{21};
 /// A state_report.
 inline constexpr entry_kind state_report_entry{22};
-/// New kinds get the next number. They are used only while all members know them.
+/// New kinds get the next number. They are used only if all members support them.
 inline constexpr entry_kind entry_kind_max = state_report_entry;
 
 /// The data of an entry that belongs to a session.
@@ -42,12 +43,12 @@ struct operation {
     operation_id id;
     /// The process has received the results of all its operations with lower numbers.
     std::uint64_t settled_before = 1;
-    /// For a command, the user's data. For a fence, the encoded operation_id that it settles.
+    /// For a command, the user's data. For a fence, the result of encode_fence().
     std::span<const std::byte> data = {};
 
     [[nodiscard]] std::vector<std::byte> encode() const;
 
-    /// The result refers to `from`. Throws crdt::decode_error.
+    /// The result points into `from`. Throws crdt::decode_error.
     [[nodiscard]] static operation decode(std::span<const std::byte> from);
 };
 
@@ -66,7 +67,7 @@ public:
     applied_state& operator=(const applied_state&) = delete;
     ~applied_state();
 
-    /// Applies an entry. Returns the outcome of its operation; nothing if the entry belongs to no operation, or if the
+    /// Applies an entry. Returns the outcome of its operation; nullopt if the entry belongs to no operation, or if the
     /// process has already received the outcome. Throws errc::unsupported_format if the kind is unknown. The member
     /// must then not apply any later entry.
     std::optional<outcome> apply(log_index index, const entry& next);
@@ -77,15 +78,15 @@ public:
         return machine_.next_deadline();
     }
 
-    /// Returns the present state. The first part has the sessions, and the output of state_machine::snapshot(). After the
-    /// next restore(), the result throws errc::unavailable.
+    /// Returns a snapshot of the current state. The first part holds the sessions and the output of
+    /// state_machine::snapshot(). After the next restore(), reading the snapshot throws errc::unavailable.
     [[nodiscard]] std::unique_ptr<snapshot_parts> snapshot();
 
-    /// Restores a part of a snapshot. The first part replaces everything. Throws crdt::decode_error, and the exceptions of
-    /// the state machine.
+    /// Restores a part of a snapshot. The first part replaces everything. Throws crdt::decode_error, and the
+    /// exceptions of the state machine.
     void restore(std::span<const std::byte> part, bool is_first);
 
-    /// Restores the state before the first entry.
+    /// Restores the initial state.
     void reset();
 
 private:
@@ -122,13 +123,13 @@ private:
     log_index index_;
     std::chrono::microseconds time_{0};
     std::map<std::uint64_t, session> sessions_;
-    /// The verdicts of the last fences.
+    /// The verdicts of the most recent fences.
     std::map<operation_id, kept_verdict> settled_;
     /// The keys of settled_, oldest first, and the total size of their results.
     std::map<log_index, operation_id> settled_order_;
     std::size_t settled_bytes_ = 0;
     std::vector<open_snapshot*> snapshots_;
-    /// The parts of the state before the first entry.
+    /// The snapshot parts of the initial state.
     std::vector<std::vector<std::byte>> initial_;
 };
 

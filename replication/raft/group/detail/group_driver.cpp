@@ -56,7 +56,7 @@ net::monotonic_time group_driver::run() {
     const net::monotonic_time now = group_.context().loop.now();
     finish_writes();
     if (now >= replacement_due_ && group_.core().leading() != nullptr) {
-        // The leader refuses the replacement while another change is pending, so it is repeated.
+        // The leader refuses the replacement while another change is pending, so the request is retried.
         const bool is_replacing = replace_lost_member(group_);
         const raft_options& how = group_.context().options.group;
         replacement_due_ =

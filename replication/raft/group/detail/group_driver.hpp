@@ -1,4 +1,4 @@
-// Does the work that one running group asks for: sends its messages, writes its entries, and moves its snapshots.
+// Does the work that one running group asks for: sends its messages, writes its entries, and transfers its snapshots.
 #pragma once
 
 #include <phoenix/net/scope.hpp>
@@ -19,8 +19,9 @@ namespace phoenix::replication::raft {
 
 class group_driver final : private group_host {
 public:
-    /// Starts the group. `log` is null if the node has no directory. `incoming` is the index of an incomplete snapshot, or
-    /// 0. `schedule` asks for a call of run(). All arguments must outlive the driver, and the driver its tasks in `work`.
+    /// Starts the group. `log` is null if the node has no directory. `incoming` is the index of an incomplete
+    /// snapshot, or 0. `schedule` asks for a call of run(). All arguments must outlive the driver, which must outlive
+    /// its tasks in `work`.
     group_driver(hosted_group& group, shared_log* log, net::scope& work, log_index incoming,
                  std::function<void()> schedule);
 
@@ -33,7 +34,7 @@ public:
 
     void receive(std::uint64_t node, const codec::raft_snapshot_ack& ack) { sender_.receive(node, ack); }
 
-    /// Reports that messages to and from a node may have been lost, and that it may have another directory now.
+    /// Reports that messages to and from a node may have been lost, and that it may have a different directory now.
     void reset_peer(std::uint64_t node);
 
     /// Tells a node again that it has lost entries, in case it has missed the first message.

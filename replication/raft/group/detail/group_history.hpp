@@ -1,4 +1,4 @@
-// Describes the changes of leaders and members that the entries of a log record, and keeps the latest ones.
+// The most recent leader and membership changes in a log, as readable events.
 #pragma once
 
 #include <phoenix/replication/raft/core/entry_log.hpp>

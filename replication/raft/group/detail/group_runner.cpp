@@ -58,7 +58,7 @@ net::task<std::string> group_runner::run() {
 
 net::task<> group_runner::serve(net::scope& children, group_runner* self) {
     const scope_exit guard(
-        [self] { self->stop_groups(self->doubt_.empty() ? "this node stops" : self->doubt_); });
+        [self] { self->stop_groups(self->doubt_.empty() ? "this node is stopping" : self->doubt_); });
     if (self->log_) {
         children.spawn(self->log_->run());
         if (!PHOENIX_PLANTED(unsynced_log_trusted)) {
@@ -76,7 +76,7 @@ net::task<> group_runner::serve(net::scope& children, group_runner* self) {
         throw_error(errc::not_durable, "taking part in Raft groups: " + self->disk_failure());
     }
     co_await self->hand_over();
-    self->stop_groups(self->doubt_.empty() ? "this node stops" : self->doubt_);
+    self->stop_groups(self->doubt_.empty() ? "this node is stopping" : self->doubt_);
     co_await self->finish_log();
 }
 
@@ -168,7 +168,7 @@ void group_runner::reset_peer(std::uint64_t node) {
 }
 
 void group_runner::receive(std::uint64_t node, const codec::raft_hello& greeting) {
-    // The peer has ignored all messages before its greeting.
+    // The peer has ignored all messages before it sent its greeting.
     reset_peer(node);
     if (greeting.doubted == 0) {
         for (auto& [id, each] : slots_) {

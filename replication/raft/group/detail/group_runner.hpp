@@ -29,11 +29,12 @@ public:
     /// `content` is empty if the node has no directory. The other arguments must outlive the runner.
     group_runner(service_context& with, const group_map& groups, std::optional<directory_content> content);
 
-    /// Runs the groups until the task is cancelled; then hands them over, and returns an empty string. Returns the reason
-    /// if this node must drop its data and join again as a new member. Throws errc::not_durable if the disk fails.
+    /// Runs the groups until the task is cancelled; then hands them over, and returns an empty string. Returns the
+    /// reason if this node must drop its data and join again as a new member. Throws errc::not_durable if the disk
+    /// fails.
     [[nodiscard]] net::task<std::string> run();
 
-    /// The following functions may be called only while this is true.
+    /// True while the groups are running. The functions below may be called only then.
     [[nodiscard]] bool is_running() const noexcept { return is_running_; }
 
     /// Reports that messages to and from a node may have been lost.
@@ -68,13 +69,13 @@ private:
     void log_progressed();
     [[nodiscard]] std::string disk_failure() const;
 
-    /// Returns null if the group is not open here, or if `to_disk` is that of another member.
+    /// Returns null if the group is not open here, or if `to_disk` belongs to another member.
     [[nodiscard]] group_driver* find(std::uint64_t group, std::uint64_t to_disk) noexcept;
     void schedule(std::uint64_t group);
     void run_group(std::uint64_t group);
 
-    /// Ends run(), so that this node joins its groups as a new member. Returns false if a group cannot go on without this
-    /// member.
+    /// Ends run(), so that this node joins its groups as a new member. Returns false if a group cannot continue
+    /// without this member.
     bool renew(const std::string& why);
 
     service_context& with_;

@@ -75,8 +75,8 @@ void hosted_group::reset_peer(std::uint64_t node) {
 }
 
 bool hosted_group::can_submit() const noexcept {
-    // A node that is not a member would never learn the outcome. A new voter waits until it counts, because operators
-    // take its first answer as the sign that they can restart the next node.
+    // A node that is not a member would never learn the outcome. A new voter waits until its promotion is complete,
+    // because operators take its first answer as the sign that they can restart the next node.
     const configuration& members = core_->log().members();
     const auto own = std::ranges::find(members.learners, core_->self(), &member::id);
     const bool is_joining =
@@ -243,7 +243,7 @@ snapshot_point hosted_group::point() const {
 void hosted_group::set_restoring(bool is_restoring) {
     is_restoring_ = is_restoring;
     core_->set_unfit(is_restoring || !failure_.empty());
-    // The outcomes of operations may have gone into the snapshot. Their next copies bring them back.
+    // The snapshot may include pending operations. Proposing them again retrieves their outcomes.
     proposals_.retry();
     changed_.set();
     wake();

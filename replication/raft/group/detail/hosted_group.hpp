@@ -1,7 +1,7 @@
 // One member of a Raft group in this process: consensus, the applied state, and the coroutines that wait for them.
 //
-// It lives as long as its raft_service, and does no I/O. While the service runs, a group_host passes messages to it, and
-// does the work in the output of tick().
+// It lives as long as its raft_service, and does no I/O. While the service runs, a group_host passes messages to it,
+// and does the work in the output of tick().
 #pragma once
 
 #include <phoenix/net/event.hpp>
@@ -31,7 +31,7 @@
 
 namespace phoenix::replication::raft {
 
-/// A request to found a group. It is shared, since the caller and the host can each end first.
+/// A request to found a group. It is shared, since either the caller or the host may finish first.
 struct founding_request {
     /// The path of a backup, or empty.
     std::string backup;
@@ -68,7 +68,8 @@ public:
 
     // --- Starting and stopping.
 
-    /// Begins to take part, also after stop(). If there is a snapshot, the host must restore it next.
+    /// Starts taking part in the group. May be called again after stop(). If there is a snapshot, the host must
+    /// restore it next.
     void start(group_host& host, saved_state before);
 
     /// Stops taking part, and ends all requests with this reason.
@@ -111,7 +112,8 @@ public:
     /// The total entry::cost() of all entries that this process has applied.
     [[nodiscard]] std::uint64_t applied_bytes() const noexcept { return applied_bytes_; }
 
-    /// True if the state machine has executed a command at this index. Precondition: the entry is in the log, and applied.
+    /// True if the state machine has executed a command at this index. Precondition: the entry is in the log, and
+    /// applied.
     [[nodiscard]] bool has_executed(log_index index) const;
 
     [[nodiscard]] applied_state& state() noexcept { return state_; }
@@ -119,12 +121,12 @@ public:
     /// Returns the position of the state in the log. Precondition: !is_restoring().
     [[nodiscard]] snapshot_point point() const;
 
-    /// While this is set, the state is incomplete: no entry is applied, no read ends, and the member avoids leading.
+    /// While this is set, the state is incomplete: no entry is applied, no read completes, and the member is unfit.
     void set_restoring(bool is_restoring);
 
     [[nodiscard]] bool is_restoring() const noexcept { return is_restoring_; }
 
-    /// Applies no further entry, for this reason.
+    /// Stops applying entries, and records the reason.
     void stop_applying(const std::string& why);
 
     /// The reason why no further entry is applied; empty if all is well.
@@ -148,8 +150,8 @@ public:
     /// Waits until the entry with this index was applied. Throws errc::unavailable if it never will be.
     [[nodiscard]] net::task<> until_applied(log_index index);
 
-    /// Waits until the group is running, and `reason` returns an empty string. Calls it after each applied entry, and at
-    /// short intervals. After the timeout, throws errc::unavailable with `action` and the last reason.
+    /// Waits until the group is running, and `reason` returns an empty string. Calls `reason` after each applied
+    /// entry, and at short intervals. After the timeout, throws errc::unavailable with `action` and the last reason.
     [[nodiscard]] net::task<> wait_while(obstacle reason, std::string action, net::nanoseconds timeout);
 
     /// Asks the leader to change the members. `*refused` is set if it refuses.
@@ -215,7 +217,7 @@ private:
     /// The id of the latest request_change(), and the receiver of its refusal.
     std::uint64_t change_id_ = 0;
     std::weak_ptr<std::optional<refusal>> change_refused_;
-    /// Set whenever a waiting coroutine should look at the group again. Waiters reset it.
+    /// Set whenever waiting coroutines should recheck their conditions. Waiters reset it.
     net::event changed_;
 };
 

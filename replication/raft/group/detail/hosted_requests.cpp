@@ -1,4 +1,4 @@
-// The part of hosted_group in which the coroutines of users wait.
+// The part of hosted_group that suspends callers until their requests complete.
 #include <phoenix/net/event_timer.hpp>
 #include <phoenix/replication/core/error.hpp>
 #include <phoenix/replication/core/scope_exit.hpp>

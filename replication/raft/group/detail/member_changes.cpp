@@ -21,7 +21,7 @@ namespace {
 /// Edits the members, and returns the reason if that is not possible yet.
 using member_edit = std::function<std::string(configuration&)>;
 
-/// Requests a change until the members are as wanted.
+/// Repeats a change request until the configuration is the requested one.
 class change_attempts {
 public:
     change_attempts(hosted_group& group, std::string action, member_edit edit)
@@ -110,7 +110,7 @@ net::task<> found_group(hosted_group* group, std::string backup) {
         if (request->failure) {
             std::rethrow_exception(request->failure);
         }
-        return request->is_done ? "" : "the group is not on the disk yet";
+        return request->is_done ? "" : "the group is not on disk yet";
     };
     co_await group->wait_while(founding, "founding", net::nanoseconds::max());
 }
@@ -145,7 +145,8 @@ net::task<> transfer_leadership(hosted_group* group, std::uint64_t node, net::na
         if (find_node(group->core().log().members().voters, node) == nullptr) {
             refuse_request(*group, action, "it is not a voter");
         }
-        // The leader takes no proposals during an attempt, so a node that does not answer gets only one.
+        // The leader takes no proposals during an attempt, so only one attempt is made, in case the node does not
+        // answer.
         if (!std::exchange(has_asked, true)) {
             group->core().transfer(with.loop.now(), node);
             group->wake();
@@ -171,11 +172,11 @@ void recover_alone(hosted_group& group) {
     const configuration& members = group.core().log().members();
     // The disk id of this node may differ, since its directory may be a copy.
     if (find_node(members.all(), with.self.node) == nullptr) {
-        refuse_request(group, action, "this node has no data of the group");
+        refuse_request(group, action, "this node has no data for the group");
     }
     if (members.has_quorum([&](const member_id& id) { return id == with.self || with.links.reaches(id); })) {
         refuse_request(group, action,
-                       "a majority of the members is linked, so the group can go on by itself");
+                       "a majority of the members is linked, so the group can continue by itself");
     }
     if (const member_id leader = group.core().leader();
         leader && leader != with.self && with.links.reaches(leader)) {

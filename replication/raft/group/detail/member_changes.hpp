@@ -23,8 +23,8 @@ namespace phoenix::replication::raft {
 
 void recover_alone(hosted_group& group);
 
-/// If this member is the leader, begins to replace a member whose node has greeted with another directory. The new member
-/// joins as a learner. Returns true if there is such a member.
+/// If this member is the leader, begins to replace a member whose node has announced a different directory. The new
+/// member joins as a learner. Returns true if there is such a member.
 bool replace_lost_member(hosted_group& group);
 
 } // namespace phoenix::replication::raft

@@ -1,8 +1,9 @@
 // The links that carry the messages of Raft groups. If a node has several, the one to its latest process is used.
 //
-// Nodes greet each other with the ids of their directories. Messages are sent only to the member that has greeted, and
-// those of all groups travel in the same frames. Each group limits its own data in flight, but many groups together could
-// overload a link. So messages with entries are dropped while its backlog is large; Raft sends them again.
+// Nodes greet each other with the ids of their directories. A message is sent only if its recipient is the member
+// named in the greeting. All groups share the same frames. Each group limits its own data in flight, but many groups
+// together could overload a link. So messages with entries are dropped while the link's backlog is large; Raft sends
+// them again.
 #pragma once
 
 #include <phoenix/codec/raft_messages.hpp>
@@ -24,10 +25,10 @@ public:
 
     void add(link_id link, const link_peer& to) { peers_.push_back({link, to.replica, to.backlog}); }
 
-    /// Removes a link, and returns its node. Returns nothing if the link is unknown.
+    /// Removes a link, and returns its node. Returns nullopt if the link is unknown.
     std::optional<std::uint64_t> remove(link_id link) noexcept;
 
-    /// Returns nothing if the link is unknown.
+    /// Returns nullopt if the link is unknown.
     [[nodiscard]] std::optional<std::uint64_t> node_of(link_id link) const noexcept;
 
     /// Precondition: the link is known.
@@ -36,10 +37,11 @@ public:
     /// Returns null unless the node is linked, and takes part in its groups.
     [[nodiscard]] const codec::raft_hello* greeting_of(std::uint64_t node) const noexcept;
 
-    /// True if this member, and no other one on its node, is linked.
+    /// True if the node of `who` is linked, and has announced the disk id of `who`.
     [[nodiscard]] bool reaches(const member_id& who) const noexcept;
 
-    /// Sets the greeting for all present and future links. The default value means that this node takes part in no group.
+    /// Sets the greeting for all current and future links. The default value means that this node takes part in no
+    /// group.
     void announce(const codec::raft_hello& own);
 
     /// Tells a member that it has lost entries, and must join again.
@@ -71,7 +73,7 @@ private:
         std::vector<codec::frame> frames = {};
     };
 
-    /// Returns the position in peers_ of the link that is used for a node; nothing if there is none.
+    /// Returns the position in peers_ of the link that is used for a node; nullopt if there is none.
     [[nodiscard]] std::optional<std::size_t> place_of(std::uint64_t node) const noexcept;
     static void flush_messages(peer& to, protocol_output& out);
 

@@ -57,7 +57,8 @@ void proposal_queue::submit(consensus& to) {
         retry_due_ = net::no_deadline;
     }
     const std::uint64_t settled = settled_before();
-    // Neither a link nor the leader can take any amount at once. Later operations wait until earlier ones have ended.
+    // Links and the leader can accept only a limited amount at once. Later operations wait until earlier ones have
+    // ended.
     const std::size_t window_bytes =
         to.leading() != nullptr ? options_.uncommitted_bytes_max : options_.forwarded_bytes_max;
     if (submitted_ == 0) {
@@ -74,7 +75,7 @@ void proposal_queue::submit(consensus& to) {
             is_window_full_ = bytes_in_flight_ >= window_bytes;
             if (is_window_full_) {
                 submitted_ = next->first - 1;
-                // Operations further on may be in flight, and lost.
+                // Later operations may have been sent and lost.
                 retry_due_ = std::min(retry_due_, net::later(now, 4 * options_.election_timeout));
                 return;
             }
@@ -94,7 +95,7 @@ void proposal_queue::propose(waiting_operation& which, std::uint64_t settled, co
     const std::vector<std::byte> data = operation{which.id, settled, which.data}.encode();
     to.propose(now, {proposal_base_ + which.id.number, which.kind, shared_bytes::copy_of(data)});
     // A message to another node can get lost, so the proposal is repeated after a pause. The pause grows, since a
-    // needless copy does no harm, but costs time.
+    // redundant copy is harmless but costs time.
     const unsigned doublings = std::min(which.copies, 6U);
     which.due = to.leading() != nullptr ? net::no_deadline
                                         : net::later(now, (1U << doublings) * 2 * options_.election_timeout);

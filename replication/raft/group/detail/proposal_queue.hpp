@@ -1,7 +1,7 @@
-// The operations of this process that wait for their outcome.
+// The operations of this process that are awaiting their outcome.
 //
-// Each operation is proposed again after a change of leader, or if its message may have been lost. So it is not lost
-// when a leader fails, and the session ensures that it is applied only once (applied_state.hpp).
+// Each operation is proposed again after a change of leader, or if its message may have been lost. It therefore
+// survives the failure of a leader, and the session ensures that it is applied only once (applied_state.hpp).
 #pragma once
 
 #include <phoenix/net/event.hpp>
@@ -26,7 +26,7 @@ struct waiting_operation {
     waiting_operation(entry_kind its_kind, std::vector<std::byte> its_data, net::monotonic_time now)
         : kind(its_kind), data(std::move(its_data)), began(now), due(now) {}
 
-    /// Returns the outcome of this operation if it is given up now.
+    /// Returns the outcome of this operation if it is abandoned now.
     [[nodiscard]] outcome abandoned(std::string reason) const {
         return {.kind = copies > 0 ? outcome_kind::unknown : outcome_kind::rejected,
                 .reason = std::move(reason),
@@ -44,7 +44,7 @@ struct waiting_operation {
     bool is_in_flight = false;
     /// When to propose it, or to propose it again.
     net::monotonic_time due;
-    /// Set together with `result`.
+    /// Set when `result` is set, or on a timeout.
     net::event done;
     std::optional<outcome> result;
 };
@@ -87,7 +87,7 @@ public:
     /// When submit() may have something to do.
     [[nodiscard]] net::monotonic_time next_due() const noexcept;
 
-    /// When the oldest operation that a coroutine waits for began; no_deadline if there is none.
+    /// The start time of the oldest operation that a coroutine is waiting for; no_deadline if there is none.
     [[nodiscard]] net::monotonic_time oldest() const noexcept;
 
 private:
@@ -109,8 +109,8 @@ private:
 
     net::loop& loop_;
     const raft_options& options_;
-    /// Added to the number of an operation to get the id of its proposal. It is random, so that a late refusal for a former
-    /// process of this member matches nothing.
+    /// Added to the number of an operation to get the id of its proposal. It is random, so that a late refusal for a
+    /// former process of this member matches nothing.
     const std::uint64_t proposal_base_;
 
     std::uint64_t session_ = 0;

@@ -23,7 +23,7 @@ struct waiting_read {
     std::uint64_t request = 0;
     /// The entry to apply before the state is read; 0 while it is unknown.
     log_index index;
-    /// The reason why the read was given up.
+    /// The reason why the read was abandoned.
     std::string failure;
     net::event done;
 };
@@ -50,7 +50,7 @@ public:
     /// Wakes the reads whose entries were applied.
     void applied(log_index index) noexcept;
 
-    /// Asks again for all reads without an answer.
+    /// Retries all unanswered reads.
     void retry(net::monotonic_time now) noexcept;
 
     /// Ends the reads that began at or before this time.

@@ -34,8 +34,8 @@ public:
     /// True if the directory has files that were set aside because of damage.
     bool has_damaged_files = false;
 
-    /// Waits until these bytes of a snapshot are within service_options::snapshot_bytes_per_second. Always lets other work
-    /// on the loop run.
+    /// Waits long enough after `bytes` of snapshot data to stay within service_options::snapshot_bytes_per_second.
+    /// Always yields to other work on the loop.
     [[nodiscard]] net::sleep_awaiter pace(std::size_t bytes) noexcept {
         // Timers can be late. The next bytes may make up for that, but not for a long pause.
         constexpr net::nanoseconds credit_max = std::chrono::milliseconds(10);

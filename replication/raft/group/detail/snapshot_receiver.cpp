@@ -53,7 +53,7 @@ net::task<> snapshot_receiver::run() {
         }
         if (!offset) {
             co_await discard();
-            // The disk may be full, and the sender begins again as soon as it has the answer.
+            // The disk may be full, and the sender starts over as soon as it has the answer.
             co_await net::sleep_for(std::chrono::seconds(1));
         }
         answer(parts_.front(), offset.value_or(0));
@@ -107,7 +107,7 @@ net::task<> snapshot_receiver::discard() {
             co_await net::remove_file(file);
         }
     } catch (const std::system_error& e) {
-        // The file was installed under another name. If its removal has failed, the next process removes it.
+        // The file may have been renamed when it was installed. If it is still there, the next process removes it.
         if (net::is_canceled(e.code())) {
             throw;
         }

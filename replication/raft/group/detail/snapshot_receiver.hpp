@@ -18,14 +18,14 @@ namespace phoenix::replication::raft {
 class snapshot_receiver {
 public:
     /// `incoming` is the index of an incomplete snapshot in the directory, or 0. All other arguments must outlive the
-    /// receiver, and the receiver its tasks in `work`.
+    /// receiver, which must outlive its tasks in `work`.
     snapshot_receiver(hosted_group& group, snapshot_store& store, net::scope& work,
                       log_index incoming) noexcept
         : group_(group), store_(store), work_(work), incoming_(incoming) {}
 
     void receive(std::uint64_t node, codec::raft_snapshot part);
 
-    /// Removes an incomplete snapshot whose entries have arrived in another way.
+    /// Removes an incomplete snapshot whose entries have arrived by other means.
     void drop_if_obsolete();
 
 private:

@@ -1,7 +1,7 @@
 // Sends the snapshot of a group to the members whose missing entries are no longer in the leader's log.
 //
 // The receiver answers each record with the number of bytes that it has, perhaps from an earlier transfer. The sender
-// skips these bytes. It waits for answers as long as the link is up, since a slow disk is no reason to begin again.
+// skips these bytes. It waits for answers as long as the link is up, since a slow disk is no reason to start over.
 #pragma once
 
 #include <phoenix/codec/raft_messages.hpp>
@@ -19,7 +19,7 @@ namespace phoenix::replication::raft {
 
 class snapshot_sender {
 public:
-    /// All arguments must outlive the sender, and the sender its tasks in `work`.
+    /// All arguments must outlive the sender, which must outlive its tasks in `work`.
     snapshot_sender(hosted_group& group, snapshot_store& store, net::scope& work) noexcept
         : group_(group), store_(store), work_(work) {}
 
@@ -37,7 +37,7 @@ private:
         const snapshot_task task;
         /// The receiver has all bytes before this position.
         std::uint64_t acknowledged = 0;
-        /// The end of each record without an answer.
+        /// The end offset of each unanswered record.
         std::deque<std::uint64_t> in_flight;
         /// True if the receiver has refused a record, or needs no more.
         bool is_over = false;
@@ -47,7 +47,7 @@ private:
 
     [[nodiscard]] net::task<> run(std::list<transfer>::iterator own);
     [[nodiscard]] net::task<> send_records(transfer* to);
-    /// Waits until at most `count` records have no answer. Returns false if the transfer is no longer wanted.
+    /// Waits until at most `count` records are unanswered. Returns false if the transfer is no longer wanted.
     [[nodiscard]] net::task<bool> until_in_flight(transfer* to, std::size_t count);
 
     hosted_group& group_;

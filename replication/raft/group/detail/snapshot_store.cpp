@@ -14,7 +14,7 @@ namespace phoenix::replication::raft {
 
 namespace {
 
-/// Replaces a file by the records, and returns their size. If `path` is empty, only reads the records.
+/// Replaces a file with the records, and returns their size. If `path` is empty, only reads the records.
 [[nodiscard]] net::task<std::uint64_t> write_records(service_context* with, record_source* from,
                                                      std::string path) {
     std::optional<record_writer> file;
@@ -39,7 +39,7 @@ namespace {
     co_return bytes;
 }
 
-/// Opens a snapshot file, and tries again after errors that may pass. Throws errc::unreadable_data if it is missing.
+/// Opens a snapshot file, and retries after transient errors. Throws errc::unreadable_data if it is missing.
 [[nodiscard]] net::task<std::unique_ptr<record_source>> open_patiently(const service_context* with,
                                                                        std::string path) {
     for (;;) {
@@ -60,7 +60,7 @@ namespace {
     }
 }
 
-/// The records of a backup, with another first record.
+/// The records of a backup, with the first record replaced.
 class refounded_records final : public record_source {
 public:
     refounded_records(file_records backup, const snapshot_point& point)
@@ -112,7 +112,7 @@ void snapshot_store::save_if_due() {
                bytes * thirds / 3 >= how.snapshot_after_bytes;
     };
     if (is_due(2) && bytes * 2 / 3 >= snapshot_bytes_ / 4) {
-        save(false); // overdue by half
+        save(false); // 50% past the threshold
     } else if (is_due(3) && core.leading() != nullptr && asked_at_ != std::pair(latest, core.vote().term) &&
                all_know(state_report_entry)) {
         asked_at_ = {latest, core.vote().term};
@@ -287,7 +287,7 @@ net::task<> snapshot_store::found(std::string backup) {
         co_await copy_backup(backup, &first.snapshot);
     }
     if (!group_.is_running()) {
-        throw_error(errc::unavailable, "founding group " + group_.name() + ": this node stops");
+        throw_error(errc::unavailable, "founding group " + group_.name() + ": this node is stopping");
     }
     first.vote.term = first.snapshot.term;
     group_.start(group_.host(), std::move(first));

@@ -1,6 +1,7 @@
 // The snapshots of one group on this node: saves them, restores them, and installs those of other members.
 //
-// Without a directory, nothing is written. A snapshot then only shortens the log, and other members get the live state.
+// Without a directory, nothing is written. A snapshot then only shortens the log, and other members get the live
+// state.
 #pragma once
 
 #include <phoenix/net/scope.hpp>
@@ -19,7 +20,8 @@ namespace phoenix::replication::raft {
 
 class snapshot_store {
 public:
-    /// `log` is null if the node has no directory. All arguments must outlive the store, and the store its tasks in `work`.
+    /// `log` is null if the node has no directory. All arguments must outlive the store, which must outlive its tasks
+    /// in `work`.
     snapshot_store(hosted_group& group, shared_log* log, net::scope& work) noexcept
         : group_(group), log_(log), work_(work), saved_at_bytes_(group.applied_bytes()) {}
 
@@ -29,17 +31,18 @@ public:
     /// Begins to save the state if the log is long enough. A leader asks all members to do so at the same entry.
     void save_if_due();
 
-    /// Begins to save the state, unless the store is busy. If `is_common`, tells the other members its hash afterwards.
+    /// Begins to save the state, unless the store is busy. If `is_common`, tells the other members its hash
+    /// afterwards.
     void save(bool is_common);
 
     /// Returns the records of the latest snapshot, for another member. Throws the errors of net::file.
     [[nodiscard]] net::task<std::unique_ptr<record_source>> open();
 
-    /// Continues from a complete snapshot of the leader, unless its entries have arrived meanwhile. Returns when it is
-    /// durable; the state is restored afterwards. Throws the errors of net::file.
+    /// Continues from a complete snapshot received from the leader, unless its entries have arrived meanwhile. Returns
+    /// when it is durable; the state is restored afterwards. Throws the errors of net::file.
     [[nodiscard]] net::task<> install(partial_snapshot* arrived, member_id from, std::uint64_t session);
 
-    /// Starts the group again with this node as its only member, and with the state of a backup unless the path is empty.
+    /// Restarts the group with this node as its only member, and with the state of a backup unless the path is empty.
     [[nodiscard]] net::task<> found(std::string backup);
 
 private:
@@ -59,11 +62,11 @@ private:
     /// hosted_group::applied_bytes() at the last snapshot, and the size of that snapshot.
     std::uint64_t saved_at_bytes_;
     std::uint64_t snapshot_bytes_ = 0;
-    /// The latest snapshot and the term when this member last asked all members to save their state.
+    /// The snapshot index and the term at the time when this member last asked all members to save their state.
     std::optional<std::pair<log_index, term>> asked_at_;
 };
 
-/// Replaces a file by a snapshot of a group's state. See group::backup().
+/// Replaces a file with a snapshot of a group's state. See group::backup().
 [[nodiscard]] net::task<> write_backup(hosted_group* of, std::string to, net::nanoseconds timeout);
 
 } // namespace phoenix::replication::raft

@@ -1,4 +1,4 @@
-// Finds members whose state differs from that of the others, because memory or a disk has changed it, or because
+// Finds members whose state differs from that of the others, because of memory or disk corruption, or because
 // state_machine::apply() gives different results on different nodes.
 //
 // All members save a snapshot at the same entry of the log. Each one then reports a hash of its state through the log,

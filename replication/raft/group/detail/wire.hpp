@@ -9,7 +9,7 @@
 
 namespace phoenix::replication::raft {
 
-/// Appends a message of a group. The entries in `to` refer to the data in `from`, which must outlive them.
+/// Appends a message of a group. The entries in `to` point to the data in `from`, which must outlive them.
 void add_step(codec::raft_steps& to, std::uint64_t group, std::uint64_t founding, const message& from);
 
 /// Returns the approximate size of a message in a frame.
