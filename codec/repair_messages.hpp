@@ -137,8 +137,8 @@ struct object_offer {
 
     /// Ascending.
     std::vector<std::uint64_t> names = {};
-    /// Empty if the receiver lacks some of the objects' content. Otherwise, the receiver's copies are damaged and must
-    /// be replaced. `correct` then contains the hash of each correct copy, which is the one that most nodes have.
+    /// Empty if the receiver's copies are merely incomplete. If it is not empty, they are damaged and must be replaced.
+    /// `correct` then contains the hash of each correct copy, which is the one that most nodes have.
     std::vector<std::uint64_t> correct = {};
 
     friend bool operator==(const object_offer&, const object_offer&) = default;

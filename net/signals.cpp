@@ -98,7 +98,8 @@ private:
     std::atomic<int>* place_ = nullptr;
 };
 
-/// The signals that a call of until_signal() waits for, each with the number of arrivals that earlier calls have taken.
+/// The signals that one call of until_signal() waits for. For each signal, it also stores how many arrivals earlier
+/// calls have consumed.
 class expected_signals {
 public:
     expected_signals(detail::signal_inbox& from, const std::vector<int>& signals) : from_(from) {

@@ -153,8 +153,8 @@ net::task<> agreement::read(std::span<const std::string_view> request, bool may_
         co_await group_.catch_up();
     }
     agreed_request wanted = new_request(reply);
-    // The keys know only the time of the last entry, which can be a second old. The holder of a lock would then
-    // overestimate the time that is left, so these commands get an entry of their own.
+    // A local read uses the time of the last log entry, which can be a second old. TTL and PTTL would then overstate
+    // how long a lock remains valid, so they are proposed as new log entries.
     const bool needs_time = equals_nocase(request[0], "ttl") || equals_nocase(request[0], "pttl");
     const agreed_value* const timed = needs_time && !may_be_stale ? keys_.find(request[1]) : nullptr;
     if (timed == nullptr || !timed->expiry) {
@@ -171,7 +171,7 @@ net::task<> agreement::read(std::span<const std::string_view> request, bool may_
 
 net::task<raft::outcome> agreement::propose(const agreed_request& wanted) {
     std::vector<std::byte> command = wanted.encode();
-    // The group would reject this, too, but clients retry after CLUSTERDOWN.
+    // The group would also reject an oversized command, but the reply would be CLUSTERDOWN, which makes clients retry.
     if (command.size() > raft::command_bytes_max) {
         refuse("ERR expected at most " + std::to_string(raft::command_bytes_max) +
                " bytes in a command or block on keys that begin with raft:, found " +
@@ -182,7 +182,8 @@ net::task<raft::outcome> agreement::propose(const agreed_request& wanted) {
 
 net::task<> agreement::watch(client_state& client, std::span<const std::string_view> request,
                              reply_writer& reply) {
-    // A client may have sent the block without waiting for this reply. If catching up fails, that block must not run.
+    // A client may send its MULTI block without waiting for the reply to WATCH. That block must not run if catch_up()
+    // fails, so the keys first get a version that never matches.
     for (const std::string_view key : request.subspan(1)) {
         client.watched.try_emplace(std::string(key), unknown_version);
     }

@@ -4,9 +4,9 @@
 // create a key. The counter_totals of the key (counter_totals.hpp) give each of these writes a
 // number, and record which were replaced. This type stores their times.
 //
-// A SET without options writes no deadline, so it costs nothing extra for keys that never had one. Its string
-// prevents the key from expiring until a replica that has seen the string writes a deadline. `entry::strings`
-// records for which strings this has happened.
+// A SET without options writes no deadline, so it costs nothing extra for keys that never had one. The string
+// value that it writes keeps the key from expiring. This ends when a replica that has seen the value writes a deadline.
+// `entry::strings` records which values no longer keep the key from expiring.
 #pragma once
 
 #include <phoenix/crdt/bytes.hpp>
@@ -75,7 +75,8 @@ private:
         /// was none.
         std::uint64_t number = 0;
         unix_milliseconds at = 0;
-        /// Strings that the replica wrote up to the dot with this counter no longer prevent the key from expiring.
+        /// A dot counter. If the replica wrote a string with this counter or a lower one, that string no longer
+        /// prevents the key from expiring.
         std::uint64_t strings = 0;
 
         void join(const entry& theirs) noexcept;

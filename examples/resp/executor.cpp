@@ -235,7 +235,8 @@ const redis_value* call::find(std::string_view key, redis_value::type type) cons
 
 namespace {
 
-/// Refuses a request on both kinds of keys, and a command that agreed keys do not support.
+/// Returns the kind of keys that a request uses. Refuses the request if it mixes agreed keys (those that begin with
+/// "raft:") and ordinary keys, or if its command is not supported for agreed keys.
 [[nodiscard]] key_kind kind_of_keys(const command& what, std::span<const std::string_view> request) {
     if (what.first_key == 0) {
         if (is_revision_request(request)) {
@@ -324,8 +325,8 @@ outcome executor::execute(client_state& client, std::span<const std::string_view
         if (!client.block->join(keys)) {
             return refuse_request(
                 client, request,
-                "ERR a block with keys that begin with raft: cannot use other keys, nor commands "
-                "without keys other than PING, ECHO, SELECT and UNWATCH",
+                "ERR a block with keys that begin with raft: cannot use other keys. The only keyless "
+                "commands that it can contain are PING, ECHO, SELECT and UNWATCH",
                 reply);
         }
         client.block->add(request);

@@ -6,7 +6,8 @@ constinit thread_local frame_lists thread_frames;
 
 namespace {
 
-// Frees the lists when the thread ends. Blocks that other thread-local objects free after that go to the heap.
+// Frees the lists when the thread ends. If another thread-local object frees a block later, the block is returned
+// directly to the heap.
 struct list_reaper {
     ~list_reaper() {
         thread_frames.are_closed = true;

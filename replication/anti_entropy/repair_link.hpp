@@ -75,11 +75,11 @@ public:
     /// Returns the peer's state of an object in the present round; nothing if it is unknown.
     [[nodiscard]] std::optional<field_element> state_of(field_element name) const;
 
-    /// Returns the objects that differ in the same way as in the previous round, although each copy was joined into the
-    /// other.
+    /// Returns the objects that a repair did not change: each node joined the other's copy in the previous round, yet
+    /// the same two states still differ.
     [[nodiscard]] differences contradictions() const;
 
-    /// Tells the peer that its copy is damaged. `correct` is the state of most copies, and of this node's copy.
+    /// Tells the peer that its copy is damaged. `correct` is the state that most nodes have, including this one.
     void offer_replacement(field_element name, field_element correct) {
         replacements_.emplace(name.value(), correct.value());
     }

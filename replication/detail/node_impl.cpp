@@ -36,7 +36,8 @@ namespace {
     return {how.id, how.incarnation != 0 ? how.incarnation : wall_us(owner)};
 }
 
-/// Sets a flag while it exists. Its destructor makes the store refuse changes, since they would never be sent.
+/// A guard that keeps a flag set during its lifetime. Its destructor makes the store refuse changes, since they would
+/// never be sent.
 class running_mark {
 public:
     running_mark(bool& mark, object_store& objects) noexcept : mark_(mark), objects_(objects) {

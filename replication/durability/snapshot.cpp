@@ -265,7 +265,8 @@ public:
     snapshot_content content;
 
 private:
-    /// Throws errc::unknown_type if the type is not registered. Otherwise, the next snapshot would lack its objects.
+    /// Throws errc::unknown_type if the type is not registered. Skipping the type is not safe: its objects would be
+    /// missing from the next snapshot.
     void expect_known(std::uint64_t type) const {
         if (objects_.types().find(type) == nullptr) {
             throw_error(errc::unknown_type, "reading a snapshot: it contains objects of the type with id " +

@@ -7,11 +7,11 @@
 //
 // The clock starts at the machine's wall time, and continues with its steady clock. So changing a wall clock does not
 // affect a running cluster. A node whose machine was suspended, or whose steady clock is slow, follows peers that are
-// ahead (L. Lamport, Time, Clocks, and the Ordering of Events, 1978). A peer that is ahead by more than jump_min is
-// followed only if this machine was suspended, that is, if its wall clock has gained about as much on its steady clock.
-// Without this rule, a single peer with a wrong time could make every key expire. If the wall clock of a node that
-// started alone is corrected, the node adopts the corrected time when it meets its first peer. Differences are in
-// microseconds, positive if the peer is ahead.
+// ahead (L. Lamport, Time, Clocks, and the Ordering of Events, 1978). If a peer is ahead by more than jump_min, the
+// node follows it only after a suspension. The node detects a suspension by comparing its own two clocks: the wall
+// clock must have run ahead of the steady clock by about the peer's lead. Without this rule, a single peer with a wrong
+// time could make every key expire. If the wall clock of a node that started alone is corrected, the node adopts the
+// corrected time when it meets its first peer. Differences are in microseconds, positive if the peer is ahead.
 #pragma once
 
 #include <phoenix/net/time.hpp>
@@ -41,7 +41,8 @@ public:
     /// Adopts the cluster time of a peer.
     void take_over(std::chrono::microseconds ahead) noexcept;
 
-    /// Adopts the median of this clock and the clocks of other starting nodes; of two clocks, the one that is behind.
+    /// Adopts the median of this clock and the clocks of other starting nodes. With only two clocks, it adopts the one
+    /// that is behind.
     void agree(std::vector<std::chrono::microseconds> ahead);
 
     /// Follows a peer that is ahead, as described above. `wall_us` is the machine's wall clock at `now`.

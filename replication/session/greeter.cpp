@@ -14,7 +14,7 @@ namespace phoenix::replication {
 
 namespace {
 
-/// Maximum size of a stranger's frame. Hello, proof and bye are smaller, unless the name of the cluster has
+/// Maximum size of a frame from an unauthenticated peer. Hello, proof and bye are smaller, unless the cluster name has
 /// thousands of bytes. With such a name, all handshakes fail.
 constexpr std::uint32_t stranger_frame_bytes_max = 4096;
 
