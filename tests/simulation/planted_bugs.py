@@ -78,6 +78,8 @@ def find(program, bug, scenario, seeds):
                           stderr=subprocess.DEVNULL, text=True)
     took = time.monotonic() - begun
     red = re.search(r"^RED seed (\d+): (.*)$", done.stdout, re.MULTILINE)
+    if red and subprocess.run([program, "--scenario", scenario, "--seeds", red[1]], capture_output=True).returncode != 0:
+        sys.exit(f"seed {red[1]} of {scenario} is red without a planted bug, too")
     return red and (int(red[1]), red[2], took)
 
 

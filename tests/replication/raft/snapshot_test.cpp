@@ -61,6 +61,17 @@ BOOST_AUTO_TEST_CASE(a_large_state_is_sent_in_parts_at_a_limited_speed_while_com
     }
 }
 
+BOOST_AUTO_TEST_CASE(snapshots_do_not_cause_further_snapshots) {
+    service_lab here({.nodes = 5, .snapshot_after = 5});
+    for (int round = 0; round < 20; ++round) {
+        here.write(1, "tea");
+        here.all.run_for(100ms);
+        const log_index before = here.status(1).last;
+        here.all.run_for(100ms);
+        BOOST_TEST_REQUIRE(here.status(1).last.value == before.value);
+    }
+}
+
 BOOST_AUTO_TEST_CASE(a_former_leader_that_lacks_few_entries_needs_no_snapshot) {
     service_lab here({.snapshot_after = 20, .adjust = [](service_options& how) {
                           how.group.trailing_entries = 20;

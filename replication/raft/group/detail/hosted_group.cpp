@@ -196,7 +196,9 @@ void hosted_group::apply() {
 
 void hosted_group::apply(log_index index) {
     const entry& next = core_->log().at(index);
-    applied_bytes_ += next.cost();
+    if (next.kind != save_entry && next.kind != state_report_entry) {
+        applied_bytes_ += next.cost();
+    }
     std::optional<outcome> found = state_.apply(index, next);
     if (next.kind == command_entry && (!found || found->index != index)) {
         skipped_.insert(index);

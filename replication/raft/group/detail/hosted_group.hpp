@@ -109,7 +109,8 @@ public:
     /// The last entry in the state; 0 while the state is incomplete.
     [[nodiscard]] log_index applied() const noexcept { return is_restoring_ ? log_index() : state_.index(); }
 
-    /// The total entry::cost() of all entries that this process has applied.
+    /// The total entry::cost() of all entries that this process has applied. The entries that a snapshot itself causes do
+    /// not count, or they could make the next one due.
     [[nodiscard]] std::uint64_t applied_bytes() const noexcept { return applied_bytes_; }
 
     /// True if the state machine has executed a command at this index. Precondition: the entry is in the log, and

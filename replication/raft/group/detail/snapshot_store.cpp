@@ -103,7 +103,7 @@ void snapshot_store::save_if_due() {
     if (core.log().spans_recovery() && group_.applied() >= core.log().members_since()) {
         save(false); // no member can be added until then
     }
-    if (group_.applied() <= latest || bytes < snapshot_bytes_ / 4 || busy_.available() == 0) {
+    if (group_.applied() <= latest || bytes <= snapshot_bytes_ / 4 || busy_.available() == 0) {
         return;
     }
     const std::uint64_t entries = group_.applied().value - latest.value;
