@@ -94,9 +94,9 @@ void proposal_queue::propose(waiting_operation& which, std::uint64_t settled, co
     }
     const std::vector<std::byte> data = operation{which.id, settled, which.data}.encode();
     to.propose(now, {proposal_base_ + which.id.number, which.kind, shared_bytes::copy_of(data)});
-    // A message to another node can get lost, so the proposal is repeated after a pause. The pause grows, since a
-    // redundant copy is harmless but costs time.
-    const unsigned doublings = std::min(which.copies, 6U);
+    // Lost connections and new leaders cause a retry at once. Apart from that, only an overloaded link drops messages. So
+    // the pause is long, and grows: needless copies would keep an overloaded group from recovering.
+    const unsigned doublings = std::min(which.copies + 2, 8U);
     which.due = to.leading() != nullptr ? net::no_deadline
                                         : net::later(now, (1U << doublings) * 2 * options_.election_timeout);
 }
