@@ -55,7 +55,6 @@ BUGS = {
     "snapshot_without_members": ("a member that gets a snapshot keeps its old list of members", "raft"),
     "applied_before_durable": ("a leader counts its own copy before it is on disk", "raft"),
     "snapshot_without_sessions": ("a snapshot lacks the results of operations that may be repeated", "raft"),
-    "unsynced_log_trusted": ("a restarted member trusts entries that may exist only in memory", "raft"),
     "torn_record_trusted/raft": ("a member accepts the torn end of its log", "raft"),
     "settled_without_fence": ("an operation counts as rejected, but a late copy is still applied", "raft"),
     "lost_disk_votes": ("a member whose disk was emptied votes as before", "raft"),

@@ -32,7 +32,8 @@ std::string raft_safety::check(std::span<const member> running) {
             continue;
         }
         has_changed = true;
-        std::string wrong = now.leads != term() ? check_election_safety(each) : "";
+        std::string wrong =
+            now.leads != term() ? check_election_safety(each) + check_progress(each, running) : "";
         wrong += check_log_matching(each, before);
         wrong += check_commits(each, before);
         if (!wrong.empty()) {
@@ -49,6 +50,24 @@ std::string raft_safety::check_election_safety(member leader) {
     }
     return "election safety: " + node_of(leader) + " and node " + std::to_string(first.node) + " lead term " +
            std::to_string(leader->vote().term.value);
+}
+
+std::string raft_safety::check_progress(member leader, std::span<const member> running) {
+    for (const raft::replica_progress& each : leader->leading()->peers()) {
+        const auto counts = [&] {
+            return node_of(leader) + " counts an answer that node " + std::to_string(each.id.node) +
+                   " has not given in this term";
+        };
+        if (each.answered_round > leader->leading()->round()) {
+            return counts() + ", to heartbeat " + std::to_string(each.answered_round);
+        }
+        const auto peer = std::ranges::find(running, each.id, &raft::consensus::self);
+        if (peer != running.end() && each.matched() != log_index() &&
+            (*peer)->vote().term < leader->vote().term) {
+            return counts() + ", for entry " + std::to_string(each.matched().value);
+        }
+    }
+    return {};
 }
 
 std::string raft_safety::check_log_matching(member of, const seen_member& before) {

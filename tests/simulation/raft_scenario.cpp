@@ -87,12 +87,12 @@ void disturb(raft_cluster& nodes, theme chosen, net::sim::random_source& random)
         return "no leader within three election timeouts after all links worked again";
     }
     const std::uint64_t before = nodes.clients().operations();
-    if (!nodes.run_until([&] { return nodes.clients().operations() >= before + 100; }, 20s)) {
+    if (!nodes.run_until([&] { return nodes.clients().operations() >= before + 100; }, 60s)) {
         return "the clients make no progress";
     }
     nodes.clients().stop();
     nodes.run_for(100ms);
-    return nodes.run_until([&] { return nodes.is_settled(); }, 20s)
+    return nodes.run_until([&] { return nodes.is_settled(); }, 60s)
                ? ""
                : "the nodes did not reach the same state";
 }

@@ -61,6 +61,9 @@ public:
 
     [[nodiscard]] const std::vector<replica_progress>& peers() const noexcept { return peers_; }
 
+    /// The number of the latest round of heartbeats (read_rounds.hpp).
+    [[nodiscard]] std::uint64_t round() const noexcept { return rounds_.latest(); }
+
     [[nodiscard]] bool is_quiet() const noexcept { return is_quiet_; }
 
     /// The entry::time of an entry that is appended now.

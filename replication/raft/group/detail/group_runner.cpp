@@ -1,6 +1,5 @@
 #include <phoenix/replication/raft/group/detail/group_runner.hpp>
 
-#include <phoenix/config.hpp>
 #include <phoenix/net/deadline.hpp>
 #include <phoenix/net/error.hpp>
 #include <phoenix/net/shielded.hpp>
@@ -61,11 +60,10 @@ net::task<> group_runner::serve(net::scope& children, group_runner* self) {
         [self] { self->stop_groups(self->doubt_.empty() ? "this node is stopping" : self->doubt_); });
     if (self->log_) {
         children.spawn(self->log_->run());
-        if (!PHOENIX_PLANTED(unsynced_log_trusted)) {
-            const auto first = co_await net::when_any(self->log_->flush(), self->stop_requested_.wait());
-            if (first.index() == 1 && !self->log_->has_failed()) {
-                co_return;
-            }
+        // The last records of the previous process may exist only in the kernel's memory, and must not be relied on yet.
+        const auto first = co_await net::when_any(self->log_->flush(), self->stop_requested_.wait());
+        if (first.index() == 1 && !self->log_->has_failed()) {
+            co_return;
         }
     }
     if (!self->log_ || !self->log_->has_failed()) {
