@@ -100,6 +100,18 @@ function(phoenix_precompile_standard_headers target)
   target_precompile_headers(${target} PRIVATE ${headers})
 endfunction()
 
+# Compiles the targets of these folders at -Og, which takes a third less time than -O2. Unlike -O0, it can use a precompiled
+# header that was made at -O2.
+function(phoenix_compile_quickly)
+  foreach(folder IN LISTS ARGN)
+    get_property(targets DIRECTORY "${PROJECT_SOURCE_DIR}/${folder}" PROPERTY BUILDSYSTEM_TARGETS)
+    list(REMOVE_ITEM targets phoenix_benchmarks)
+    foreach(target IN LISTS targets)
+      target_compile_options(${target} PRIVATE -Og)
+    endforeach()
+  endforeach()
+endfunction()
+
 # phoenix_embed_page(TARGET FOLDER FILE...): compiles an HTML page into a library. In FOLDER/page.cpp.in, @page_css@
 # stands for the contents of FOLDER/page.css.
 function(phoenix_embed_page target folder)

@@ -357,12 +357,13 @@ task<> refuse_names(const folder& place) {
         int expected;
     };
 
-    // Some of these calls are wrong in several ways, so the test shows which error takes precedence.
+    // Some of these calls are wrong in several ways, so the test shows which error takes precedence. Left out is
+    // "d/k" to "d/": Linux 6.18 reports ENOTDIR, and Linux 7.3 ENOTEMPTY.
     static constexpr move refused[] = {
-        {"d/k", "d", ENOTEMPTY},      {"d/e", "d", ENOTEMPTY},     {"d/k", "d/", ENOTDIR},
-        {"f", "d", EISDIR},           {"f", "n/", ENOTDIR},        {"d", "d/e/n", EINVAL},
-        {"d", "d/k", EINVAL},         {"missing", "f/x", ENOTDIR}, {"missing", "d/.", EBUSY},
-        {"d/.", "missing/x", ENOENT}, {"missing/", "f", ENOENT},
+        {"d/k", "d", ENOTEMPTY},     {"d/e", "d", ENOTEMPTY},   {"f", "d", EISDIR},
+        {"f", "n/", ENOTDIR},        {"d", "d/e/n", EINVAL},    {"d", "d/k", EINVAL},
+        {"missing", "f/x", ENOTDIR}, {"missing", "d/.", EBUSY}, {"d/.", "missing/x", ENOENT},
+        {"missing/", "f", ENOENT},
     };
     for (const move& each : refused) {
         const std::error_code code = co_await code_of(rename_file(place / each.from, place / each.to));
