@@ -1,7 +1,5 @@
 // A lock on which three nodes agree. In three terminals:
-//   lock-service 2 bob
-//   lock-service 3 carol
-//   lock-service 1 alice found       # creates the group: first start only
+//   `lock-service 2 bob`, `lock-service 3 carol`, and then `lock-service 1 alice found`, which creates the group.
 // Each process asks for the lock twice per second. The winner holds it for three seconds. If you kill one process, the
 // others continue. The fencing number increases with each holder, so a resource can refuse requests from former
 // holders.
@@ -43,10 +41,11 @@ class lock_state final : public raft::state_machine {
 };
 
 net::task<> take_locks(raft::group locks, std::string name, bool founds) {
-    if (founds) {
+    co_await net::sleep_for(1s); // if the group exists already, its leader readmits this node meanwhile
+    if (founds && locks.status().members.voters.empty()) {
         co_await locks.found();
-        co_await locks.add_member(2, raft::member_kind::voter, 0, 60s);
-        co_await locks.add_member(3, raft::member_kind::voter, 0, 60s);
+        co_await locks.add_member(2);
+        co_await locks.add_member(3);
     }
     for (const std::vector<std::byte> command;;) {
         const raft::outcome asked = co_await locks.propose(command);

@@ -136,8 +136,10 @@ net::task<> agreement::answer(client_state& client, std::span<const std::string_
         if (net::is_canceled(e.code())) {
             throw;
         }
-        refused = e.code() == replication::errc::unavailable ? unavailable(e.what())
-                                                             : "ERR " + std::string(e.what());
+        // CLUSTERDOWN promises that nothing was applied, but a change of the members may still complete.
+        const bool is_down =
+            e.code() == replication::errc::unavailable && !equals_nocase(request[0], "phoenix.raft");
+        refused = is_down ? unavailable(e.what()) : "ERR " + std::string(e.what());
     }
     if (!refused.empty()) {
         reply.cut_back(begin);

@@ -140,6 +140,10 @@ public:
     /// objects of nodes.
     [[nodiscard]] virtual bool serves_visitors() const noexcept { return false; }
 
+    /// True while this protocol has to finish something over its links. A node that is stopping waits for that, for at
+    /// most a second.
+    [[nodiscard]] virtual bool delays_stop() const noexcept { return false; }
+
     void set_host(std::function<void()> request_tick) noexcept { request_tick_ = std::move(request_tick); }
 
 protected:

@@ -4,6 +4,7 @@
 #include <phoenix/config.hpp>
 #include <phoenix/net/error.hpp>
 #include <phoenix/net/shielded.hpp>
+#include <phoenix/net/sleep.hpp>
 #include <phoenix/net/with_scope.hpp>
 #include <phoenix/replication/core/error.hpp>
 #include <phoenix/replication/core/identity.hpp>
@@ -182,6 +183,10 @@ net::task<> node_impl::serve(net::scope& children, node_impl* self) {
     co_await self->stop_requested_.wait();
     self->begin_stop();
     co_await self->is_over_.wait();
+    const net::monotonic_time deadline = net::later(self->loop_.now(), std::chrono::seconds(1));
+    while (self->protocols_.delays_stop() && self->loop_.now() < deadline) {
+        co_await net::sleep_for(std::chrono::milliseconds(1));
+    }
     if (self->disk_) {
         co_await self->disk_->finish();
     }

@@ -162,6 +162,10 @@ net::monotonic_time protocol_host::next_tick() const noexcept {
     return next;
 }
 
+bool protocol_host::delays_stop() const noexcept {
+    return std::ranges::any_of(protocols_, [](const hosted& each) { return each.self->delays_stop(); });
+}
+
 bool protocol_host::has_unsent() const noexcept {
     return std::ranges::any_of(links_, [](const auto& each) { return each.second->has_unsent(); });
 }

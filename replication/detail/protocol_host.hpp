@@ -59,6 +59,9 @@ public:
 
     [[nodiscard]] net::monotonic_time next_tick() const noexcept;
 
+    /// True if any protocol::delays_stop().
+    [[nodiscard]] bool delays_stop() const noexcept;
+
     /// True if the kernel has not taken all frames yet.
     [[nodiscard]] bool has_unsent() const noexcept;
 

@@ -7,6 +7,7 @@
 //
 // All functions work on every member. Requests are forwarded to the leader, or to its successor if it fails. Requests
 // can be cancelled. If a majority does not answer, they end within two election timeouts, and name the missing nodes.
+// Only a node that has just started gives the others more time.
 //
 // A group is a handle that can be copied. Use it only on the loop's thread, and only while its raft_service exists.
 #pragma once

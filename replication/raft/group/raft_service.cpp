@@ -181,6 +181,10 @@ void raft_service::tick(net::monotonic_time now, protocol_output& out) {
     context_->links.flush(out);
 }
 
+bool raft_service::delays_stop() const noexcept {
+    return is_running() && runner_->is_stopping();
+}
+
 net::monotonic_time raft_service::next_tick() const noexcept {
     return is_running() ? runner_->next_tick() : net::no_deadline;
 }

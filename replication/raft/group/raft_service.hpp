@@ -44,9 +44,9 @@ public:
     /// all nodes. Throws errc::invalid_options if the group is already open.
     [[nodiscard]] group open(const std::string& name, state_machine& machine);
 
-    /// Takes part in the groups until it is cancelled. It then hands over the groups that this node leads, if the node
-    /// is still running. Throws the errors of net::file and errc::storage_in_use. Throws errc::not_durable if the disk
-    /// fails; restart the process in that case.
+    /// Takes part in the groups until it is cancelled. It then hands over the groups that this node leads, so cancel
+    /// it before the node's run(), or together with it. Throws the errors of net::file and errc::storage_in_use. Throws
+    /// errc::not_durable if the disk fails; restart the process in that case.
     [[nodiscard]] net::task<> run();
 
     /// True once the data on disk has been loaded.
@@ -59,6 +59,7 @@ private:
     void receive(net::monotonic_time now, link_id link, const codec::received_frame& frame) override;
     void tick(net::monotonic_time now, protocol_output& out) override;
     [[nodiscard]] net::monotonic_time next_tick() const noexcept override;
+    [[nodiscard]] bool delays_stop() const noexcept override;
 
     /// Runs the groups under one member id. `doubt` is the reason for dropping the old data, or empty. Returns the
     /// reason for another such restart, or an empty string.

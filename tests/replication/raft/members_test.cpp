@@ -158,12 +158,15 @@ BOOST_AUTO_TEST_CASE(all_members_learn_the_reason_for_a_change_of_leader) {
 }
 
 BOOST_AUTO_TEST_CASE(a_leader_that_is_stopped_hands_over_without_a_pause) {
-    service_lab here;
-    here.write(2, "tea");
-    here.all.stop(here.machine(1));
-    BOOST_TEST((here.time_of([&] { here.write(2, "milk"); }) < 50ms));
-    here.all.run_for(10ms);
-    BOOST_TEST(last_cause(here) == to_text(election_cause::leader_stopping));
+    for (const net::nanoseconds idle : {0s, 5s}) {
+        service_lab here({.latency = 2ms});
+        here.write(2, "tea");
+        here.all.run_for(idle);
+        here.all.stop(here.machine(1));
+        BOOST_TEST((here.time_of([&] { here.write(2, "milk"); }) < 100ms));
+        here.all.run_for(10ms);
+        BOOST_TEST(last_cause(here) == to_text(election_cause::leader_stopping));
+    }
 }
 
 BOOST_AUTO_TEST_CASE(a_leader_that_cannot_apply_commands_hands_over_and_is_not_preferred_any_more) {

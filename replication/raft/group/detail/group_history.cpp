@@ -29,7 +29,7 @@ namespace {
         }
     }
     for (const member& each : after.voters) {
-        if (!lists(before.voters, each)) {
+        if (!before.voters.empty() && !lists(before.voters, each)) {
             texts.push_back(node_name(each) + " is a voter");
         }
     }

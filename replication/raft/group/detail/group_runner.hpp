@@ -37,6 +37,8 @@ public:
     /// True while the groups are running. The functions below may be called only then.
     [[nodiscard]] bool is_running() const noexcept { return is_running_; }
 
+    [[nodiscard]] bool is_stopping() const noexcept { return stop_requested_.is_set(); }
+
     /// Reports that messages to and from a node may have been lost.
     void reset_peer(std::uint64_t node);
 

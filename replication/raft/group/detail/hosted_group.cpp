@@ -213,7 +213,7 @@ void hosted_group::apply(log_index index) {
         compare(state_report::decode(next.data.bytes()));
     } else if (next.kind < first_group_kind) {
         for (const group_event& each : history_.add(core_->log(), index)) {
-            if (index > logged_until_) {
+            if (index > logged_until_ && next.term == core_->vote().term) {
                 with_.loop.log(net::log_level::info, raft_component, each.cause ? "leader" : "members",
                                "group " + name_ + ": " + each.text);
             }

@@ -38,7 +38,7 @@ net::task<outcome> hosted_group::run(entry_kind kind, std::vector<std::byte> dat
     co_return std::move(*own.result);
 }
 
-net::task<> hosted_group::catch_up(net::nanoseconds timeout) {
+net::task<> hosted_group::catch_up(net::nanoseconds timeout, std::string action) {
     ++counters.reads;
     const read_queue::handle own = reads_.add(with_.loop.now());
     const scope_exit guard([this, own] { reads_.remove(own); });
@@ -58,7 +58,7 @@ net::task<> hosted_group::catch_up(net::nanoseconds timeout) {
     }
     if (!own->failure.empty()) {
         ++counters.failed_reads;
-        throw_unavailable("reading", own->failure);
+        throw_unavailable(action, own->failure);
     }
 }
 
@@ -145,6 +145,9 @@ void hosted_group::give_up_without_quorum() {
     // Followers hear from each other only in elections, so the others need some time to answer.
     if (can_submit() || with_.loop.now() - leader_seen_at_ < options_.election_timeout / 4) {
         return;
+    }
+    if (is_restoring_ || uptime() < 5 * options_.election_timeout) {
+        return; // this node may not have looked for the others yet
     }
     const configuration& members = core_->log().members();
     if (core_->leader() && members.has(core_->self())) {

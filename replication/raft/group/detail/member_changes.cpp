@@ -67,7 +67,7 @@ private:
                                          net::nanoseconds timeout) {
     const net::monotonic_time deadline = net::later(group->context().loop.now(), timeout);
     // Without this, an outdated list of members could look as if the change had been made.
-    co_await group->catch_up(timeout);
+    co_await group->catch_up(timeout, action);
     const hosted_group::obstacle attempts = change_attempts(*group, action, std::move(edit));
     co_await group->wait_while(attempts, action, deadline - group->context().loop.now());
 }
@@ -91,7 +91,9 @@ private:
     added.is_joining = votes;
     place_member(to.learners, added);
     if (votes) {
-        return "node " + std::to_string(node) + " becomes a voter once it has received the state";
+        return "node " + std::to_string(node) +
+               " is a learner, and becomes a voter once it has received the state. If it does not, its log "
+               "tells why";
     }
     remove_node(to.voters, node);
     return {};
@@ -136,7 +138,7 @@ net::task<> transfer_leadership(hosted_group* group, std::uint64_t node, net::na
     const service_context& with = group->context();
     const std::string action = "making node " + std::to_string(node) + " the leader of";
     const net::monotonic_time deadline = net::later(with.loop.now(), timeout);
-    co_await group->catch_up(timeout);
+    co_await group->catch_up(timeout, action);
     bool has_asked = false;
     const hosted_group::obstacle asking = [&]() -> std::string {
         if (group->core().leader().node == node) {
