@@ -76,12 +76,11 @@ frame encode(const raft_steps& message, const limits& bounds) {
                             bytes);
     flatbuffers::Offset<flatbuffers::Vector<std::uint8_t>> data = 0;
     if (bytes > 0) {
-        std::uint8_t* to = nullptr;
-        data = out.flat().CreateUninitializedVector(bytes, 1, &to);
+        std::uint8_t* first = nullptr;
+        data = out.flat().CreateUninitializedVector(bytes, 1, &first);
+        auto to = std::as_writable_bytes(std::span(first, bytes)).begin();
         for (const raft_entry& each : message.entries) {
-            to = std::ranges::transform(each.data, to, [](std::byte from) {
-                     return std::to_integer<std::uint8_t>(from);
-                 }).out;
+            to = std::copy(each.data.begin(), each.data.end(), to);
         }
     }
     const auto flat_entries = out.rows<wire::RaftEntry>(std::span(std::as_const(entries)));

@@ -7,6 +7,7 @@
 #include <chrono>
 #include <cstddef>
 #include <cstdint>
+#include <cstring>
 #include <memory>
 #include <span>
 #include <utility>
@@ -27,7 +28,7 @@ public:
             return {};
         }
         std::shared_ptr<std::byte[]> copy = std::make_shared_for_overwrite<std::byte[]>(bytes.size());
-        std::ranges::copy(bytes, copy.get());
+        std::memcpy(copy.get(), bytes.data(), bytes.size());
         const std::span<const std::byte> all(copy.get(), bytes.size());
         return {std::move(copy), all};
     }
