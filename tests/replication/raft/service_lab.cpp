@@ -175,7 +175,7 @@ service_lab::service_lab(const lab_options& how) : all(how.seed, plan_of(how)) {
         added.machine = &all.add_node(
             [&added](net::sim::node& machine) { return run_process(&machine, &added); }, logged);
     }
-    all.run_for(2s);
+    all.run_for(1s);
     if (how.is_founded) {
         found();
     }

@@ -146,7 +146,8 @@ void hosted_group::give_up_without_quorum() {
     if (can_submit() || with_.loop.now() - leader_seen_at_ < options_.election_timeout / 4) {
         return;
     }
-    if (is_restoring_ || uptime() < 5 * options_.election_timeout) {
+    const bool is_starting = counters.leader_changes == 0 && uptime() < 5 * options_.election_timeout;
+    if (is_restoring_ || is_starting) {
         return; // this node may not have looked for the others yet
     }
     const configuration& members = core_->log().members();
