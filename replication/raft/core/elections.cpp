@@ -104,9 +104,11 @@ void consensus::count_votes(net::monotonic_time now) {
 }
 
 bool consensus::can_lead() const noexcept {
-    // A voter whose removal is not committed may be the only one with a complete log.
-    const bool is_voter =
-        log_.members().is_voter(self()) || log_.members_at(log_.committed()).is_voter(self());
+    // A voter whose removal is not committed may be the only one with a complete log. After a restart, the commit
+    // index may be far behind, but all configurations before the latest one are committed.
+    const log_index latest = log_.members_since();
+    const log_index settled = latest > log_.committed() ? latest.previous() : log_.committed();
+    const bool is_voter = log_.members().is_voter(self()) || log_.members_at(settled).is_voter(self());
     return is_voter && !leading_;
 }
 
