@@ -86,7 +86,7 @@ void disk_file::read(std::uint64_t offset, std::span<std::byte> out) const {
         if (found == sectors_.end()) {
             std::ranges::fill(into, std::byte(0));
         } else {
-            std::ranges::copy(std::span(found->second.back().data).subspan(within, part), into.begin());
+            std::copy_n(found->second.back().data.data() + within, part, into.data());
         }
         return true;
     });
@@ -138,7 +138,7 @@ std::size_t disk_file::write(change_number change, std::uint64_t offset, std::sp
         }
         version& next = add_version(number, versions, change);
         next.is_hole = false;
-        std::ranges::copy(data.subspan(done, part), next.data.begin() + static_cast<std::ptrdiff_t>(within));
+        std::copy_n(data.data() + done, part, next.data.data() + within);
         written = done + part;
         return true;
     });
@@ -368,8 +368,7 @@ void disk_file::overwrite(std::uint64_t offset, std::span<const std::byte> data)
     for_each_sector(offset, data.size(), [&](auto number, auto within, auto done, auto part) {
         for (version& each : at(number)) {
             each.is_hole = false;
-            std::ranges::copy(data.subspan(done, part),
-                              each.data.begin() + static_cast<std::ptrdiff_t>(within));
+            std::copy_n(data.data() + done, part, each.data.data() + within);
         }
         return true;
     });

@@ -20,7 +20,11 @@ void consensus::receive(net::monotonic_time now, const message& from, const vote
     }
     if (is_quiet_ && is_member) {
         is_quiet_ = false;
-        // The leader may have failed. If it has not, it gets the same request, and sends heartbeats again.
+        // The leader may have failed, or only the candidate cannot reach it. In the second case, an unsolicited reply
+        // makes the leader send heartbeats again before this member's timer expires.
+        append_reply reminder;
+        reminder.is_unfit = is_unfit_;
+        out_.send(leader_, reminder);
         timer_.hear_leader(now);
         restart_timer(now);
     }

@@ -113,8 +113,8 @@ void leadership::receive(net::monotonic_time now, const member_id& from, const a
     if (peer == nullptr || peer->state() == replication_state::unreliable || reply.index > log_.last()) {
         return;
     }
-    if (is_quiet_ && (reply.is_refused || is_silent(*peer, now))) {
-        wake(now); // the group became quiet without this member
+    if (is_quiet_ && (reply.is_refused || reply.round == 0 || is_silent(*peer, now))) {
+        wake(now); // the member expects heartbeats: it has woken up, or the group became quiet without it
     }
     peer->heard_at = now;
     peer->is_unfit = reply.is_unfit;

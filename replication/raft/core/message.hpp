@@ -49,6 +49,7 @@ struct append_request {
     bool is_last = false;
 };
 
+/// Answers an append_request. A follower also sends one with round 0 to wake the leader of a quiet group.
 struct append_reply {
     std::uint64_t session = 0;
     std::uint64_t round = 0;

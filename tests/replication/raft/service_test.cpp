@@ -193,7 +193,7 @@ BOOST_AUTO_TEST_CASE(trap_resolve_without_fence) {
     here.write(2, "tea");
     // The proposal reaches the leader only after another node has settled it.
     here.all.clog(here.machine(2), here.machine(1));
-    const outcome open = here.await(2, here.group(2).propose(bytes_of("milk"), election_timeout));
+    const outcome open = here.propose(2, "milk");
     BOOST_TEST((open.kind == outcome_kind::unknown), open.reason);
     BOOST_TEST((here.await(3, here.group(3).resolve(open.id)).kind == outcome_kind::rejected));
     here.all.unclog(here.machine(2), here.machine(1));
@@ -337,7 +337,7 @@ BOOST_AUTO_TEST_CASE(a_watch_omits_commands_that_were_settled_as_rejected) {
     const texts& seen = here.watch(3);
     here.write(2, "tea");
     here.all.clog(here.machine(2), here.machine(1));
-    const outcome open = here.await(2, here.group(2).propose(bytes_of("milk"), election_timeout));
+    const outcome open = here.propose(2, "milk");
     BOOST_TEST((here.await(3, here.group(3).resolve(open.id)).kind == outcome_kind::rejected));
     here.all.unclog(here.machine(2), here.machine(1));
     here.write(2, "honey");

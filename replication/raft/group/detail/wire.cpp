@@ -195,8 +195,8 @@ std::vector<entry> step_reader::take_entries(std::uint32_t count) {
     taken.reserve(count);
     for (const codec::raft_entry& from : own) {
         const std::span<const std::byte> data(end, from.data.size());
-        end = std::copy(from.data.begin(), from.data.end(),
-                        end); // the ranges::copy of g++ 12 copies single bytes
+        // Not ranges::copy, which copies single bytes in g++ 12.
+        end = std::copy(from.data.begin(), from.data.end(), end);
         if (from.kind > 0xFF) {
             throw_error(errc::protocol_violation,
                         "a Raft entry: expected a kind of at most 255, found " + std::to_string(from.kind));
