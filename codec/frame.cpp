@@ -73,6 +73,10 @@ std::string_view to_text(frame_kind kind) noexcept {
         return "raft_snapshot";
     case frame_kind::raft_snapshot_ack:
         return "raft_snapshot_ack";
+    case frame_kind::packed_batch:
+        return "packed_batch";
+    case frame_kind::packed_objects:
+        return "packed_objects";
     }
     return {};
 }

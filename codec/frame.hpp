@@ -59,6 +59,8 @@ enum class frame_kind : std::uint8_t {
     raft_steps = 138,
     raft_snapshot = 139,
     raft_snapshot_ack = 140,
+    packed_batch = 141,
+    packed_objects = 142,
 };
 
 inline constexpr frame_kind first_optional_kind{128};
@@ -93,6 +95,8 @@ enum class compression : std::uint8_t { none = 0, zlib = 1, lz4 = 2, snappy = 3,
     case frame_kind::object_copies:
     case frame_kind::object_offer:
     case frame_kind::raft_snapshot:
+    case frame_kind::packed_batch:
+    case frame_kind::packed_objects:
         return lane::bulk;
     default:
         return lane::control;

@@ -1,11 +1,24 @@
 #include <phoenix/codec/packing.hpp>
 
+#include <phoenix/codec/detail/lengths.hpp>
 #include <phoenix/codec/error.hpp>
 #include <phoenix/config.hpp>
 
 #include <utility>
 
 namespace phoenix::codec {
+
+frame compressible(frame original) {
+    // Smaller frames have too few entries to gain anything.
+    constexpr std::size_t bytes_min = 512;
+    const bool has_ends =
+        original.kind() == frame_kind::batch || original.kind() == frame_kind::transfer_objects;
+    if (!has_ends || original.payload().size() < bytes_min) {
+        return original;
+    }
+    frame converted = detail::with_lengths(original);
+    return converted.empty() ? std::move(original) : std::move(converted);
+}
 
 frame pack(compressor& with, compression method, std::span<const std::byte> raw) {
     PHOENIX_ASSERT(!raw.empty() && raw.size() % 8 == 0 && raw.size() <= packed_bytes_max,
@@ -30,12 +43,20 @@ void unpacker::unpack(const received_frame& packed) {
 }
 
 std::optional<received_frame> unpacker::next() {
+    restored_ = {};
     if (unpacked_.empty()) {
         return std::nullopt;
     }
     const std::optional<received_frame> received = reader_.next(unpacked_);
-    if (received && received->kind() == frame_kind::packed) {
+    if (!received) {
+        return std::nullopt;
+    }
+    if (received->kind() == frame_kind::packed) {
         throw_error(errc::malformed_frame, "expected no packed frame inside of a packed frame");
+    }
+    if (received->kind() == frame_kind::packed_batch || received->kind() == frame_kind::packed_objects) {
+        restored_ = detail::with_ends(*received);
+        return restored_;
     }
     return received;
 }

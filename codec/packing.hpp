@@ -24,6 +24,10 @@
 
 namespace phoenix::codec {
 
+/// Returns the form of a frame that compresses best, which has the same size. Use it only inside of packed frames:
+/// unpacker::next() returns the original.
+[[nodiscard]] frame compressible(frame original);
+
 /// Compresses the next bytes of a stream of frames into one frame. `raw` has 8 to packed_bytes_max bytes, a multiple of
 /// 8. `method` must be the one that `with` was made for.
 [[nodiscard]] frame pack(compressor& with, compression method, std::span<const std::byte> raw);
@@ -55,6 +59,8 @@ private:
     std::unique_ptr<decompressor> from_;
     std::span<const std::byte> unpacked_;
     frame_reader reader_;
+    /// The last frame that was restored from its compressible() form.
+    frame restored_;
 };
 
 } // namespace phoenix::codec

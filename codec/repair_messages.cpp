@@ -51,7 +51,10 @@ void check_sketches(const range_sketches& message, const limits& bounds) {
     detail::require_ascending("range_sketches.prefixes", message.prefixes);
     check_prefixes("range_sketches.prefixes", message.bits,
                    message.prefixes.empty() ? 0 : message.prefixes.back(), 1);
-    const std::size_t ranges = message.prefixes.size();
+    if (message.omits_last && (message.prefixes.size() < 2 || message.power_sums.empty())) {
+        refuse("range_sketches.omits_last", "sketches of other ranges", "none");
+    }
+    const std::size_t ranges = message.sketches();
     const std::size_t sums = ranges == 0 ? 0 : message.power_sums.size() / ranges;
     if (message.power_sums.size() != sums * ranges || (sums > 0 && sums % 2 == 0) || sums > sketch_sums_max) {
         refuse("range_sketches.power_sums",
@@ -151,7 +154,8 @@ frame encode(const state_digest& message, const limits& bounds) {
     message_builder out(state_digest::kind, bounds, 24 * message.has.size());
     const auto has = message.has.empty() ? 0 : out.rows<wire::JoinedBatches>(std::span(message.has));
     return out.finish(wire::CreateStateDigest(out.flat(), message.round, message.scope, message.objects,
-                                              message.states, message.products, has));
+                                              message.states, message.products, has, message.is_thorough,
+                                              message.is_pairwise));
 }
 
 template <>
@@ -162,7 +166,9 @@ state_digest decode<state_digest>(std::span<const std::byte> payload, const limi
                          .objects = flat.objects(),
                          .states = flat.states(),
                          .products = flat.products(),
-                         .has = copy_of(rows<vector_entry>("state_digest.has", flat.has()))};
+                         .has = copy_of(rows<vector_entry>("state_digest.has", flat.has())),
+                         .is_thorough = flat.is_thorough(),
+                         .is_pairwise = flat.is_pairwise()};
     check_digest(message, bounds);
     return message;
 }
@@ -180,7 +186,7 @@ frame encode(const range_sketches& message, const limits& bounds) {
     const auto prefixes = out.column(std::span(message.prefixes));
     return out.finish(wire::CreateRangeSketches(out.flat(), message.comparison, message.bits, prefixes,
                                                 power_sums, message.sum_bits, message.sum_first,
-                                                message.sum_count, names, states));
+                                                message.sum_count, names, states, message.omits_last));
 }
 
 template <>
@@ -194,7 +200,8 @@ range_sketches decode<range_sketches>(std::span<const std::byte> payload, const 
                            .sum_first = flat.sum_first(),
                            .sum_count = flat.sum_count(),
                            .names = copy_of(column("range_sketches.names", flat.names())),
-                           .states = copy_of(column("range_sketches.states", flat.states()))};
+                           .states = copy_of(column("range_sketches.states", flat.states())),
+                           .omits_last = flat.omits_last()};
     check_sketches(message, bounds);
     return message;
 }

@@ -41,6 +41,10 @@ struct state_digest {
     std::uint64_t products = 0;
     /// The batches that the sender has joined. Only in digests for visitors (feature::visitor).
     std::vector<vector_entry> has = {};
+    /// True if the round includes large objects that have changed recently.
+    bool is_thorough = false;
+    /// True if only the sender and the receiver take part in the round.
+    bool is_pairwise = false;
 
     friend bool operator==(const state_digest&, const state_digest&) = default;
 };
@@ -69,6 +73,12 @@ struct range_sketches {
     std::vector<std::uint64_t> names = {};
     /// The hash of each listed object's content.
     std::vector<std::uint64_t> states = {};
+    /// True if `power_sums` has no sketch for the last range. The receiver derives it from the previous question, whose
+    /// single range has no differences outside of these ranges.
+    bool omits_last = false;
+
+    /// The number of sketches that `power_sums` contains, unless it is empty.
+    [[nodiscard]] std::size_t sketches() const noexcept { return prefixes.size() - (omits_last ? 1 : 0); }
 
     friend bool operator==(const range_sketches&, const range_sketches&) = default;
 };

@@ -120,7 +120,11 @@ bool node::is_disk_behind() const noexcept {
 }
 
 void node::repair_now() {
-    impl_->repair_now();
+    impl_->repairs().repair_now();
+}
+
+bool node::repair_now(std::uint64_t peer) {
+    return impl_->repairs().repair_now(peer);
 }
 
 bool node::forget(std::uint64_t node) {

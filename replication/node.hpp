@@ -252,6 +252,10 @@ public:
     /// repair_options::interval. node_status::convergence shows the result within a few seconds.
     void repair_now();
 
+    /// Like repair_now(), but with a single peer. Returns false, without any effect, if that node is not linked, or runs
+    /// a release without repairs. If objects are repaired, a comparison with all peers follows.
+    bool repair_now(std::uint64_t peer);
+
     /// Removes a node from the members after it has left the cluster, so that the others no longer wait for it. It
     /// becomes a member again if it returns. Returns false if the node is linked to this one or to a peer, if it is not
     /// a member, or if node_options::members is set.

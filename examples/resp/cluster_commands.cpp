@@ -256,7 +256,14 @@ void run_phoenix_raft(call& c) {
 }
 
 void run_phoenix_repair(call& c) {
-    c.owner.peers().repair_now();
+    if (c.count() > 2) {
+        refuse("ERR expected at most one id of a peer, found " + std::to_string(c.count() - 1));
+    }
+    if (c.count() == 1) {
+        c.owner.peers().repair_now();
+    } else if (const std::uint64_t node = peer_argument(c[1]); !c.owner.peers().repair_now(node)) {
+        refuse("ERR expected the id of a linked peer that supports repairs, found " + std::to_string(node));
+    }
     c.reply.ok();
 }
 

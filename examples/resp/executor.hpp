@@ -45,6 +45,7 @@ public:
     virtual void heal(std::uint64_t node) = 0;
     virtual bool forget(std::uint64_t node) = 0;
     virtual void repair_now() = 0;
+    virtual bool repair_now(std::uint64_t peer) = 0;
     virtual bool dial(const std::string& address) = 0;
     virtual bool stop_dialling(std::string_view address) = 0;
     [[nodiscard]] virtual replication::write_mark mark() = 0;

@@ -53,6 +53,8 @@ public:
 
     void repair_now() override { self_.repair_now(); }
 
+    bool repair_now(std::uint64_t peer) override { return self_.repair_now(peer); }
+
     bool dial(const std::string& address) override { return self_.dial(address); }
 
     bool stop_dialling(std::string_view address) override { return self_.stop_dialling(address); }

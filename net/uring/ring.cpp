@@ -3,6 +3,7 @@
 #include <phoenix/net/error.hpp>
 #include <phoenix/net/uring/uring_driver.hpp>
 
+#include <algorithm>
 #include <cerrno>
 #include <cstring>
 #include <system_error>
@@ -132,10 +133,6 @@ buffer_ring::buffer_ring(ring& owner, std::uint32_t count, std::uint32_t bytes_e
     : owner_(owner), count_(count), bytes_each_(bytes_each) {
     const std::size_t bytes = std::size_t{count} * bytes_each;
     memory_ = map_anonymous(bytes);
-    if (bytes >= huge_page_bytes) {
-        // All buffers are used in turn, so small pages would cause a TLB miss for each.
-        static_cast<void>(::madvise(memory_, bytes, MADV_HUGEPAGE));
-    }
     try {
         entries_ =
             reinterpret_cast<io_uring_buf_ring*>(map_anonymous(std::size_t{count} * sizeof(io_uring_buf)));
@@ -153,9 +150,8 @@ buffer_ring::buffer_ring(ring& owner, std::uint32_t count, std::uint32_t bytes_e
         ::munmap(entries_, std::size_t{count} * sizeof(io_uring_buf));
         refuse(-result, "io_uring_register_buf_ring");
     }
-    for (std::uint32_t id = 0; id < count; ++id) {
-        add(id);
-    }
+    constexpr std::uint32_t first_count = 16;
+    grow(std::min(count, first_count));
     publish();
 }
 
@@ -167,10 +163,26 @@ buffer_ring::~buffer_ring() {
     ::munmap(entries_, std::size_t{count_} * sizeof(io_uring_buf));
 }
 
+void buffer_ring::grow(std::uint32_t count) noexcept {
+    if (const std::size_t bytes = std::size_t{count} * bytes_each_; bytes >= huge_page_bytes) {
+        // With small pages, each buffer would cause a TLB miss.
+        static_cast<void>(::madvise(memory_, bytes, MADV_HUGEPAGE));
+    }
+    while (used_ < count) {
+        add(used_++);
+    }
+}
+
+void buffer_ring::take() noexcept {
+    PHOENIX_ASSERT(free_ > 0, "the kernel fills only buffers that it was given", used_);
+    if (--free_ == 0 && used_ < count_) [[unlikely]] {
+        grow(count_);
+    }
+}
+
 void buffer_ring::add(std::uint32_t id) noexcept {
-    PHOENIX_ASSERT(id < count_ && added_ < count_,
-                   "each buffer of a ring is added at most once between two calls of publish()", id, added_,
-                   count_);
+    PHOENIX_ASSERT(id < used_ && free_ < used_, "a lent buffer is returned once", id, free_, used_);
+    ++free_;
     ::io_uring_buf_ring_add(entries_, data(id), bytes_each_, static_cast<std::uint16_t>(id),
                             ::io_uring_buf_ring_mask(count_), added_);
     ++added_;

@@ -51,7 +51,9 @@ private:
     int thread_ = 0;
 };
 
-/// Buffers that the kernel fills with received data, and that the driver then lends to readers.
+/// Buffers that the kernel fills with received data, and that the driver then lends to readers. The kernel uses its
+/// buffers in turn, so each of them becomes resident and passes through the caches. It therefore gets only a few at
+/// first, and the others when these have run out.
 class buffer_ring {
 public:
     buffer_ring(ring& owner, std::uint32_t count, std::uint32_t bytes_each);
@@ -66,18 +68,30 @@ public:
         return memory_ + std::size_t{id} * bytes_each_;
     }
 
-    [[nodiscard]] std::uint32_t count() const noexcept { return count_; }
+    /// False if all buffers have been taken.
+    [[nodiscard]] bool has_free() const noexcept { return free_ > 0; }
+
+    /// Records that the kernel has filled a buffer.
+    void take() noexcept;
 
     /// Gives a buffer back to the kernel, which can use it after the next publish().
     void add(std::uint32_t id) noexcept;
     void publish() noexcept;
 
 private:
+    /// Puts more buffers into use, until there are `count` of them.
+    void grow(std::uint32_t count) noexcept;
+
     ring& owner_;
     const std::uint32_t count_;
     const std::uint32_t bytes_each_;
     std::byte* memory_ = nullptr;
     io_uring_buf_ring* entries_ = nullptr;
+    /// The buffers with an id below this number are in use.
+    std::uint32_t used_ = 0;
+    /// Number of buffers that the kernel may fill; at most used_.
+    std::uint32_t free_ = 0;
+    /// Number of buffers that were added since the last publish().
     std::uint16_t added_ = 0;
 };
 

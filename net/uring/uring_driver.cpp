@@ -45,7 +45,7 @@ public:
     explicit uring_driver(const loop_options& options)
         : ring_(options.ring_entries), buffers_(ring_, options.receive_buffers, options.receive_buffer_bytes),
           wake_(::eventfd(0, EFD_NONBLOCK | EFD_CLOEXEC)), buffer_bytes_(options.receive_buffer_bytes),
-          lendable_(options.receive_buffers), lent_(options.receive_buffers) {
+          lent_(options.receive_buffers) {
         if (!wake_) {
             throw_error(make_error(errno), "eventfd");
         }
@@ -92,14 +92,9 @@ public:
     [[nodiscard]] bool submit(op& operation) noexcept override;
     void cancel(op& operation) noexcept override;
 
-    void give_back(lent_buffer& buffer) noexcept override {
-        PHOENIX_ASSERT(lendable_ < buffers_.count(), "a lent buffer is returned once", lendable_,
-                       buffers_.count());
-        buffers_.add(buffer.id);
-        ++lendable_;
-    }
+    void give_back(lent_buffer& buffer) noexcept override { buffers_.add(buffer.id); }
 
-    [[nodiscard]] bool can_lend() const noexcept override { return lendable_ > 0; }
+    [[nodiscard]] bool can_lend() const noexcept override { return buffers_.has_free(); }
 
     void turn(monotonic_time deadline) override;
 
@@ -161,8 +156,6 @@ private:
     detail::owned_fd wake_;
     bool wake_is_armed_ = false;
     const std::uint32_t buffer_bytes_;
-    /// Number of buffers that the kernel may fill.
-    std::uint32_t lendable_;
     std::vector<lent_buffer> lent_;
     // Sends of this turn that never wait for room in the kernel's buffer (send_op::eager). The kernel performs them
     // during submission and reports only failures. So a send without a report has succeeded by the end of the turn.
@@ -512,8 +505,7 @@ void uring_driver::file_ended() noexcept {
 void uring_driver::received(recv_stream_op& operation, int result, std::uint32_t flags) noexcept {
     if ((flags & IORING_CQE_F_BUFFER) != 0) {
         lent_buffer& buffer = lent_[flags >> IORING_CQE_BUFFER_SHIFT];
-        PHOENIX_ASSERT(lendable_ > 0, "the kernel fills only buffers that it was given", buffer.id);
-        --lendable_;
+        buffers_.take();
         if (result > 0) {
             PHOENIX_ASSERT(std::cmp_less_equal(result, buffer_bytes_), "received data fits its buffer",
                            result, buffer_bytes_);

@@ -22,6 +22,8 @@ constexpr std::size_t bytes_a_turn = 64UL * 1024;
 constexpr std::uint64_t bytes_per_second = 5'000'000;
 /// Time until a repair is verified by another comparison.
 constexpr net::nanoseconds until_verification = std::chrono::seconds(1);
+/// One in so many regular rounds is thorough: one per hour with the default interval.
+constexpr std::uint64_t rounds_per_thorough_round = 120;
 /// Rounds of a peer whose clock is further ahead are ignored.
 constexpr std::uint64_t clock_ahead_max_us = 60'000'000;
 
@@ -83,9 +85,13 @@ void anti_entropy::receive(net::monotonic_time /*now*/, link_id link, const code
         return;
     }
     found->second.set_digest(digest);
+    const round_plan plan{digest.is_pairwise ? std::optional(found->second.peer().node) : std::nullopt,
+                          digest.is_thorough};
     if (digest.round > round_) {
-        begin_round(digest.round);
-    } else if (digest_ && !is_hashing_) {
+        begin_round(digest.round, plan);
+    } else if (is_hashing_) {
+        plan_.include({plan.partner});
+    } else if (digest_) {
         found->second.compare(*digest_);
     }
 }
@@ -102,10 +108,27 @@ net::monotonic_time anti_entropy::next_interval(net::monotonic_time now) const {
 }
 
 void anti_entropy::repair_now() {
-    compares_all_ = true;
-    extra_due_ = {};
-    has_news_ = true;
+    schedule_round({}, {.is_thorough = true});
     request_tick();
+}
+
+bool anti_entropy::repair_now(std::uint64_t peer) {
+    if (std::ranges::none_of(links_, [&](const auto& each) { return each.second.peer().node == peer; })) {
+        return false;
+    }
+    schedule_round({}, {.partner = peer, .is_thorough = true});
+    request_tick();
+    return true;
+}
+
+void anti_entropy::schedule_round(net::monotonic_time due, const round_plan& plan) {
+    if (extra_due_ == net::no_deadline) {
+        extra_plan_ = plan;
+    } else {
+        extra_plan_.include(plan);
+    }
+    extra_due_ = std::min(extra_due_, due);
+    has_news_ = true;
 }
 
 void anti_entropy::begin_due_rounds(net::monotonic_time now) {
@@ -120,21 +143,25 @@ void anti_entropy::begin_due_rounds(net::monotonic_time now) {
     if (regular_due_ <= now) {
         regular_due_ = next_interval(now);
         // All nodes begin this round at about the same time, with the same number.
-        begin_round(objects_.wall_time() / interval_us() * interval_us());
+        const std::uint64_t number = objects_.wall_time() / interval_us();
+        begin_round(number * interval_us(), {.is_thorough = number % rounds_per_thorough_round == 0});
     }
     if (extra_due_ <= now) {
         extra_due_ = net::no_deadline;
-        begin_round(objects_.wall_time());
+        begin_round(objects_.wall_time(), extra_plan_);
     }
     wake_at(std::min(regular_due_, extra_due_));
 }
 
-void anti_entropy::begin_round(std::uint64_t round) {
+void anti_entropy::begin_round(std::uint64_t round, const round_plan& plan) {
     if (round > round_ && is_open()) {
+        // This round replaces an unfinished one.
+        plan_.include(plan);
+        plan_ = is_hashing_ ? plan_ : plan;
         round_ = round;
         round_changes_ = objects_.changes();
         round_work_ = index_.work();
-        index_.begin_round();
+        index_.begin_round(plan_.is_thorough);
         is_hashing_ = true;
     }
 }
@@ -151,11 +178,17 @@ bool anti_entropy::hash(net::monotonic_time now, protocol_output& out) {
             const std::chrono::milliseconds rest((index_.work() - round_work_) * 1000 / bytes_per_second);
             regular_due_ = std::max(regular_due_, next_interval(net::later(now, rest)));
         }
-        replace_damaged_copies(out);
+        if (!plan_.partner) {
+            replace_damaged_copies(out);
+        }
         const state_index::totals all = index_.summary();
         digest_ = {round_, all.scope, all.objects, all.states.value(), all.products.value()};
+        digest_->is_thorough = plan_.is_thorough;
+        digest_->is_pairwise = plan_.partner.has_value();
         for (auto& [id, link] : links_) {
-            link.begin_round(*digest_, out);
+            if (!plan_.partner || plan_.partner == link.peer().node) {
+                link.begin_round(*digest_, out);
+            }
         }
     }
     return !is_hashing_;
@@ -180,7 +213,7 @@ net::monotonic_time anti_entropy::scrub(net::monotonic_time now, protocol_output
         out.log(net::log_level::error, "corrupt object",
                 "the memory of an object has changed by itself: '" + std::string(objects_.at(place).key()) +
                     "'. It is replaced by the copy of a peer. Check the memory of this machine");
-        extra_due_ = now;
+        schedule_round(now, {});
     }
     scrub_due_ = net::later(now, options_.scrub_interval / static_cast<std::int64_t>(objects));
     return scrub_due_;
@@ -240,21 +273,13 @@ void anti_entropy::tick(net::monotonic_time now, protocol_output& out) {
         return;
     }
     serve_links(now, out);
-    if (compares_all_ && extra_due_ == net::no_deadline) {
-        compares_all_ = false;
-        if (index_.has_deferred()) {
-            // Large objects that have changed recently are compared by another round, unless they change again.
-            extra_due_ = net::later(now, until_verification);
-            wake_at(extra_due_);
-        }
-    }
     const bool is_busy = std::ranges::any_of(links_, [](const auto& each) { return each.second.is_busy(); });
     if (!is_busy && repaired() > verified_) {
         out.log(net::log_level::info, "repaired",
                 "repaired " + std::to_string(repaired() - verified_) +
                     " objects that differed from those of peers");
         verified_ = repaired();
-        extra_due_ = std::min(extra_due_, net::later(now, until_verification));
+        schedule_round(net::later(now, until_verification), {.is_thorough = plan_.is_thorough});
         if (!links_.empty()) {
             wake_at(extra_due_);
         }

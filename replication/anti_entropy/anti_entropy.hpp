@@ -55,11 +55,29 @@ public:
     [[nodiscard]] bool serves_visitors() const noexcept override { return true; }
 
     /// Starts a comparison with all peers as soon as this node is open, without waiting for the next interval.
+    /// The comparison includes large objects that have changed recently.
     void repair_now();
+
+    /// Like repair_now(), but with a single peer. Returns false, without any effect, if this node has no link to the
+    /// peer, or if the peer does not support repairs.
+    bool repair_now(std::uint64_t peer);
 
     [[nodiscard]] convergence_status status() const;
 
 private:
+    struct round_plan {
+        /// The only peer that takes part; nothing if all do.
+        std::optional<std::uint64_t> partner = {};
+        /// True if large objects are hashed even if they have changed recently.
+        bool is_thorough = false;
+
+        /// Widens this plan, so that it includes another one.
+        void include(const round_plan& other) noexcept {
+            partner = partner == other.partner ? partner : std::nullopt;
+            is_thorough = is_thorough || other.is_thorough;
+        }
+    };
+
     [[nodiscard]] bool is_open() const noexcept { return others_.phase() == codec::node_phase::open; }
 
     /// Number of objects that were changed by repairs.
@@ -68,7 +86,9 @@ private:
     /// Returns the first regular round after `now`.
     [[nodiscard]] net::monotonic_time next_interval(net::monotonic_time now) const;
     void begin_due_rounds(net::monotonic_time now);
-    void begin_round(std::uint64_t round);
+    /// Schedules a round in addition to the regular ones.
+    void schedule_round(net::monotonic_time due, const round_plan& plan);
+    void begin_round(std::uint64_t round, const round_plan& plan);
     /// Hashes changed objects. Returns true if the index is up to date.
     bool hash(net::monotonic_time now, protocol_output& out);
     /// Answers the requests of peers, and sends those of this node.
@@ -95,13 +115,14 @@ private:
     std::uint64_t round_changes_ = 0;
     /// The value of state_index::work() when this round began.
     std::uint64_t round_work_ = 0;
+    round_plan plan_;
     bool is_hashing_ = false;
     /// This node's digest in the last completed round.
     std::optional<codec::state_digest> digest_;
     net::monotonic_time regular_due_ = net::no_deadline;
     net::monotonic_time extra_due_ = net::no_deadline;
-    /// True from repair_now() until the digest of its round is complete.
-    bool compares_all_ = false;
+    /// The plan of the round at extra_due_.
+    round_plan extra_plan_;
     net::monotonic_time next_tick_{};
     /// True if the next tick() has work to do, even before next_tick_.
     bool has_news_ = false;

@@ -6,7 +6,7 @@
 #include <algorithm>
 #include <cmath>
 #include <cstddef>
-#include <map>
+#include <iterator>
 #include <string>
 #include <utility>
 
@@ -30,10 +30,6 @@ constexpr double objects_a_list = 100;
 
 constexpr std::size_t ranges_max = 128;
 constexpr std::size_t ranges_left_max = std::size_t{1} << 22;
-
-[[nodiscard]] std::uint16_t last_bits(field_element sum) noexcept {
-    return static_cast<std::uint16_t>(sum.value());
-}
 
 /// Returns the number of power sums that suffice for nearly all ranges. `differences` is the average number in a range.
 [[nodiscard]] std::size_t sums_for(double differences) noexcept {
@@ -62,21 +58,31 @@ std::optional<codec::range_sketches> difference_search::ask(const codec::limits&
         }
         if (is_listing_) {
             list_objects(question, bounds.frame_bytes_max / 4);
-            return finish(std::move(question));
+        } else {
+            sketch_ranges(question, bounds.frame_bytes_max / 2);
         }
-        const std::size_t sums = bits == estimated_.bits ? estimated_.sums : key_sketch::sum_count;
-        const std::size_t bytes_a_range = 8 * (sums + 1);
-        const std::size_t most =
-            std::clamp<std::size_t>(bounds.frame_bytes_max / 2 / bytes_a_range, 1, ranges_max);
-        while (!ranges_.empty() && ranges_.begin()->bits == bits && question.prefixes.size() < most) {
-            const name_range next = ranges_.extract(ranges_.begin()).value();
-            question.prefixes.push_back(next.prefix);
+    }
+    return finish(std::move(question));
+}
+
+void difference_search::sketch_ranges(codec::range_sketches& question, std::size_t bytes_max) {
+    const std::size_t sums = question.bits == estimated_.bits ? estimated_.sums : key_sketch::sum_count;
+    const std::size_t bytes_a_range = 8 * (sums + 1);
+    const std::size_t most = std::clamp<std::size_t>(bytes_max / bytes_a_range, 1, ranges_max);
+    if (questions_ == 1) {
+        first_totals_ = index_.summary();
+    }
+    question.omits_last =
+        questions_ == 2 && ranges_.size() >= 2 && ranges_.size() <= most && index_.summary() == first_totals_;
+    while (!ranges_.empty() && ranges_.begin()->bits == question.bits && question.prefixes.size() < most) {
+        const name_range next = ranges_.extract(ranges_.begin()).value();
+        question.prefixes.push_back(next.prefix);
+        if (!question.omits_last || !ranges_.empty()) {
             const key_sketch ours = index_.sketch(next);
             std::ranges::transform(std::span(ours.sums()).first(sums),
                                    std::back_inserter(question.power_sums), &field_element::value);
         }
     }
-    return finish(std::move(question));
 }
 
 codec::range_sketches difference_search::finish(codec::range_sketches question) {
@@ -163,7 +169,7 @@ void difference_search::add_ranges(const codec::range_sketches& asked,
     const unsigned sum_bits = asked.sum_bits - part_.bits;
     std::vector<std::uint64_t> differing;
     for (std::size_t prefix = 0; prefix < ours.size(); ++prefix) {
-        if (last_bits(ours[prefix]) != answer.sums[prefix]) {
+        if (ours[prefix].last_bits() != answer.sums[prefix]) {
             differing.push_back(prefix);
         }
     }
@@ -200,74 +206,6 @@ void difference_search::add_ranges(const codec::range_sketches& asked,
             add(prefix);
         }
     }
-}
-
-bool difference_answer::work(const state_index& index) {
-    constexpr std::size_t ranges_a_turn = 8;
-    for (std::size_t left = ranges_a_turn; done_ < question_.prefixes.size() && left > 0; ++done_, --left) {
-        const name_range range{question_.bits, question_.prefixes[done_]};
-        if (question_.power_sums.empty()) {
-            compare_lists(index, range);
-            continue;
-        }
-        const std::size_t count = question_.power_sums.size() / question_.prefixes.size();
-        key_sketch::power_sums sums{};
-        std::ranges::transform(std::span(question_.power_sums).subspan(done_ * count, count), sums.begin(),
-                               [](std::uint64_t each) { return field_element(each); });
-        key_sketch theirs(sums);
-        theirs -= index.sketch(range);
-        const auto differing = theirs.decode(count);
-        if (!differing) {
-            if (!PHOENIX_PLANTED(sketch_overflow_trusted)) {
-                overflowed_.push_back(range.prefix);
-            }
-            continue;
-        }
-        for (const auto& [name, state] : *differing) {
-            found_.push_back({name, state + index.state_of(name)});
-        }
-    }
-    return done_ == question_.prefixes.size();
-}
-
-void difference_answer::compare_lists(const state_index& index, const name_range& range) {
-    std::map<field_element, field_element> theirs;
-    const std::size_t begin = listed_;
-    for (; listed_ < question_.names.size() && range.contains(field_element(question_.names[listed_]));
-         ++listed_) {
-        theirs.emplace(question_.names[listed_], question_.states[listed_]);
-    }
-    // If this node has far more objects than the peer, the answer would not fit into a frame. The range is then halved.
-    const std::size_t objects_max = 2 * (listed_ - begin) + 32;
-    const bool is_far_larger = index.summary().objects >> range.bits > 4 * objects_max;
-    const auto ours =
-        is_far_larger ? std::vector<std::pair<field_element, field_element>>() : index.list(range);
-    if ((is_far_larger || ours.size() > objects_max) && range.bits < field_element::bits) {
-        overflowed_.push_back(range.prefix);
-        return;
-    }
-    for (const auto& [name, state] : ours) {
-        const auto [their, is_missing] = theirs.try_emplace(name);
-        if (!is_missing && their->second == state) {
-            theirs.erase(their);
-        }
-    }
-    for (const auto& [name, state] : theirs) {
-        found_.push_back({name, state});
-    }
-}
-
-codec::range_differences difference_answer::finish(const state_index& index) {
-    codec::range_differences answer{.comparison = question_.comparison};
-    for (const difference& each : found_) {
-        answer.names.push_back(each.name.value());
-    }
-    if (question_.prefixes.empty() || !overflowed_.empty()) {
-        std::ranges::transform(index.sums(question_.sum_bits, question_.sum_first, question_.sum_count),
-                               std::back_inserter(answer.sums), last_bits);
-    }
-    answer.overflowed = std::move(overflowed_);
-    return answer;
 }
 
 } // namespace phoenix::replication

@@ -9,7 +9,8 @@
 // The first question contains a sketch of all objects. If there are too many differences for this sketch, the peer
 // divides its objects into ranges, and answers with the sum of the objects' hashes in each range. The number of
 // differing sums gives an estimate of the number of differences. The following questions contain sketches of ranges
-// with about ten differences each. Ranges that turn out to have too many are halved. If a large part of the objects
+// with about ten differences each. If one question covers all of them, it omits the last sketch, which follows from the
+// others and the first one. Ranges that turn out to have too many are halved. If a large part of the objects
 // differs, a list of all names and states takes fewer bytes than sketches.
 //
 // The index may change between two questions, which at most hides some differences until the next search. Not thread-safe.
@@ -17,7 +18,6 @@
 
 #include <phoenix/codec/limits.hpp>
 #include <phoenix/codec/repair_messages.hpp>
-#include <phoenix/replication/anti_entropy/difference.hpp>
 #include <phoenix/replication/anti_entropy/name_range.hpp>
 #include <phoenix/replication/anti_entropy/repair_options.hpp>
 #include <phoenix/replication/anti_entropy/state_index.hpp>
@@ -51,6 +51,8 @@ public:
 private:
     /// Remembers the question until it is answered.
     [[nodiscard]] codec::range_sketches finish(codec::range_sketches question);
+    /// Adds the sketches of the next ranges to a question of at most `bytes_max` bytes.
+    void sketch_ranges(codec::range_sketches& question, std::size_t bytes_max);
     /// Requests the sums of the first ranges in part() whose prefixes have `bits` bits.
     void request_sums(codec::range_sketches& question, unsigned bits, std::uint32_t count_max) const noexcept;
     void add_ranges(const codec::range_sketches& asked, const codec::range_differences& answer);
@@ -67,38 +69,14 @@ private:
     /// If set, the next question requests the sums of ranges whose prefixes have this many bits.
     std::optional<unsigned> sum_bits_;
     std::uint64_t questions_ = 0;
+    /// The totals of the index at the first question.
+    state_index::totals first_totals_;
 
     /// The estimated number of differences determines the length of ranges, and the number of power sums for each.
     struct {
         unsigned bits = 0;
         std::size_t sums = key_sketch::sum_count;
     } estimated_;
-};
-
-/// Answers a question of a difference_search, a few ranges at a time.
-class difference_answer {
-public:
-    explicit difference_answer(codec::range_sketches question) noexcept : question_(std::move(question)) {}
-
-    /// Continues. Returns true when the answer is complete. `index` must be up to date.
-    [[nodiscard]] bool work(const state_index& index);
-
-    /// The differences that were found, ascending by name.
-    [[nodiscard]] std::vector<difference>& found() noexcept { return found_; }
-
-    /// Returns the answer. It contains the differences that the caller has left in found(). Call once.
-    [[nodiscard]] codec::range_differences finish(const state_index& index);
-
-private:
-    /// Compares this node's objects in a range with those that the question lists.
-    void compare_lists(const state_index& index, const name_range& range);
-
-    codec::range_sketches question_;
-    /// The number of listed objects that were compared.
-    std::size_t listed_ = 0;
-    std::vector<difference> found_;
-    std::vector<std::uint64_t> overflowed_;
-    std::size_t done_ = 0;
 };
 
 } // namespace phoenix::replication

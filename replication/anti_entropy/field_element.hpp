@@ -19,6 +19,11 @@ public:
 
     [[nodiscard]] constexpr std::uint64_t value() const noexcept { return value_; }
 
+    /// The last 16 bits, by which sums of ranges are compared.
+    [[nodiscard]] constexpr std::uint16_t last_bits() const noexcept {
+        return static_cast<std::uint16_t>(value_);
+    }
+
     /// Precondition: this is not 0.
     [[nodiscard]] constexpr field_element inverse() const noexcept {
         // By Fermat's little theorem, the inverse is the power with the exponent prime - 2.

@@ -34,8 +34,8 @@ constexpr std::size_t recorded_max = 4096;
 } // namespace
 
 repair_link::repair_link(const repair_context& with, link_id id, const link_peer& to)
-    : with_(with), id_(id), bounds_(limits_of(with.frames, to)), fetcher_(with.objects, with.index),
-      server_(with.objects, with.index), seen_{to.replica} {}
+    : with_(with), id_(id), bounds_(limits_of(with.frames, to)), answers_(with.index),
+      fetcher_(with.objects, with.index), server_(with.objects, with.index), seen_{to.replica} {}
 
 void repair_link::receive(const codec::received_frame& frame) {
     if (inbox_.size() == inbox_max) {
@@ -63,12 +63,13 @@ void repair_link::begin_round(const codec::state_digest& ours, protocol_output& 
 }
 
 void repair_link::compare(const codec::state_digest& ours) {
-    if (!digest_ || digest_->round != ours.round) {
+    if (!digest_ || digest_->round != ours.round || round_ != ours.round) {
         return;
     }
     if (digest_->scope != ours.scope) {
         set_state(agreement::unknown);
-    } else if (*digest_ == ours) {
+    } else if (digest_->objects == ours.objects && digest_->states == ours.states &&
+               digest_->products == ours.products) {
         end_comparison({});
     } else if (!is_busy() && with_.objects.self().node < peer().node) {
         search_.emplace(with_.index, next_part(), with_.options.divergence_threshold);
@@ -158,7 +159,7 @@ net::monotonic_time repair_link::serve(net::monotonic_time now, protocol_output&
         handle(now, next, out);
         due = inbox_.empty() ? due : now;
     }
-    if (answer_ && answer_->work(with_.index)) {
+    if (answers_.is_busy() && answers_.work()) {
         finish_answer(out);
     }
     continue_search(out);
@@ -176,11 +177,11 @@ net::monotonic_time repair_link::serve(net::monotonic_time now, protocol_output&
     } else if (const auto request = fetcher_.ask(bounds_, with_.others.last_change_at(peer()))) {
         out.send(id_, codec::encode(*request, bounds_));
     }
-    return answer_ ? now : due;
+    return answers_.is_busy() ? now : due;
 }
 
 void repair_link::finish_answer(protocol_output& out) {
-    std::vector<difference>& found = answer_->found();
+    std::vector<difference>& found = answers_.found();
     const std::size_t all = found.size();
     std::erase_if(found, [&](const difference& each) {
         const bool is_real = is_settled(each.name);
@@ -192,10 +193,9 @@ void repair_link::finish_answer(protocol_output& out) {
         return !is_real;
     });
     found_ += found.size();
-    codec::range_differences answer = answer_->finish(with_.index);
+    codec::range_differences answer = answers_.finish();
     answer.left_out = static_cast<std::uint32_t>(all - found.size());
     out.send(id_, codec::encode(answer, bounds_));
-    answer_.reset();
 }
 
 void repair_link::continue_search(protocol_output& out) {
@@ -265,7 +265,7 @@ void repair_link::take_question(codec::range_sketches question) {
             end_comparison({question.sum_bits, question.sum_first});
         }
     } else {
-        answer_.emplace(std::move(question));
+        answers_.begin(std::move(question));
     }
 }
 

@@ -10,6 +10,7 @@
 #include <phoenix/replication/anti_entropy/convergence.hpp>
 #include <phoenix/replication/anti_entropy/difference.hpp>
 #include <phoenix/replication/anti_entropy/difference_search.hpp>
+#include <phoenix/replication/anti_entropy/difference_server.hpp>
 #include <phoenix/replication/anti_entropy/name_range.hpp>
 #include <phoenix/replication/anti_entropy/object_fetcher.hpp>
 #include <phoenix/replication/anti_entropy/object_server.hpp>
@@ -64,7 +65,7 @@ public:
     /// Sends the digest of a new round to the peer.
     void begin_round(const codec::state_digest& ours, protocol_output& out);
 
-    /// Compares the digests if the peer's digest of the same round has arrived. If they differ, the node with the lower id
+    /// Compares the digests if both nodes have sent theirs in the same round. If they differ, the node with the lower id
     /// begins a search.
     void compare(const codec::state_digest& ours);
 
@@ -126,7 +127,7 @@ private:
     /// The round in which the search began. A search that ends after the next round has begun does not count as the
     /// comparison of that round.
     std::uint64_t searched_round_ = 0;
-    std::optional<difference_answer> answer_;
+    difference_server answers_;
     object_fetcher fetcher_;
     object_server server_;
     /// No request is sent before this time, so that the rate stays within its limit.

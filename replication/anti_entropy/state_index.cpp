@@ -72,8 +72,9 @@ bool state_index::update(std::size_t bytes, std::uint64_t changes) {
     return hash_changed(left, changes) && hash_deferred(left) && link_objects(left);
 }
 
-void state_index::begin_round() noexcept {
-    quiet_since_ = std::exchange(round_began_, objects_.changes());
+void state_index::begin_round(bool is_thorough) noexcept {
+    const std::uint64_t previous = std::exchange(round_began_, objects_.changes());
+    quiet_since_ = is_thorough ? std::max(previous, round_began_) : previous;
 }
 
 bool state_index::is_busy(std::size_t place) const noexcept {

@@ -56,8 +56,8 @@ public:
     state_index(const object_store& objects, std::span<const std::byte> key);
 
     /// Begins a round of comparisons. Hashing a large object can take many milliseconds, so update() hashes such an
-    /// object only if it has not changed since the beginning of the previous round.
-    void begin_round() noexcept;
+    /// object only if it has not changed since the beginning of the previous round, or if the round is thorough.
+    void begin_round(bool is_thorough = false) noexcept;
 
     /// Hashes changed objects, with a total size of about `bytes`. Returns true if the index now covers all changes up
     /// to number `changes` (object_store::changes).
@@ -65,9 +65,6 @@ public:
                 std::uint64_t changes = std::numeric_limits<std::uint64_t>::max());
 
     // --- The functions below describe the store as of the last update() that returned true.
-
-    /// True if some large objects were not hashed, because they have changed recently.
-    [[nodiscard]] bool has_deferred() const noexcept { return !deferred_.empty(); }
 
     /// Returns how much update() has done so far, in the same unit as its budget.
     [[nodiscard]] std::uint64_t work() const noexcept { return work_; }
@@ -197,8 +194,9 @@ private:
     std::size_t place_ = 0;
     /// Large objects that were not hashed since their last change.
     std::vector<std::size_t> deferred_;
-    /// The numbers of the last changes before the present round and before the previous one.
+    /// The number of the last change before the present round.
     std::uint64_t round_began_ = std::numeric_limits<std::uint64_t>::max();
+    /// Large objects are deferred if they have changed after the change with this number.
     std::uint64_t quiet_since_ = std::numeric_limits<std::uint64_t>::max();
     /// Kept between calls to reuse its memory.
     crdt::byte_writer content_;

@@ -13,10 +13,11 @@
 namespace phoenix::replication {
 
 visitor_link::visitor_link(const repair_context& with, link_id id, const link_peer& to)
-    : with_(with), id_(id), bounds_(lowered(with.frames, to.abilities)), server_(with.objects, with.index) {}
+    : with_(with), id_(id), bounds_(lowered(with.frames, to.abilities)), answers_(with.index),
+      server_(with.objects, with.index) {}
 
 void visitor_link::receive(const codec::received_frame& frame) {
-    if (question_ || answer_) {
+    if (question_ || answers_.is_busy()) {
         throw_error(errc::protocol_violation,
                     "expected a visitor to wait for an answer before the next question");
     }
@@ -33,7 +34,7 @@ net::monotonic_time visitor_link::serve(net::monotonic_time now, protocol_output
             out.send(id_, digest());
             break;
         case codec::frame_kind::range_sketches:
-            answer_.emplace(codec::decode<codec::range_sketches>(question->payload(), with_.frames));
+            answers_.begin(codec::decode<codec::range_sketches>(question->payload(), with_.frames));
             break;
         case codec::frame_kind::object_request:
             out.send(id_,
@@ -45,11 +46,10 @@ net::monotonic_time visitor_link::serve(net::monotonic_time now, protocol_output
                                                       std::string(codec::to_text(question->kind())));
         }
     }
-    if (answer_ && answer_->work(with_.index)) {
-        out.send(id_, codec::encode(answer_->finish(with_.index), bounds_));
-        answer_.reset();
+    if (answers_.is_busy() && answers_.work()) {
+        out.send(id_, codec::encode(answers_.finish(), bounds_));
     }
-    return answer_ ? now : net::no_deadline;
+    return answers_.is_busy() ? now : net::no_deadline;
 }
 
 codec::frame visitor_link::digest() const {

@@ -8,6 +8,7 @@
 #include <phoenix/codec/frame.hpp>
 #include <phoenix/codec/limits.hpp>
 #include <phoenix/net/time.hpp>
+#include <phoenix/replication/anti_entropy/difference_server.hpp>
 #include <phoenix/replication/anti_entropy/object_server.hpp>
 #include <phoenix/replication/anti_entropy/repair_link.hpp>
 #include <phoenix/replication/core/protocol.hpp>
@@ -39,7 +40,7 @@ private:
     /// The limits of the visitor.
     codec::limits bounds_;
     std::optional<codec::frame> question_;
-    std::optional<difference_answer> answer_;
+    difference_server answers_;
     object_server server_;
     std::uint64_t changes_ = 0;
 };

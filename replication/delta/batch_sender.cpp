@@ -17,6 +17,9 @@ batch_sender::batch_sender(delta_context& with, const peer_link& to, std::uint64
 
 void batch_sender::find_unsent() {
     with_.joined.vector.visit_changes(unsent_revision_, [&](const crdt::replica_id& origin, std::uint64_t) {
+        if (origin == to_.peer) {
+            return;
+        }
         const auto place = std::ranges::lower_bound(unsent_, origin);
         if (place == unsent_.end() || *place != origin) {
             unsent_.insert(place, origin);
@@ -40,13 +43,13 @@ net::monotonic_time batch_sender::serve(net::monotonic_time now) {
     bool has_room = true;
     for (const bool is_later : {true, false}) {
         for (const crdt::replica_id& origin : unsent_) {
-            if (has_room && origin != to_.peer && (served_last < origin) == is_later) {
+            if (has_room && (served_last < origin) == is_later) {
                 has_room = send_batches_of(now, origin, due);
             }
         }
     }
     std::erase_if(unsent_, [&](const crdt::replica_id& origin) {
-        return origin == to_.peer || with_.joined.vector.at(origin) <= sent_.at(origin);
+        return with_.joined.vector.at(origin) <= sent_.at(origin);
     });
     next_due_ = due;
     check();

@@ -50,7 +50,7 @@ public:
 
     [[nodiscard]] bool is_disk_behind() const noexcept { return disk_ && disk_->is_behind(); }
 
-    void repair_now() { repair_.repair_now(); }
+    [[nodiscard]] anti_entropy& repairs() noexcept { return repair_; }
 
     [[nodiscard]] object_store& objects() noexcept { return objects_; }
 

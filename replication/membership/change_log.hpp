@@ -2,7 +2,7 @@
 //
 //   change_log<crdt::replica_id> changes;
 //   changes.note(origin);
-//   if (const auto keys = changes.since(seen)) { ... }      // otherwise, any entry may have changed
+//   if (!changes.visit_since(seen, visit)) { ... }      // any entry may have changed
 //   seen = changes.count();
 //
 // Not thread-safe.
@@ -13,7 +13,7 @@
 #include <algorithm>
 #include <cstddef>
 #include <cstdint>
-#include <optional>
+#include <span>
 #include <vector>
 
 namespace phoenix::replication {
@@ -21,8 +21,6 @@ namespace phoenix::replication {
 template <class Key>
 class change_log {
 public:
-    using keys = boost::container::small_vector<Key, 8>;
-
     [[nodiscard]] std::uint64_t count() const noexcept { return count_; }
 
     void note(const Key& changed) {
@@ -46,17 +44,24 @@ public:
         forgotten_ = ++count_;
     }
 
-    /// Returns the keys changed since count() was `seen`, sorted and unique; std::nullopt if the log is too short.
-    [[nodiscard]] std::optional<keys> since(std::uint64_t seen) const {
+    /// Calls visit(key) once for each key that has changed since count() was `seen`, in ascending order. Returns false,
+    /// without any call, if the log is too short.
+    template <class Visit>
+    [[nodiscard]] bool visit_since(std::uint64_t seen, Visit&& visit) const {
         if (seen < forgotten_) {
-            return std::nullopt;
+            return false;
         }
-        keys changed;
-        for (auto each = recent_.rbegin(); each != recent_.rend() && each->count > seen; ++each) {
-            changed.push_back(each->key);
+        const auto first = std::find_if(recent_.rbegin(), recent_.rend(), [&](const change& each) {
+                               return each.count <= seen;
+                           }).base();
+        if (recent_.end() - first == 1) {
+            visit(Key(first->key));
+        } else if (first != recent_.end()) {
+            for (const Key& each : sorted_keys({first, recent_.end()})) {
+                visit(each);
+            }
         }
-        std::ranges::sort(changed);
-        return changed;
+        return true;
     }
 
 private:
@@ -68,9 +73,18 @@ private:
         std::uint64_t count;
     };
 
+    [[nodiscard]] static boost::container::small_vector<Key, 8> sorted_keys(std::span<const change> changes) {
+        boost::container::small_vector<Key, 8> keys;
+        for (const change& each : changes) {
+            keys.push_back(each.key);
+        }
+        std::ranges::sort(keys);
+        return keys;
+    }
+
     /// The keys that changed last, in the order of their last changes.
     std::vector<change> recent_;
-    /// Starts at 1, so that since(0) always returns std::nullopt: a new reader must read the whole table.
+    /// Starts at 1, so that visit_since(0, visit) always returns false: a new reader must read the whole table.
     std::uint64_t count_ = 1;
     /// Changes up to this count may be missing from `recent_`.
     std::uint64_t forgotten_ = 1;

@@ -146,11 +146,10 @@ void member_exchange::send_changes(link_id link, link_state& to, protocol_output
         used += size_of(row);
         page.rows.push_back(row);
     };
-    if (const auto changed = members_.changes().since(to.changes_sent)) {
-        for (const std::uint64_t each : *changed) {
-            add(members_.rows().at(each));
-        }
-    } else {
+    const auto add_changed = [&](std::uint64_t node) {
+        add(members_.rows().at(node));
+    };
+    if (!members_.changes().visit_since(to.changes_sent, add_changed)) {
         for (const auto& [node, row] : members_.rows()) {
             add(row);
         }

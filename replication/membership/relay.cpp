@@ -11,15 +11,14 @@ namespace phoenix::replication {
 
 void relay::add_rows(net::monotonic_time now, question_log& questions,
                      std::vector<codec::peer_report>& rows) {
-    if (const auto changed = peers_.changes().since(changes_seen_)) {
-        for (const crdt::replica_id& each : *changed) {
-            // If a node belongs to a later page, its first row is sent with that page.
-            const bool has_page = next_ && each.node >= *next_ && !sent_.contains(each.node);
-            if (!has_page) {
-                add_row(now, *peers_.find(each.node), rows);
-            }
+    const auto add_changed = [&](const crdt::replica_id& changed) {
+        // If a node belongs to a later page, its first row is sent with that page.
+        const bool has_page = next_ && changed.node >= *next_ && !sent_.contains(changed.node);
+        if (!has_page) {
+            add_row(now, *peers_.find(changed.node), rows);
         }
-    } else {
+    };
+    if (!peers_.changes().visit_since(changes_seen_, add_changed)) {
         restart();
     }
     changes_seen_ = peers_.changes().count();

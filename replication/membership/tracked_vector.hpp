@@ -46,10 +46,8 @@ public:
     /// Visits all entries if too much has changed since then.
     template <class Visit>
     void visit_changes(std::uint64_t seen, Visit&& visit) const {
-        if (const auto changed = changes_.since(seen)) {
-            for (const crdt::replica_id& replica : *changed) {
-                visit(replica, entries_.at(replica));
-            }
+        if (changes_.visit_since(seen,
+                                 [&](const crdt::replica_id& each) { visit(each, entries_.at(each)); })) {
             return;
         }
         for (const auto& [replica, number] : entries_) {

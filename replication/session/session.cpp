@@ -161,7 +161,11 @@ void session::update_choice() {
     }
     std::vector<std::byte> sample;
     for (const codec::frame& each : bulk_.frames) {
-        const std::span<const std::byte> bytes = each.bytes();
+        if (sample.size() == codec::packed_bytes_max) {
+            break;
+        }
+        const codec::frame packable = codec::compressible(each);
+        const std::span<const std::byte> bytes = packable.bytes();
         const std::size_t taken = std::min(bytes.size(), codec::packed_bytes_max - sample.size());
         sample.insert(sample.end(), bytes.begin(), bytes.begin() + static_cast<std::ptrdiff_t>(taken));
     }

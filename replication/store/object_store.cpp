@@ -340,7 +340,7 @@ void object_store::note_pending(stored_object& object) {
 }
 
 std::span<stored_object* const> object_store::sorted_pending() {
-    if (pending_.empty()) {
+    if (pending_.size() <= 1) {
         return pending_;
     }
     PHOENIX_ASSERT(pending_.size() <= objects_.size(), "an object is pending at most once", pending_.size(),

@@ -8,6 +8,7 @@
 // finds only hashes of keys and values. The nodes would then have to exchange the keys, which is not measured.
 #include <phoenix/crdt/lww_register.hpp>
 #include <phoenix/replication/anti_entropy/difference_search.hpp>
+#include <phoenix/replication/anti_entropy/difference_server.hpp>
 #include <phoenix/replication/anti_entropy/state_index.hpp>
 #include <phoenix/replication/delta/delta_machine.hpp>
 
@@ -78,12 +79,13 @@ cost find_by_sketches(side& ours, side& theirs) {
     cost total;
     const double from = processor_time_ns();
     replication::difference_search search(ours.index);
+    replication::difference_server answers(theirs.index);
     while (const auto question = search.ask({})) {
         ++total.round_trips;
-        replication::difference_answer answer(send(*question, total));
-        while (!answer.work(theirs.index)) {
+        answers.begin(send(*question, total));
+        while (!answers.work()) {
         }
-        total.found += search.take(send(answer.finish(theirs.index), total)).size();
+        total.found += search.take(send(answers.finish(), total)).size();
     }
     total.cpu_us = (processor_time_ns() - from) / 1000;
     return total;

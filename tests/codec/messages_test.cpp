@@ -224,7 +224,9 @@ BOOST_AUTO_TEST_CASE(kinds_have_the_numbers_of_the_specification) {
         named += to_text(static_cast<frame_kind>(number)).empty() ? 0 : 1;
     }
     BOOST_TEST(static_cast<int>(frame_kind::raft_snapshot_ack) == 140);
-    BOOST_TEST(named == 31);
+    BOOST_TEST(static_cast<int>(frame_kind::packed_batch) == 141);
+    BOOST_TEST(static_cast<int>(frame_kind::packed_objects) == 142);
+    BOOST_TEST(named == 33);
 }
 
 BOOST_AUTO_TEST_CASE(an_error_names_the_invalid_limit) {

@@ -1,5 +1,6 @@
 // Tests compressors, and frames that are packed with them. Hostile input must be refused before it makes the receiver
 // allocate much memory.
+#include <phoenix/codec/batch.hpp>
 #include <phoenix/codec/packing.hpp>
 
 #include "allocation_count.hpp"
@@ -169,6 +170,55 @@ BOOST_AUTO_TEST_CASE(frames_are_restored_however_their_stream_is_cut_into_packed
             BOOST_TEST(std::ranges::equal(sent, arrived, [](const frame& a, const frame& b) {
                 return std::ranges::equal(a.bytes(), b.bytes());
             }));
+        }
+    }
+}
+
+BOOST_AUTO_TEST_CASE(lengths_compress_better_than_end_positions) {
+    random_source from;
+    entries_writer entries(limits{});
+    const auto fill = [&]() -> entries_writer& {
+        for (int key = 100'000; key < 101'000; ++key) {
+            entries.add(7, bytes_of("user:" + std::to_string(key)),
+                        bytes_of("visits " + std::to_string(from.below(20))));
+        }
+        return entries;
+    };
+    for (const compression method : methods()) {
+        for (const frame& sent :
+             {fill().finish({.origin = {1, 1}, .first = 1, .last = 1}), fill().finish(1, 1)}) {
+            const frame plain = pack(*make_compressor(method, window), method, sent.bytes());
+            const frame packed = pack(*make_compressor(method, window), method, compressible(sent).bytes());
+            BOOST_TEST_MESSAGE(to_text(method)
+                               << ": " << packed.bytes().size() << " of " << plain.bytes().size());
+            BOOST_TEST(packed.bytes().size() < plain.bytes().size() * 3 / 4, to_text(method));
+            unpacker inner(limits{}, window);
+            inner.unpack(packed);
+            BOOST_TEST(std::ranges::equal(inner.next().value().bytes(), sent.bytes()));
+        }
+    }
+}
+
+BOOST_AUTO_TEST_CASE(a_damaged_batch_is_unpacked_as_it_was_sent) {
+    random_source from;
+    entries_writer entries(limits{});
+    for (int key = 100; key < 140; ++key) {
+        entries.add(7, bytes_of(std::to_string(key)), from.bytes(from.below(8)));
+    }
+    const frame whole = entries.finish({.origin = {1, 1}, .first = 1, .last = 1});
+    const auto with = make_compressor(compression::zlib, window);
+    unpacker inner(limits{}, window);
+    // Small numbers in place of offsets make columns overlap each other, or the table.
+    for (std::size_t at = 0; at < 160; at += 4) {
+        for (std::size_t number = 0; number < 256; number += 4) {
+            std::vector<std::byte> payload(whole.payload().begin(), whole.payload().end());
+            payload[at] = static_cast<std::byte>(number);
+            payload[at + 1] = {};
+            const frame sent = frame::of(frame_kind::batch, lane::bulk, payload);
+            const frame packed = pack(*with, compression::zlib, compressible(sent).bytes());
+            inner.unpack(packed);
+            BOOST_TEST_REQUIRE(std::ranges::equal(inner.next().value().bytes(), sent.bytes()),
+                               at << ": " << number);
         }
     }
 }

@@ -265,8 +265,8 @@ inline members some(random_frames& from) {
 
 template <>
 inline state_digest some(random_frames& from) {
-    return {from.number(),    from.number(),    from.number(),
-            from.some_hash(), from.some_hash(), from.some_vector()};
+    return {from.number(),    from.number(),      from.number(), from.some_hash(),
+            from.some_hash(), from.some_vector(), from.coin(),   from.coin()};
 }
 
 template <>
@@ -285,6 +285,8 @@ inline range_sketches some(random_frames& from) {
             made.power_sums.push_back(from.some_hash());
         }
     }
+    made.omits_last = sums > 0 && made.prefixes.size() > 1 && from.coin();
+    made.power_sums.resize(made.sketches() * sums);
     made.sum_bits = static_cast<std::uint8_t>(from.below(10));
     made.sum_count = static_cast<std::uint32_t>(from.below((std::size_t{1} << made.sum_bits) + 1));
     made.sum_first = from.below((std::size_t{1} << made.sum_bits) - made.sum_count + 1);

@@ -88,6 +88,8 @@ inline void copy_entries(entries_writer& to, const entries_view& from) {
     case frame_kind::object_offer:
         return encode(decode<object_offer>(payload, reading), writing);
     case frame_kind::packed:
+    case frame_kind::packed_batch:
+    case frame_kind::packed_objects:
         break;
     }
     return frame::of(kind, lane::control, payload, writing);

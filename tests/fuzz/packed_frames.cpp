@@ -81,7 +81,7 @@ void append_stream(bytes& out, testing::random_frames& from) {
     }
     const auto with = make_compressor(method, window);
     for (std::size_t left = 1 + from.below(4); left > 0; --left) {
-        const frame inner = testing::some_frame(from);
+        const frame inner = compressible(testing::some_frame(from));
         append(out, pack(*with, method, inner.bytes()));
     }
 }

@@ -56,6 +56,8 @@ struct no_cluster final : cluster {
 
     void repair_now() override {}
 
+    bool repair_now(std::uint64_t peer) override { return peer == 2; }
+
     bool dial(const std::string& /*address*/) override { return false; }
 
     bool stop_dialling(std::string_view /*address*/) override { return false; }

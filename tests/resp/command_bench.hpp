@@ -49,6 +49,8 @@ struct fake_cluster final : cluster {
 
     void repair_now() override { ++repairs; }
 
+    bool repair_now(std::uint64_t peer) override { return peer == 2; }
+
     bool dial(const std::string& address) override { return dialled.insert(address).second; }
 
     bool stop_dialling(std::string_view address) override { return dialled.erase(std::string(address)) > 0; }

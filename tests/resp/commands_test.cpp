@@ -388,6 +388,10 @@ BOOST_AUTO_TEST_CASE(phoenix_forget_removes_a_node_from_the_members) {
 BOOST_AUTO_TEST_CASE(phoenix_repair_starts_a_comparison) {
     bench run;
     BOOST_TEST(run({"PHOENIX.REPAIR"}) == ok);
+    BOOST_TEST(run({"PHOENIX.REPAIR", "2"}) == ok);
+    BOOST_TEST(run({"PHOENIX.REPAIR", "9"}) ==
+               "-ERR expected the id of a linked peer that supports repairs, found 9\r\n");
+    BOOST_TEST(run({"PHOENIX.REPAIR", "2", "3"}) == "-ERR expected at most one id of a peer, found 2\r\n");
     BOOST_TEST(run.around.repairs == 1U);
 }
 

@@ -133,6 +133,42 @@ BOOST_AUTO_TEST_CASE(a_requested_comparison_includes_large_objects_that_have_cha
     BOOST_TEST(repair_lab::contains(here[1], "large", "element 7"));
 }
 
+BOOST_AUTO_TEST_CASE(a_large_object_that_changes_in_every_round_is_compared_eventually) {
+    repair_lab here(2, {.interval = 4s});
+    for (int i = 0; i < 10'000; ++i) {
+        repair_lab::add(here[0], "large", "element " + std::to_string(i));
+    }
+    here.pass(10s);
+    // Each write is acknowledged long before the next round.
+    here.pass(4500ms - std::chrono::microseconds(here[0]->cluster_time() % 4'000'000));
+    repair_lab::damage(here[1], "large", "salt");
+    for (int round = 0; round < 125; ++round) {
+        repair_lab::add(here[0], "large", "new " + std::to_string(round));
+        here.pass(4s);
+    }
+    BOOST_TEST(repair_lab::contains(here[0], "large", "salt"));
+}
+
+BOOST_AUTO_TEST_CASE(a_comparison_with_one_peer_does_not_involve_the_others) {
+    repair_lab here(3, {.interval = 0s});
+    repair_lab::add(here[0], "basket", "tea");
+    here.pass(3s);
+    BOOST_TEST(!here[0]->repair_now(9));
+    BOOST_TEST(here[0]->repair_now(3));
+    here.pass(3s);
+    for (const peer_convergence& row : here[0]->status().convergence.peers) {
+        BOOST_TEST((row.state == (row.peer.node == 3 ? agreement::equal : agreement::unknown)));
+    }
+    BOOST_TEST(here[1]->status().convergence.compared_us == 0U);
+
+    repair_lab::damage(here[2], "basket", "salt");
+    here.pass(3s);
+    BOOST_TEST(here[2]->repair_now(1));
+    here.pass(500ms);
+    BOOST_TEST(repair_lab::contains(here[2], "basket", "tea"));
+    BOOST_TEST(here.converges(5s));
+}
+
 BOOST_AUTO_TEST_CASE(rounds_are_skipped_after_a_slow_one) {
     repair_options how;
     how.interval = 1s;

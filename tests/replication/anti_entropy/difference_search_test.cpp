@@ -1,10 +1,12 @@
 // Two stores find all objects in which they differ, whether these are few or many.
 #include <phoenix/crdt/lww_register.hpp>
 #include <phoenix/replication/anti_entropy/difference_search.hpp>
+#include <phoenix/replication/anti_entropy/difference_server.hpp>
 
 #include <boost/test/unit_test.hpp>
 
 #include <cstddef>
+#include <functional>
 #include <set>
 #include <string>
 #include <string_view>
@@ -45,15 +47,18 @@ struct search_result {
     std::size_t bytes = 0;
 };
 
-search_result run(difference_search& search, const side& ours, const side& theirs,
-                  const codec::limits& bounds = {}) {
+search_result run(
+    difference_search& search, const side& ours, const side& theirs, const codec::limits& bounds = {},
+    const std::function<void()>& after_answer = [] {}) {
     search_result all;
+    difference_server answers(theirs.index);
     while (const auto question = search.ask(bounds)) {
         const codec::frame sent = codec::encode(*question, bounds);
-        difference_answer answer(codec::decode<codec::range_sketches>(sent.payload(), bounds));
-        while (!answer.work(theirs.index)) {
+        answers.begin(codec::decode<codec::range_sketches>(sent.payload(), bounds));
+        while (!answers.work()) {
         }
-        const codec::frame reply = codec::encode(answer.finish(theirs.index), bounds);
+        const codec::frame reply = codec::encode(answers.finish(), bounds);
+        after_answer();
         all.bytes += sent.bytes().size() + reply.bytes().size();
         for (const std::uint64_t name :
              search.take(codec::decode<codec::range_differences>(reply.payload(), bounds))) {
@@ -96,6 +101,40 @@ BOOST_AUTO_TEST_CASE(all_differences_are_found) {
             difference_search search(both.ours.index);
             BOOST_TEST(run(search, both.ours, both.theirs, bounds).keys.size() == differing);
         }
+    }
+}
+
+BOOST_AUTO_TEST_CASE(the_second_question_omits_the_sketch_that_follows_from_the_others) {
+    const two_sides both(30);
+    difference_search search(both.ours.index);
+    difference_server answers(both.theirs.index);
+    const auto answer = [&](const codec::range_sketches& question) {
+        answers.begin(question);
+        BOOST_TEST_REQUIRE(answers.work());
+        return search.take(answers.finish()).size();
+    };
+    BOOST_TEST(answer(search.ask({}).value()) == 0U);
+    const codec::range_sketches second = search.ask({}).value();
+    BOOST_TEST(second.omits_last);
+    BOOST_TEST(answer(second) == 30U);
+}
+
+BOOST_AUTO_TEST_CASE(objects_that_become_equal_after_the_first_question_are_not_reported) {
+    for (const bool do_ours_change : {false, true}) {
+        two_sides both(0);
+        side& behind = do_ours_change ? both.ours : both.theirs;
+        side& ahead = do_ours_change ? both.theirs : both.ours;
+        const auto write = [](side& to, std::size_t first, std::size_t end) {
+            for (std::size_t key = first; key < end; ++key) {
+                to.write(key, "honey");
+            }
+            BOOST_TEST_REQUIRE(to.index.update());
+        };
+        write(ahead, 5000, 5060);
+        difference_search search(both.ours.index);
+        const search_result found =
+            run(search, both.ours, both.theirs, {}, [&] { write(behind, 5000, 5012); });
+        BOOST_TEST(found.keys.size() == 48U);
     }
 }
 
