@@ -88,8 +88,8 @@ function(phoenix_library name)
   set_property(GLOBAL APPEND PROPERTY PHOENIX_LIBRARIES phoenix_${name})
 endfunction()
 
-# Precompiles the standard headers that most sources include, and the headers that are passed after the target. Don't
-# pass headers of Phoenix: a change to one would rebuild the whole library. Unity builds gain nothing from this.
+# Precompiles the standard headers that most sources include, and the headers that are passed after the target. Do not
+# pass Phoenix's headers: changing one would rebuild the whole library. Unity builds gain nothing from this.
 function(phoenix_precompile_standard_headers target)
   if(CMAKE_UNITY_BUILD)
     return()

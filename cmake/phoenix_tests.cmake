@@ -9,7 +9,7 @@ set(PHOENIX_TEST_ENVIRONMENT
 # top-level suites becomes a ctest test named <name>/<suite>.
 #
 # phoenix_boost_tests(NAME [OPTIMIZED] LIBRARIES...): release builds with g++ compile the tests at -O0 and without debug
-# information, since they take most of the build time. Use OPTIMIZED for tests that run longer than they compile.
+# information, since they take most of the build time. Use OPTIMIZED for tests that take longer to run than to build.
 function(phoenix_boost_tests name)
   cmake_parse_arguments(PARSE_ARGV 1 tests "OPTIMIZED" "" "")
   phoenix_sources(sources)

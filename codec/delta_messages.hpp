@@ -24,10 +24,10 @@ struct peer_report {
     bool tells_neighbours = false;
     /// Numbers of nodes, ascending, without duplicates.
     std::vector<std::uint64_t> neighbours = {};
-    /// A cluster time, from the clock that all nodes share, in microseconds since 1970. The sender has joined
-    /// everything that `about` had at that time. In the sender's own row, this is the current time. 0 if not reported.
+    /// The sender has joined everything that `about` had at this cluster time (the clock that all nodes share, in
+    /// microseconds since 1970). In the sender's own row, this is the current time. 0 if not reported.
     std::uint64_t joined_us = 0;
-    /// A cluster time. The node `about` has joined everything that any node had at that time. 0 if it is not reported.
+    /// The node `about` has joined everything that any node had at this cluster time. 0 if not reported.
     std::uint64_t settled_us = 0;
 
     friend bool operator==(const peer_report&, const peer_report&) = default;
@@ -44,7 +44,7 @@ struct report {
     /// Not earlier than any timestamp in the sender's state.
     stamp latest = {};
     node_phase phase = node_phase::open;
-    /// Number of a question, which requests a report from the receiver; 0 for none. Numbers ascend on each connection.
+    /// The number of a question (a request for a report); 0 for none. The numbers ascend on each connection.
     std::uint64_t asks = 0;
     /// Number of the question that this report answers; 0 for none. The sender has now reported all batches
     /// that it had joined when the question arrived.
@@ -55,8 +55,8 @@ struct report {
     friend bool operator==(const report&, const report&) = default;
 };
 
-/// The progress of a batch that arrives in parts, or of a group, whose batches become visible together. Reports
-/// acknowledge such a batch or group only when it is complete.
+/// Acknowledges progress within a batch that arrives in parts, or within a group (batches that become visible
+/// together). Reports acknowledge such a batch or group only when it is complete.
 struct batch_ack {
     static constexpr frame_kind kind = frame_kind::batch_ack;
 
@@ -97,8 +97,8 @@ struct transfer_request {
     std::uint64_t transfer = 0;
     /// The identity of the node that receives this request.
     identity since_of = {};
-    /// The token in that node's last transfer_end; 0 if there was none. That node sends only objects that have changed
-    /// since, and leaves out those that the requester's version vector covers.
+    /// The token in the last transfer_end from `since_of`; 0 if there was none. Only objects that have changed since
+    /// then are sent, except for those that the requester's version vector covers.
     std::uint64_t since = 0;
 
     friend bool operator==(const transfer_request&, const transfer_request&) = default;
@@ -143,7 +143,7 @@ struct transfer_end {
     friend bool operator==(const transfer_end&, const transfer_end&) = default;
 };
 
-/// Ends a transfer that is not complete. Sent by the node that has requested it.
+/// Aborts a transfer. Sent by the node that requested it.
 struct transfer_cancel {
     static constexpr frame_kind kind = frame_kind::transfer_cancel;
 

@@ -153,7 +153,7 @@ void frame_reader::gather(std::span<const std::byte>& data, std::size_t until) {
     }
 }
 
-/// Makes room for `wanted` bytes, and often for more, since the buffer will soon have to hold `most` bytes.
+/// Makes room for at least `wanted` bytes. The capacity doubles, up to `most`, the size that the buffer will soon need.
 void frame_reader::reserve(std::size_t wanted, std::size_t most) {
     if (wanted <= capacity_ || PHOENIX_PLANTED(violates_buffer_size)) {
         return;

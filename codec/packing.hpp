@@ -32,7 +32,7 @@ namespace phoenix::codec {
 /// 8. `method` must be the one that `with` was made for.
 [[nodiscard]] frame pack(compressor& with, compression method, std::span<const std::byte> raw);
 
-/// Returns the most bytes that can be packed into a frame for a peer that accepts payloads of `frame_bytes_max`.
+/// Returns how many bytes fit into one packed frame, if the peer accepts payloads of up to `frame_bytes_max`.
 [[nodiscard]] constexpr std::size_t packable_bytes(std::uint32_t frame_bytes_max) noexcept {
     const std::size_t fitting = (std::size_t{frame_bytes_max} - 128) / 7 * 6;
     return (fitting < packed_bytes_max ? fitting : packed_bytes_max) & ~std::size_t{7};

@@ -23,7 +23,7 @@ struct raft_hello {
 
     /// The id of the sender's data directory.
     std::uint64_t disk = 0;
-    /// The sender knows all kinds of log entries up to this one.
+    /// The highest kind of log entry that the sender supports. It also supports all lower ones.
     std::uint8_t entry_kind_max = 0;
     /// The receiver's disk id, if the receiver has lost log entries that it had reported as durable; otherwise 0. The
     /// receiver must then join its groups again, with a new disk id.

@@ -3,8 +3,8 @@
 //   const state_digest mine{.round = round, .scope = scope, .objects = 1000, .states = sum, .products = other_sum};
 //   const frame sent = encode(mine, bounds);
 //
-// Objects are named by a hash of their type and key. Sums are numbers modulo 2^61 - 1. WIRE.md defines them, and describes
-// how two nodes find their differences. Send these messages only to peers that support codec::feature::repair.
+// An object's name is a hash of its type and key, and its state a hash of its content. Sums are modulo 2^61 - 1.
+// WIRE.md defines them, and how nodes find their differences. Only for peers that support codec::feature::repair.
 #pragma once
 
 #include <phoenix/codec/identity.hpp>
@@ -94,7 +94,7 @@ struct range_differences {
     std::vector<std::uint64_t> overflowed = {};
     /// The last 16 bits of the sum of the states in each requested range.
     std::vector<std::uint16_t> sums = {};
-    /// Number of differing objects that are not in `names`, because changes of them are still on their way.
+    /// Number of differing objects that are not in `names`, because changes to them are still in flight.
     std::uint32_t left_out = 0;
 
     friend bool operator==(const range_differences&, const range_differences&) = default;

@@ -58,7 +58,7 @@ namespace feature {
 inline constexpr std::uint64_t members = 1; ///< frames of kind `members`
 inline constexpr std::uint64_t repair = 2;  ///< the messages in repair_messages.hpp
 inline constexpr std::uint64_t visitor =
-    4; ///< the sender is no node: it only asks about the receiver's objects
+    4; ///< the sender is not a node: it only asks about the receiver's objects
 inline constexpr std::uint64_t durability = 8; ///< frames of kind `durable_batches`
 
 } // namespace feature

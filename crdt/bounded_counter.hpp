@@ -7,10 +7,10 @@
 //   other.decrement(there, 3);                // more than 4 throws errc::insufficient_rights
 //   stock.value();
 //
-// The counter starts at its bound. A replica that makes a step away from the bound gains the right to one step back,
-// and each step back spends such a right. A step back without enough rights is refused, even if other replicas still
-// have rights. So each replica checks only its own rights, and the bound holds during any network partition. A replica
-// that lacks updates may refuse an allowed step, but never allows a wrong one.
+// The counter starts at its bound. Each step away from the bound gives the replica the right to one step back, and each
+// step back spends such a right. A step back without enough rights is refused, even if other replicas still have
+// rights. So each replica checks only its own rights, and the bound holds during any network partition. A replica that
+// lacks updates may refuse an allowed step, but never allows a wrong one.
 //
 // value() reflects the updates that this state has seen. A step back may arrive before the step that created its right.
 // If the known steps then lead beyond the bound, value() returns the bound until the missing step arrives. This cannot

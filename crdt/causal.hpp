@@ -8,7 +8,7 @@
 //
 // A join or a mutator throws if memory runs out, or if a key or value cannot be copied. The changes made so far then
 // stay, and the state is valid. Repeating the join completes it. If a mutator throws, the delta may lack changes that
-// the state contains, but not the other way round. Other replicas get these changes by digest. However, the state may
+// the state contains, but not vice versa. Synchronization by digest then spreads these changes. However, the state may
 // become invalid if a move throws, or if memory runs out again during the cleanup after a failed join.
 //
 // Source: P. S. Almeida, A. Shoker, C. Baquero, Delta State Replicated Data Types (2018), section 7. The paper on

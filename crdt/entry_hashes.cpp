@@ -12,8 +12,8 @@ entry_hashes::buckets entry_hashes::add(const keyed_hash& hash, std::span<const 
                                         std::size_t key_size) {
     const hash128 of_key = hash(entry.first(key_size));
     const hash128 of_all = hash(entry);
-    // The buckets depend on the upper 96 bits, and the sums on the lowest 32, because both hashes are equal if the
-    // entry consists of only a key.
+    // The two hashes are equal if the entry is only a key. To keep buckets and sums independent, the buckets use the
+    // upper 96 bits, and the sums the lowest 32.
     const std::array<std::uint64_t, rows> words{of_key.high >> 32, of_key.high & 0xffff'ffff,
                                                 of_key.low >> 32};
     buckets places;

@@ -1,4 +1,4 @@
-// Hashes of the entries of a large table. They show another replica which entries differ.
+// Hashes of the entries of a large table, from which another replica can tell which entries differ.
 //
 //   // Writes the key, then the rest of the entry. Returns the size of the key in bytes.
 //   const auto write = [](byte_writer& out, const entry& each) { ... };
@@ -8,11 +8,11 @@
 // Used in the digests of types without dots (replica.hpp), such as lww_map. There are three rows of buckets. The hash
 // of an entry's key assigns the entry to one bucket in each row. Each bucket has the sum of the hashes of its entries.
 // An entry counts as different if the sums differ in all three of its buckets. For n entries, a row has sqrt(2n)
-// buckets, so the hashes of 100,000 entries take 5 kB. Some equal entries are reported too: of 100,000 entries,
-// about 1 if 10 entries differ, and about 800 if 100 differ.
+// buckets, so the hashes of 100,000 entries take 5 kB. There are false positives: among 100,000 entries, about 1 if 10
+// entries differ, and about 800 if 100 differ.
 //
-// A difference remains unnoticed if the sums of a bucket are equal by chance. The probability is below 2^-30. Hashes
-// with another seed then show the difference.
+// A difference goes unnoticed if the sums of a bucket are equal by chance. The probability is below 2^-30. Hashes with
+// another seed then show the difference.
 #pragma once
 
 #include <phoenix/crdt/bytes.hpp>

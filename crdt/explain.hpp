@@ -74,7 +74,7 @@ namespace detail {
 
 } // namespace detail
 
-/// Formats a value for people. Values other than numbers, bools and strings of valid UTF-8 become hexadecimal bytes.
+/// Returns a value as readable text. Anything but numbers, bools and valid UTF-8 strings becomes hexadecimal bytes.
 template <byte_value T>
 [[nodiscard]] std::string value_text(const T& value) {
     if constexpr (std::is_same_v<T, bool>) {

@@ -68,9 +68,8 @@ template <delta_crdt T>
     return detail::convergence_laws(detail::erase(of));
 }
 
-/// The laws of the serialized form: bytes_there_and_back (decoding an encoded state returns it), canonical_bytes (equal
-/// states have equal bytes), truncated_bytes (they are refused) and damaged_bytes (they are refused, or encode another
-/// state).
+/// The laws of the serialized form: bytes_there_and_back (a state survives a round trip), canonical_bytes (equal states
+/// have equal bytes), truncated_bytes (they are refused) and damaged_bytes (they are refused, or encode another state).
 template <delta_crdt T>
 [[nodiscard]] std::vector<law> bytes_laws(const subject<T>& of) {
     return detail::bytes_laws(detail::erase(of));

@@ -12,7 +12,7 @@
 // delta. Take timestamps from a hybrid_clock that receives the timestamps of all other replicas; in a Phoenix node,
 // call node::stamp(). Timestamps from the far future are accepted; lww_register.hpp explains why.
 //
-// Removals must beat older puts that arrive later, so tombstones stay until compact(). An or_map has no tombstones.
+// A removal leaves a tombstone until compact(), to win over older puts that arrive later. An or_map has no tombstones.
 //
 // Lookups, writes and joining a delta take time independent of the map's size. Each entry takes at least 40 bytes
 // besides its key and value. Source: M. Shapiro et al., A Comprehensive Study of Convergent and Commutative Replicated
@@ -125,7 +125,7 @@ public:
         return take_new({key, {time, here}, value});
     }
 
-    /// Removes the key, and beats all puts with an earlier timestamp, even those that have not arrived yet.
+    /// Removes the key. Wins over all puts with an earlier timestamp, even those that have not arrived yet.
     lww_map remove(const replica_id& here, const Key& key, const timestamp& time) {
         detail::expect_ordered("remove", key);
         return take_new({key, {time, here}, std::nullopt});

@@ -5,7 +5,7 @@ add_subdirectory(bench)
 add_subdirectory(diff)
 add_subdirectory(journal)
 add_subdirectory(raft)
-# Each file in sources.txt is a program with the name of the file.
+# Each file in sources.txt becomes a program of the same name.
 phoenix_sources(sources)
 foreach(source IN LISTS sources)
   cmake_path(GET source STEM name)
@@ -25,7 +25,7 @@ if(PHOENIX_SANITIZE)
   list(REMOVE_ITEM programs ${run_seeds})
   list(APPEND programs example_phoenix_peer example_phoenix_diff example_phoenix_journal example_phoenix_raft)
   if(PHOENIX_FUZZERS)
-    # To save time, a build with fuzz targets does not test phoenix-bench, so it does not build it either.
+    # Sanitized builds test phoenix-bench, except for builds with fuzz targets, which skip it to save time.
     list(APPEND programs example_bench example_phoenix_bench)
   endif()
   set_target_properties(${programs} PROPERTIES EXCLUDE_FROM_ALL ON)

@@ -1,5 +1,5 @@
-// A custom replicated type: how states are merged, how they are encoded, and a check of the rules for merging. Two
-// nodes share an object of this type.
+// A custom replicated type: how states are merged, how they are encoded, and a check of the merge rules. Two nodes
+// share an object of this type.
 #include <phoenix/crdt/bytes.hpp>
 #include <phoenix/crdt/laws.hpp>
 #include <phoenix/net/when_any.hpp>

@@ -1,11 +1,11 @@
 // A log server: durable-log serve ADDRESS FOLDER. The server stores each line that it receives. It acknowledges a line
-// once the line would survive a loss of power.
+// once the line would survive a power failure.
 //
 // Try it with `durable-log serve 127.0.0.1:7000 .`, and `nc 127.0.0.1 7000`, or in bash:
 //     exec 3<>/dev/tcp/127.0.0.1/7000; echo hello >&3; head -n 1 <&3
 //
-// `durable-log --seeds 1..1000` runs the same server 1,000 times on simulated machines with kills, disk
-// errors and losses of power. If you remove `log_.sync_data()`, for example, some runs fail.
+// `durable-log --seeds 1..1000` runs the same server 1,000 times on simulated machines with kills, disk errors and
+// power failures. If you remove `log_.sync_data()`, for example, some runs fail.
 #include <phoenix/codec/crc32c.hpp>
 #include <phoenix/net/connect.hpp>
 #include <phoenix/net/deadline.hpp>
@@ -55,8 +55,8 @@ std::vector<std::string> lines_of(std::string_view log) {
 }
 
 /// Reads the log of a folder into `lines`, and returns a file for appending to the log. If an earlier process failed to
-/// synchronize the log, some lines may exist only in the kernel's cache, and synchronizing the same file again might
-/// not write them. All lines are therefore copied to a new file, which replaces the log once the copy is durable.
+/// sync the log, some lines may exist only in the page cache, and syncing the same file again might not write them. All
+/// lines are therefore copied to a new file, which replaces the log once the copy is durable.
 net::task<net::file> recover(std::string folder, std::vector<std::string>& lines) {
     net::file_options how;
     how.access = net::file_access::read_write;
@@ -75,7 +75,7 @@ net::task<net::file> recover(std::string folder, std::vector<std::string>& lines
     how.truncate = true;
     if (whole.size() < content.size()) {
         // The rest of the log is usually an incomplete line that was never acknowledged. But if the disk has corrupted
-        // the log, the rest may contain acknowledged lines. So it is kept in log.rest, until a later rest replaces it.
+        // the log, it may contain acknowledged lines. So it is saved in log.rest, which a later recovery may overwrite.
         net::file rest = co_await net::file::open(folder + "/log.rest", how);
         const std::string_view unread = std::string_view(content).substr(whole.size());
         co_await rest.write_at(0, unread);
@@ -89,7 +89,7 @@ net::task<net::file> recover(std::string folder, std::vector<std::string>& lines
     co_return fresh;
 }
 
-/// Appends to a file. Concurrent callers share one synchronization.
+/// Appends to a file. Concurrent callers share one sync (group commit).
 class log_writer {
 public:
     log_writer(net::file log, std::uint64_t size) : log_(std::move(log)), gathered_(size), durable_(size) {}
@@ -189,8 +189,8 @@ net::task<> send_lines(net::sim::node& self, std::vector<std::string>& acknowled
     }
 }
 
-/// Runs for ten seconds with the faults that the seed selects. After these, the server must acknowledge lines
-/// again. After one more loss of power, it must still have every acknowledged line.
+/// Runs for ten seconds with the faults that the seed selects. Afterwards, the server must acknowledge lines again.
+/// After one more power failure, it must still have every acknowledged line.
 net::sim::outcome keep(const net::sim::run_options& how) {
     std::vector<std::string> found;
     std::vector<std::string> acknowledged;

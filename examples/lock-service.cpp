@@ -41,7 +41,7 @@ class lock_state final : public raft::state_machine {
 };
 
 net::task<> take_locks(raft::group locks, std::string name, bool founds) {
-    co_await net::sleep_for(1s); // if the group exists already, its leader readmits this node meanwhile
+    co_await net::sleep_for(1s); // gives the leader of an existing group time to readmit this node
     if (founds && locks.status().members.voters.empty()) {
         co_await locks.found();
         co_await locks.add_member(2);

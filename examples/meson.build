@@ -1,4 +1,4 @@
-# Each file in sources.txt is a program with the name of the file.
+# Each file in sources.txt becomes a program of the same name.
 foreach source : fs.read('sources.txt').strip().split('\n')
   if source != ''
     executable(fs.stem(source), source, dependencies: [phoenix_replication_dep, phoenix_sim_runner_dep])

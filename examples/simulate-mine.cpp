@@ -26,7 +26,7 @@ struct bid {
 };
 
 /// The service that each machine runs, also after a restart. It places a bid, and sets `shown` to the highest bid that
-/// it knows. Time and random numbers must come from the loop, so that two runs with the same seed are equal.
+/// it knows. Time and random numbers must come from the loop, so that two runs with the same seed are identical.
 net::task<> auction(net::sim::node& self, std::uint64_t& shown) {
     replication::type_registry types;
     types.add<bid>("bid");

@@ -10,7 +10,7 @@
 #         of 100,000 random doubles, 10176 are read back as another number; with strtod, 0
 #
 # Needs Debian 12 with apt-get, dpkg-deb and g++. Installs into a temporary folder, and removes it.
-# Ends with 0 if Boost.JSON still behaves like this.
+# Exits with 0 if Boost.JSON still behaves like this.
 set -euo pipefail
 
 folder=$(mktemp -d)

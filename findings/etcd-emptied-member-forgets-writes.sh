@@ -11,7 +11,7 @@
 #         read after the first member is back: (nothing)
 #
 # Needs Debian 12 with apt-get and dpkg-deb. Installs into a temporary folder, listens on loopback, and removes the folder.
-# Ends with 0 if etcd still behaves like this.
+# Exits with 0 if etcd still behaves like this.
 set -euo pipefail
 
 folder=$(mktemp -d)

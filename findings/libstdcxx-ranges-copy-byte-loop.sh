@@ -2,7 +2,7 @@
 # In libstdc++ 12.2 (Debian 12), std::ranges::copy copies constant bytes one by one, while std::copy calls memmove.
 #
 # Expected: the two algorithms do the same work, and a pointer to const is the usual source of a copy. In fact,
-# ranges::copy asks whether it may use memmove with source and destination exchanged. A constant source then looks like
+# ranges::copy swaps source and destination when it checks whether it may use memmove. A constant source then looks like
 # a destination that cannot be written, so it falls back to a loop. At -O2, g++ 12 neither vectorizes this loop nor
 # replaces it with a call. Without the const, the same line calls memmove.
 #
@@ -11,7 +11,7 @@
 #         ranges::copy from const bytes: a loop
 #
 # Needs Debian 12 with apt-get, dpkg-deb and g++-12. Installs into a temporary folder, and removes it.
-# Ends with 0 if libstdc++ still behaves like this.
+# Exits with 0 if libstdc++ still behaves like this.
 set -euo pipefail
 
 folder=$(mktemp -d)

@@ -11,7 +11,7 @@
 #         a build with a dry run at the same time, then a changed header: ninja: no work to do.
 #
 # Needs Debian 12 with apt-get and dpkg-deb. Installs into a temporary folder, and removes it.
-# Ends with 0 if ninja still behaves like this.
+# Exits with 0 if ninja still behaves like this.
 set -euo pipefail
 
 folder=$(mktemp -d)

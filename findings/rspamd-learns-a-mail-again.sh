@@ -10,8 +10,8 @@
 #         start 2: detected language: de, already learned
 #         start 3: detected language: af, learned
 #
-# Needs Debian 12 with apt-get, dpkg-deb and curl. Installs into a temporary folder, listens at a socket in it, and removes it.
-# Ends with 0 if rspamd still behaves like this.
+# Needs Debian 12 with apt-get, dpkg-deb and curl. Installs into a temporary folder, listens on a socket there, and
+# removes it. Exits with 0 if rspamd still behaves like this.
 set -euo pipefail
 
 folder=$(mktemp -d)

@@ -10,8 +10,7 @@
 #         keys in Redis: 0
 #
 # Needs Debian 12 with apt-get, dpkg-deb and curl. Installs into a temporary folder, which also contains the sockets,
-# and removes the folder at the end.
-# Ends with 0 if rspamd still behaves like this.
+# and removes the folder at the end. Exits with 0 if rspamd still behaves like this.
 set -euo pipefail
 
 folder=$(mktemp -d)

@@ -102,7 +102,7 @@ task<std::vector<endpoint>> resolve_address(std::string text) {
         co_return std::vector<endpoint>(1, *address);
     }
     if (text.starts_with('[') && text.find('%') != std::string::npos) {
-        // This is an address whose interface does not exist. A name server could not help.
+        // Probably an IPv6 address with an unknown interface. DNS cannot help, so let parse() throw its error.
         co_return std::vector<endpoint>(1, endpoint::parse(text));
     }
     const host_and_port wanted = host_and_port::parse(text);

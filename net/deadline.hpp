@@ -96,8 +96,8 @@ deadline_awaiter<T> with_deadline(task<T> work, std::chrono::duration<Rep, Perio
     return deadline_awaiter<T>(std::move(work), std::nullopt, saturated(duration));
 }
 
-/// Like above, but with an absolute time. If that time has passed, the task still starts, and is cancelled in the
-/// loop's next turn.
+/// As above, but with an absolute time. If that time has passed, the task still starts, and is cancelled in the loop's
+/// next turn.
 template <class T>
 deadline_awaiter<T> with_deadline(task<T> work, monotonic_time deadline) noexcept {
     return deadline_awaiter<T>(std::move(work), deadline, nanoseconds(0));

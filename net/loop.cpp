@@ -302,7 +302,7 @@ void loop::wake_host() noexcept {
 
 void loop::wait_for_room() noexcept {
     if (driver_->is_host_thread()) {
-        // This thread runs the host (Asio or a simulator), so no other thread can make room: run the loop here.
+        // Waiting would deadlock, since this thread runs the host (Asio or a simulator). Run the loop to make room.
         poll();
         return;
     }
@@ -333,8 +333,8 @@ void loop::root_failed(const std::exception_ptr& error) noexcept {
 }
 
 void loop::roots_emptied() noexcept {
-    // After a stop, newly spawned tasks are cancelled, too. Now that no spawned task is left, new ones may run again,
-    // unless run() or the destructor is active.
+    // A stop also cancels tasks that are spawned later. This ends now that no spawned task is left, unless run() or the
+    // destructor is still active.
     roots_.cancelled_ = destroying_ || (roots_.cancelled_ && main_strand_ != nullptr);
     driver_->hold(false);
 }

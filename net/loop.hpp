@@ -188,7 +188,7 @@ public:
     [[nodiscard]] driver& backend() noexcept { return *driver_; }
 
     /// Submits an operation to the driver. Returns true if it is done and the caller need not suspend. Once this turn's
-    /// inline_budget is used up, finished operations go through the ready queue, so that other coroutines run first.
+    /// inline_budget is used up, even finished operations are queued, so that other coroutines run first.
     [[nodiscard]] bool submit(op& operation) noexcept {
         PHOENIX_ASSERT(operation.is_settled(), "an operation was submitted while it is in progress",
                        operation.kind, operation.state);

@@ -106,7 +106,7 @@ private:
     const watched_object* notified_ = nullptr;
     std::vector<seen> seen_;
     std::deque<notification> due_;
-    /// The exception, if notifications were lost because memory ran out.
+    /// The exception that made this feed lose notifications when memory ran out; null if there was none.
     std::exception_ptr lost_;
 };
 

@@ -34,7 +34,7 @@ struct object_state {
     std::uint64_t hash = 0;
 };
 
-/// Questions to one node.
+/// A wrapper that queries one of the two nodes.
 class source {
 public:
     using names = std::set<std::uint64_t>;
@@ -51,7 +51,7 @@ public:
         co_return codec::decode<codec::state_digest>(answer.payload(), node_.limits());
     }
 
-    /// Returns the last bits of the sum of all states in each range.
+    /// Returns the lowest 16 bits of the sum of all state hashes in each range.
     [[nodiscard]] net::task<std::vector<std::uint16_t>> sums(unsigned bits, std::uint64_t first,
                                                              std::uint32_t count) {
         codec::range_sketches question{.comparison = ++questions_};
@@ -189,7 +189,7 @@ private:
                 }
             }
         }
-        // Both nodes are asked at the same time, since a node closes a connection that is silent for seconds.
+        // Query both nodes concurrently: a node closes a connection that is idle for a few seconds.
         while (!small.empty()) {
             std::set<name_range> next;
             while (!small.empty() && next.size() < source::ranges_a_question) {

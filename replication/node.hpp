@@ -182,8 +182,8 @@ public:
     [[nodiscard]] const object_store& objects() const noexcept { return objects_; }
 
     /// Returns a timestamp later than all that this node has issued or accepted, for types that order writes by time:
-    /// `prices.edit([&](auto map) { map.put("tea", 3, self.stamp()); })`. With a clock of your own, a write could get
-    /// an earlier timestamp than the value that it replaces, and would be lost silently.
+    /// `prices.edit([&](auto map) { map.put("tea", 3, self.stamp()); })`. If you used a clock of your own, a write
+    /// could get an earlier timestamp than the value that it replaces, and would be lost silently.
     [[nodiscard]] crdt::timestamp stamp() { return objects_.stamp(); }
 
     /// Calls change(), which may change any number of objects. Other nodes see either all of these changes or none:
@@ -223,7 +223,7 @@ public:
     [[nodiscard]] std::optional<net::endpoint> local_endpoint() const;
 
     /// Sends all local changes without further delay, and returns a mark that identifies them. If one of the changes is
-    /// larger than a member accepts, it is logged as an error, and no node ever counts as a holder of the mark.
+    /// larger than a member accepts, an error is logged, and no node ever counts as a holder of the mark.
     [[nodiscard]] write_mark mark();
 
     /// Returns how many other nodes are known to have all writes up to `mark`. Copies lost in a restart do not count.
@@ -237,10 +237,10 @@ public:
                                                           net::nanoseconds at_most,
                                                           copy_kind kind = copy_kind::joined);
 
-    /// Waits until all changes made here so far would survive a crash of this process and a loss of power. Callers that
-    /// wait at the same time share one synchronization of the disk. Throws errc::not_durable if the disk is full or
-    /// fails, and errc::invalid_options without node_options::directory. The changes stay, and are sent to the peers,
-    /// in any case.
+    /// Waits until all changes made here so far would survive a crash of this process and a loss of power. Concurrent
+    /// callers share one synchronization of the disk. Throws errc::not_durable if the disk is full or fails, and
+    /// errc::invalid_options without node_options::directory. Even then, the changes stay in memory, and are sent to
+    /// the peers.
     [[nodiscard]] net::task<> until_durable();
 
     /// True while more changes are made than the disk can write. Await until_durable() before making more of them. Once

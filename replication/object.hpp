@@ -49,8 +49,8 @@ public:
         store_->change<T>(key_, std::forward<Change>(change));
     }
 
-    /// Calls told(state) or told(state, news) after local and remote changes, once for several changes in quick
-    /// succession. `news` is the join of all changes since the last call: for a set, the elements that were added.
+    /// Calls told(state) or told(state, news) after local and remote changes. Changes in quick succession share one
+    /// call. `news` is the join of all changes since the last call: for a set, the elements that were added.
     template <class Told>
     [[nodiscard]] subscription on_change(Told told) const {
         constexpr bool wants_news = std::is_invocable_v<Told&, const T&, const T&>;

@@ -22,7 +22,7 @@
 
 namespace phoenix::crdt::conflict {
 
-/// Returns what is wrong with a value, or nothing if it is valid.
+/// Returns the reason why a value is invalid, or nothing if it is valid.
 template <byte_value Value>
 using validator = std::function<std::optional<std::string>(const Value&)>;
 

@@ -43,7 +43,7 @@ public:
         return *std::move(result_);
     }
 
-    /// One line for people: the rule that decided, or the reason why there is no result.
+    /// A human-readable line: the rule that decided, or the reason why there is no result.
     [[nodiscard]] const std::string& why() const noexcept { return why_; }
 
 private:

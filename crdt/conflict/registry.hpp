@@ -8,7 +8,7 @@
 //
 // A new registry contains last_writer, first_writer, vector_clock and semantic. A registry of `value` also has counter,
 // set, map and list, and uses them for the data types of these names. The last writer wins for "register" and for
-// unknown data types. Replicas decide alike only if they have the same rules.
+// unknown data types. Replicas reach the same decisions only if they have the same rules.
 #pragma once
 
 #include <phoenix/crdt/conflict/semantic.hpp>

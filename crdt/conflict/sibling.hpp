@@ -179,7 +179,7 @@ template <has_text Value>
 
 } // namespace detail
 
-/// Formats a value for people, with to_text(value) if the value's own namespace has one.
+/// Returns a value as readable text. Uses to_text(value) if the value's own namespace has one.
 template <byte_value Value>
 [[nodiscard]] std::string shown(const Value& value) {
     if constexpr (detail::has_text<Value>) {

@@ -15,8 +15,8 @@
 //
 // A strategy is a name and a function. The function maps a context (sibling.hpp) to a value, or to the reason why there
 // is none. A context consists of the siblings, which are the writes in conflict, and of facts about their object.
-// resolve() calls the function, and returns a resolution, or the reason why there is none. With equal contexts, all
-// replicas decide alike.
+// resolve() calls the function, and returns a resolution, or the reason why there is none. Given equal contexts, all
+// replicas agree.
 //
 // | header | strategies |
 // | --- | --- |

@@ -105,7 +105,7 @@ private:
 
 [[nodiscard]] const char* name(value::kind kind) noexcept;
 
-/// Formats the value for people, like JSON, but with sets in {braces} and bytes in hexadecimal.
+/// Returns the value as readable text: like JSON, but with sets in {braces} and bytes in hexadecimal.
 [[nodiscard]] std::string to_text(const value& shown);
 
 } // namespace phoenix::crdt::conflict

@@ -15,9 +15,9 @@
 //
 // A resolution by a rule (any strategy but `manual`) is not a new write. It contains a copy of the siblings that it
 // resolved. If a concurrent write or a resolution of other siblings arrives, the conflict is resolved again from the
-// original siblings. Replicas that resolve concurrently therefore reach the same value, even if each saw only some of
-// the siblings, and no counter increment counts twice. If replicas resolve the same siblings by different rules, one of
-// the results wins on all replicas. Manual decisions and plain writes replace all values that the writer has seen.
+// original siblings. So replicas that resolve concurrently reach the same value, even if each saw only some of the
+// siblings. No counter increment counts twice. If replicas resolve the same siblings by different rules, one of the
+// results wins on all replicas. Manual decisions and plain writes replace all values that the writer has seen.
 //
 // The clock of a write has one entry for each replica: the number of that replica's latest write that the register had
 // seen. The writer's own entry is the number of the new write. Earlier writes of a replica count as seen too, because

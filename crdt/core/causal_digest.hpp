@@ -10,8 +10,8 @@
 // 7 bytes. Another replica hashes its own live dots in each range. If the hashes differ, it reports all dots that it
 // has removed in that range, which takes about 2 bytes per interval.
 //
-// If the live dots in a range differ, their hashes are still equal with a probability of 2^-32. The removals in that
-// range then remain unnoticed, until a digest with another seed is sent.
+// The hashes of a range collide with a probability of 2^-32. The removals in that range then go unnoticed until a
+// digest with another seed is sent.
 #pragma once
 
 #include <phoenix/crdt/causal_context.hpp>
@@ -35,8 +35,8 @@ public:
     /// All dots that the described state has seen.
     [[nodiscard]] const causal_context& seen() const noexcept { return seen_; }
 
-    /// Returns the dots that another replica has removed, but that may still be live in the described state. `seen` and
-    /// `live` are the dots of the other replica.
+    /// Returns the dots that another replica has removed, but that may still be live in the described state. The
+    /// arguments are that replica's seen and live dots.
     [[nodiscard]] causal_context removed_from(const causal_context& seen, const causal_context& live) const;
 
     friend bool operator==(const causal_digest&, const causal_digest&) = default;

@@ -256,7 +256,7 @@ concept dot_store =
         { S::read(in, context) } -> std::same_as<S>;
     };
 
-/// Tells which dots of a state are stable: all replicas that may write again have seen them.
+/// The stable dots of a state: those that every replica that may write again has seen.
 class stable_dots {
 public:
     stable_dots(const causal_context& stable, const causal_context& mine) noexcept

@@ -245,7 +245,7 @@ public:
         return tables_ != nullptr && tables_->has_dots && dots <= size_ / scan_ratio;
     }
 
-    /// Like prefers_index(), but first builds a missing index by dot if looking up this many dots would justify it.
+    /// Like prefers_index(), but first builds the index by dot if it is missing and would be faster than a scan.
     [[nodiscard]] bool prepare_index(std::uint64_t dots) noexcept {
         if (tables_ != nullptr && !tables_->has_dots && dots <= size_ / scan_ratio) [[unlikely]] {
             index_dots();

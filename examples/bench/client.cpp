@@ -41,7 +41,7 @@ struct measurement {
     /// Latencies since the last sample.
     net::histogram_snapshot latencies = {};
 
-    /// Samples the client at once, so that a slow reply of the server does not make an interval longer.
+    /// Samples the client immediately, so that a slow reply from the server does not lengthen the interval.
     [[nodiscard]] net::task<activity> sample_both() {
         activity now;
         now.client = run.seen.take_sample(run.now());
@@ -99,7 +99,7 @@ net::task<> measure(measurement* test) {
     for (double end_s = 0; end_s < seconds && !is_enough.is_set();) {
         const double passed_s = std::chrono::duration<double>(test->run.now() - began).count();
         // Intervals end at multiples of their length, so delays do not add up. If a delay leaves less than half of an
-        // interval, this rest becomes a part of the next interval.
+        // interval, the remainder is merged into the next one.
         const double next_s = (std::round(passed_s / length_s) + 1) * length_s;
         // Avoids a last interval of a few milliseconds, whose figures would be misleading.
         end_s = next_s * (1 + 1e-3) >= seconds ? seconds : next_s;

@@ -35,7 +35,7 @@ struct test_order {
     std::string address;
     /// Length of an interval in seconds.
     double interval_s = 1;
-    /// True from the start of the measured period on. From then on, setting `is_enough` ends the test early.
+    /// True once the measured period has begun. After that, setting `is_enough` ends the test early.
     bool is_measuring = false;
     net::event is_enough = {};
 };

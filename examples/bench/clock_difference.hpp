@@ -2,7 +2,7 @@
 //
 // The server reads its clock at some moment between the request and the reply. The estimate assumes that this moment is
 // halfway between them, so its error is at most half of the round trip. The shortest of the latest round trips is
-// therefore used (D. Mills, RFC 5905). Two processes of one machine share a clock, and their difference is exactly 0.
+// therefore used (D. Mills, RFC 5905). Processes on the same machine share a clock, so their offset is exactly 0.
 #pragma once
 
 #include <phoenix/net/task.hpp>

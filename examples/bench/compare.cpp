@@ -27,7 +27,7 @@ void require_same_settings(const run& first, const run& other) {
     }
 }
 
-/// Returns nothing if a run lacks the metric. Zeros have no ratio, so they count as missing, too.
+/// Returns nothing if a run lacks the metric. A zero counts as missing, too, since no ratio can be computed.
 std::vector<double> values_of(std::span<const run> runs, std::size_t index) {
     std::vector<double> values;
     for (const run& each : runs) {
@@ -49,7 +49,7 @@ difference find_difference(const metric& what, const rank_test& test, std::vecto
                            std::vector<double> b) {
     difference found{&what, median(a), median(b), 0, 0, 0, verdict::no_difference};
     if (what.higher_is_better) {
-        // The inverse of a rate is the time for each message, which is a cost.
+        // The inverse of a rate is the time per message, which is a cost.
         const auto invert = [](double& value) {
             value = 1 / value;
         };

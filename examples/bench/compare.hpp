@@ -72,15 +72,15 @@ struct difference {
     verdict about_b;
 };
 
-/// The chance that all true ratios lie in their ranges. If A and B are equal, it is also the chance that no difference
-/// is found.
+/// The probability that all true ratios lie in their ranges. If A and B are equal, it is also the probability that no
+/// difference is found.
 inline constexpr double confidence = 0.97;
 /// With fewer runs on both sides, chance alone could explain any difference.
 inline constexpr std::size_t runs_needed = 6;
 
 struct comparison {
     std::vector<difference> differences;
-    /// True if one side started all its runs before the other. A change of the machine then looks like a difference.
+    /// True if all runs of one side came first. A change in machine load then looks like a real difference.
     bool is_one_after_the_other;
 };
 

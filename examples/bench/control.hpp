@@ -7,8 +7,8 @@
 //   on each further connection: {"connection": TOKEN}            server: {}, and then the bytes of the workload
 //
 // A reply {"error": TEXT} refuses the request, or reports that the workload has failed at the server. "end" announces
-// that the client will close its connections. The test ends when the control connection closes, or when the client
-// sends no request for silence_max, so that a suspended client does not occupy the server.
+// that the client will close its connections. The test ends when the control connection closes. It also ends after
+// silence_max without a request, so that a suspended client cannot occupy the server.
 #pragma once
 
 #include <phoenix/net/line_reader.hpp>

@@ -1,7 +1,7 @@
 // The workload `delta`: the server's node writes values, and the client's node measures when they become visible.
 //
-// Each writer has an object of its own. In a closed loop, it writes its next value when the last one is visible at the
-// client, which reports this over a separate connection. In an open loop, values are due at a fixed rate. If the client
+// Each writer has an object of its own. In a closed loop, it writes its next value once the client reports, over a
+// separate connection, that the previous one is visible. In an open loop, values are due at a fixed rate. If the client
 // sees only the last of several values, the others count as visible at the same time.
 #include <phoenix/net/event.hpp>
 #include <phoenix/net/sleep.hpp>
@@ -162,7 +162,7 @@ private:
     client_run& run_;
     const clock_difference& clocks_;
     net::stream& server_;
-    /// The number of the next value to see, for each writer.
+    /// For each writer, the number of the next value expected.
     std::vector<std::uint64_t> next_;
     std::vector<std::uint32_t> visible_;
     net::event has_news_;

@@ -98,11 +98,11 @@ net::task<> converge_once(client_run* run, net::stream* server, replication::nod
     run->seen.took(run->now() - began);
 }
 
-/// Loses some objects, and measures how long their repair takes.
+/// Drops some objects on the client's node, and measures how long their repair takes.
 net::task<> repair_once(client_run* run, net::stream* /*server*/, replication::node* self,
                         std::uint64_t round) {
-    // The nodes compare their objects again 1 s after each repair. Wait for this comparison, so that it does not
-    // repair the next loss.
+    // The nodes compare their objects again 1 s after each repair. Wait for that comparison, or it would repair the
+    // next loss before the measurement begins.
     co_await net::sleep_for(1500ms);
     const std::uint64_t before = self->status().convergence.repaired;
     const std::vector<std::byte> nothing = phoenix::crdt::encode(text_register());
@@ -110,7 +110,7 @@ net::task<> repair_once(client_run* run, net::stream* /*server*/, replication::n
     for_moved(run->wanted, round, [&](const std::string& key) {
         objects.restore(objects.types().at<text_register>().id(), key, nothing);
     });
-    // A comparison leaves out objects that have just changed, since their changes could still be on their way.
+    // A comparison leaves out objects that have just changed, since their changes could still be in flight.
     co_await net::sleep_for(1500ms);
     const net::monotonic_time began = run->now();
     self->repair_now();

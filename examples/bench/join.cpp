@@ -35,7 +35,7 @@ net::task<> catch_up(net::scope& children, client_run* run, replication::node* s
     }
 }
 
-/// Starts a new node, waits until it has all objects, and ends it.
+/// Starts a new node, waits until it has all objects, and stops it.
 net::task<> join_once(client_run* run) {
     const net::monotonic_time began = run->now();
     replication::node self(run->here, node_types(), client_node(*run));

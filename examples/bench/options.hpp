@@ -22,7 +22,7 @@ enum class action : std::uint8_t {
 struct command {
     action what = action::serve;
     plan wanted = {};
-    /// Address to listen at, or host to connect to, without the port.
+    /// Address to listen on, or host to connect to, without the port.
     std::string host;
     std::uint16_t port = 0;
     double interval_s = 1;

@@ -1,4 +1,4 @@
-// A node of Phoenix on each side, for workloads that measure replication.
+// A Phoenix node on each side, for workloads that measure replication.
 #pragma once
 
 #include <phoenix/crdt/lww_register.hpp>
@@ -17,7 +17,7 @@ using text_register = phoenix::crdt::lww_register<std::string>;
 
 [[nodiscard]] replication::type_registry node_types();
 
-/// Returns the options of the server's node, which listens at the port after the server's own.
+/// Returns the options of the server's node, which listens on the port after the server's own.
 [[nodiscard]] replication::node_options server_node(const server_run& run);
 
 /// Returns the options of the client's node, which uses the secret that the server has given to this client.
@@ -44,7 +44,7 @@ private:
     const std::string path_;
 };
 
-/// A scope in which samples include the bytes of the node's links.
+/// While this object exists, samples include the traffic on the node's links.
 class link_bytes {
 public:
     link_bytes(recorder& seen, const replication::node& self);

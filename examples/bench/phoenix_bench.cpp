@@ -70,8 +70,8 @@ net::task<> serve_tests(const command* wanted) {
     co_await net::serve(*door, talk);
 }
 
-/// A signal during the measurement ends it, and its results are shown. A signal before the measurement, or a second
-/// one, ends this task, which cancels the test.
+/// A signal during the measurement stops it, and the results so far are shown. An earlier signal, or a second one, ends
+/// this task and thereby cancels the test.
 net::task<> until_interrupted(test_order* order) {
     co_await net::until_signal();
     if (order->is_measuring) {
@@ -95,7 +95,7 @@ void require_writable(const std::string& file) {
         throw std::runtime_error("--report: expected a file that can be written, found " + file);
     }
     if (is_new) {
-        // If the test fails, no empty report may remain.
+        // Do not leave an empty report behind if the test fails.
         std::filesystem::remove(file);
     }
 }

@@ -42,7 +42,7 @@ net::task<> ping_on_all_connections(net::scope& children, client_run* run) {
     co_await children.join();
 }
 
-/// Sends back each message when all of it has arrived.
+/// Echoes each message once it has arrived in full.
 net::task<> send_back(server_run* run, net::stream peer) {
     const std::uint64_t bytes = run->wanted.bytes;
     std::vector<std::byte> partial;

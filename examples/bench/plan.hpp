@@ -13,14 +13,14 @@ struct plan {
     std::string workload = "ping";
     /// Length of the measured period, in seconds; up to a week. 0 measures until the user ends the test.
     double seconds = 10;
-    /// Time before the measured period, in seconds.
+    /// Warm-up time before the measured period, in seconds.
     double omit = 1;
     /// Number of connections, or of concurrent writers.
     std::uint64_t parallel = 1;
     /// Size of a message, a written value or an object.
     std::uint64_t bytes = 64;
-    /// Messages that are due in each second, over all connections. 0 for a closed loop: each connection sends its
-    /// next message after the reply to the last one.
+    /// Messages per second, over all connections. 0 for a closed loop: each connection sends its next message after the
+    /// reply to the last one.
     double rate = 0;
     /// Number of objects at the server's node, or of keys in a Redis-compatible server.
     std::uint64_t objects = 100'000;

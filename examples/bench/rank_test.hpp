@@ -4,7 +4,7 @@
 //   const ratio_range found = test.estimate(costs_of_a, costs_of_b);
 //   const bool is_b_worse = found.min > 1;
 //
-// The noise may have any distribution, if it is the same on both sides.
+// The noise may have any distribution, as long as it is the same on both sides.
 #pragma once
 
 #include <cstddef>
@@ -22,7 +22,7 @@ struct ratio_range {
 
 class rank_test {
 public:
-    /// `chance_of_error` is the chance that the true ratio is below the estimated range, and also the chance
+    /// `chance_of_error` is one-sided: the probability that the true ratio is below the estimated range, and likewise
     /// that it is above.
     rank_test(std::size_t runs_a, std::size_t runs_b, double chance_of_error);
 
@@ -33,10 +33,10 @@ public:
     [[nodiscard]] ratio_range estimate(std::span<const double> a, std::span<const double> b) const;
 
 private:
-    /// The score of each place when all runs of both sides are sorted, lowest cost first.
+    /// The score of each rank when all runs of both sides are sorted, lowest cost first.
     std::vector<int> scores_;
-    /// If A and B are equal, the chance that the sum of B's scores is below `low_` is at most the chance of an error.
-    /// The same holds for a sum above `high_`.
+    /// If A and B are equal, the sum of B's scores is below `low_` with a probability of at most `chance_of_error`. The
+    /// same holds for a sum above `high_`.
     int low_ = 0;
     int high_ = 0;
     bool has_enough_runs_ = false;

@@ -66,7 +66,7 @@ private:
 /// Describes this machine for a report: processor, number of cores, kernel and I/O driver.
 [[nodiscard]] boost::json::object describe_machine(std::string_view driver);
 
-/// Returns a text that differs between machines, and between two starts of one machine.
+/// Returns a string that is unique to this machine and its current boot.
 [[nodiscard]] std::string boot_id();
 
 } // namespace bench

@@ -28,7 +28,7 @@ namespace {
 
 struct redis_run {
     client_run& test;
-    /// Reserved for all connections, so that they stay in place.
+    /// Has capacity for all connections, so that the streams never move.
     std::vector<net::stream> peers = {};
 };
 
@@ -126,7 +126,7 @@ net::task<> drive_redis(client_run* test) {
     } catch (...) {
         failure = std::current_exception();
     }
-    // The test ends by cancellation. This must not stop the deletion.
+    // The test ends by being cancelled, so the deletion of its keys must be shielded from cancellation.
     const bool has_keys = std::ranges::any_of(test->wanted.commands, [](const std::string& each) {
         return each.find("__key__") != std::string::npos;
     });

@@ -21,7 +21,7 @@ constexpr std::string_view key_number = "__rand_key__";
 constexpr std::size_t digits = 12;
 static_assert(any_number.size() == digits && key_number.size() == digits);
 
-/// Longer lines are cut. Only the text of an error can be that long.
+/// Longer lines are truncated. Only the text of an error can be that long.
 constexpr std::size_t line_max = 256;
 
 /// Redis refuses longer strings and larger arrays.

@@ -31,8 +31,8 @@ inline constexpr std::string_view redis_key_prefix = "phoenix-bench:";
 /// An encoded request. Its numbers have 12 digits and can be replaced.
 struct request_text {
     /// `command` is a text such as "SET __key__ __data__". An argument with spaces is written in double quotes.
-    /// __data__ becomes a value of `data_bytes` bytes. Throws std::runtime_error if the text is empty or lacks a quote,
-    /// or if __key__ is only a part of an argument.
+    /// __data__ becomes a value of `data_bytes` bytes. Throws std::runtime_error if the text is empty, if a quote is
+    /// not closed, or if __key__ is only a part of an argument.
     request_text(const std::string& command, std::uint64_t data_bytes);
 
     void write(std::size_t position, std::uint64_t number) noexcept;
@@ -73,7 +73,7 @@ private:
     std::string line_;
 };
 
-/// The requests of one connection: the commands of the plan take turns.
+/// The requests of one connection, which cycle through the commands of the plan.
 class redis_requests final : public requests {
 public:
     /// `number` is the number of the connection.
@@ -90,8 +90,8 @@ private:
     std::uniform_int_distribution<std::uint64_t> any_number_;
     std::vector<request_text> commands_;
     std::size_t turn_ = 0;
-    /// Numbers of keys, drawn anew after all commands have had their turn. The n-th __key__ of each command gets the
-    /// n-th number, so a GET reads the value that the SET before it has written.
+    /// Key numbers, drawn again after each cycle through the commands. The n-th __key__ of each command gets the n-th
+    /// number, so a GET reads the value that the preceding SET wrote.
     std::vector<std::uint64_t> keys_;
     reply_counter replies_;
 };

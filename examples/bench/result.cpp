@@ -53,7 +53,7 @@ json::object to_json(const interval& part) {
     return made;
 }
 
-/// Adds the costs of each message to the description of a machine.
+/// Adds the per-message costs to the description of a machine.
 json::object with_costs(json::object machine, const sample& done, std::uint64_t messages) {
     if (messages > 0) {
         const auto each = static_cast<double>(messages);

@@ -63,7 +63,7 @@ std::string reason_of(const std::exception& error, const net::endpoint& listens)
            " of the server, but another program uses it: start the server with another --port";
 }
 
-/// Reads one line, and drops data that has arrived behind it. So the client must wait for a reply before it sends more.
+/// Reads one line, and drops any data after it. The client must therefore wait for a reply before it sends more.
 net::task<std::string> read_line(net::stream* from) {
     net::line_reader lines(*from);
     const std::optional<std::string_view> line = co_await net::with_deadline(lines.next(), first_line_max);
@@ -113,7 +113,7 @@ struct test_server::session {
     std::uint64_t accepted = 0;
     /// The error that ended the test, if any.
     std::string failure;
-    /// True if the client has announced the end. It then closes its connections, which is no failure.
+    /// True if the client has announced the end. It then closes its connections, which is not a failure.
     bool is_ending = false;
 
     /// Only the first error counts, since it can cause others.

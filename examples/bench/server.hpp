@@ -29,13 +29,13 @@ public:
     test_server(net::loop& here, net::endpoint listens, std::ostream& log, std::string boot) noexcept
         : loop_(here), listens_(std::move(listens)), log_(log), boot_(std::move(boot)) {}
 
-    /// Handles a connection, which either begins a test, or belongs to the present test.
+    /// Handles a connection, which either begins a test, or belongs to the current test.
     [[nodiscard]] net::task<> talk(net::stream peer);
 
 private:
     struct session;
 
-    /// Counts a connection of the present test. Throws std::runtime_error if `token` is not the token of this test, or
+    /// Counts a connection of the current test. Throws std::runtime_error if `token` is not the token of this test, or
     /// if the test already has all its connections.
     [[nodiscard]] session& accept(const boost::json::value& token);
     /// Throws std::runtime_error if the server is busy or the plan is invalid.

@@ -1,4 +1,4 @@
-// Numbers for people: "41,203", "23.5 us", "1.2 GB". Text from other machines, made safe for a terminal.
+// Formats numbers ("41,203", "23.5 us", "1.2 GB"), and makes text from other machines safe for a terminal.
 #pragma once
 
 #include <cstdint>

@@ -36,7 +36,7 @@ struct client_run {
 
     [[nodiscard]] bool is_ready() const noexcept { return ready == wanted.parallel; }
 
-    /// The present time. In contrast to loop::now(), reads the clock on each call.
+    /// The current time. Unlike loop::now(), reads the clock on each call.
     [[nodiscard]] net::monotonic_time now() const noexcept { return here.backend().now(); }
 };
 
@@ -55,7 +55,7 @@ struct server_run {
 struct workload_traits {
     std::string_view name;
     std::string_view summary;
-    /// The name of several messages, such as "round trips".
+    /// The plural name of a message, such as "round trips".
     std::string_view unit;
     /// The name of each of the plan::parallel workers.
     std::string_view worker = "connection";

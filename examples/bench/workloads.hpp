@@ -1,4 +1,4 @@
-// The workloads of phoenix-bench, each in a source of its own.
+// The workloads of phoenix-bench, each in its own source file.
 #pragma once
 
 #include "workload.hpp"

@@ -107,7 +107,7 @@ struct peer {
 struct survey {
     survey(net::loop& here, std::span<const std::string> addresses) {
         for (const std::string& each : addresses) {
-            // A typo must not look like a lost peer.
+            // Reject malformed addresses here, so that a typo is not mistaken for a lost peer.
             (void)net::host_and_port::parse(each);
             try {
                 peers.emplace_back(each, ask(here, each, {"PHOENIX.RAFT", "STATUS"}, status_timeout));

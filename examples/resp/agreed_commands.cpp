@@ -14,7 +14,7 @@ namespace resp {
 
 namespace {
 
-// Each command checks its arguments, and writes any value into the reply, before it changes a key. Both can throw.
+// Checking arguments and writing a value into the reply can both throw, so commands do both before changing a key.
 
 /// Returns null if the key c[1] is missing. Refuses a key of another type.
 template <class Content>
@@ -61,7 +61,7 @@ template <const time_unit& Unit>
 void agreed_expire(const agreed_call& c) {
     const expire_options options(c.arguments);
     const agreed_expiry wanted = expiry_at(c, time_argument(c[0], c[2], Unit, c.since_1970));
-    // The two clocks drift apart, so GT and LT compare by the clock that the command uses.
+    // The group's clock and the clients' clock drift apart, so GT and LT compare on the one that the command uses.
     constexpr auto time = Unit.is_absolute ? &agreed_expiry::since_1970 : &agreed_expiry::deadline;
     const agreed_value* const found = c.keys.find(c[1]);
     const bool changes =
@@ -335,7 +335,7 @@ void agreed_hincrby(const agreed_call& c) {
     c.reply.integer(sum);
 }
 
-// --- Commands without keys, which clients put into blocks.
+// --- Commands without keys that are allowed in MULTI blocks.
 
 void agreed_ping(const agreed_call& c) {
     if (c.count() > 2) {
@@ -435,7 +435,7 @@ void dispatch(const agreed_call& c) {
         agreed_revision(c);
         return;
     }
-    // The client's peer has checked this, too. But a bad entry in the log would stop all peers, again after each restart.
+    // The client's peer has checked this, too. But a bad log entry would stop all peers, even after restarts.
     const command* const known = c.count() > 0 ? find_command(c[0]) : nullptr;
     const agreed_command* const found = known != nullptr ? find_agreed(known->name) : nullptr;
     if (found == nullptr || !known->accepts(c.count())) {

@@ -30,11 +30,11 @@ namespace resp {
 
 namespace raft = phoenix::replication::raft;
 
-/// The end of a key, in milliseconds by two clocks. The group's clock stands still while there is no leader.
+/// The expiry of a key, in milliseconds on two clocks. Both are needed, since the group's clock stops without a leader.
 struct agreed_expiry {
-    /// The key expires at this time of the group.
+    /// The expiry time on the group's clock.
     std::uint64_t deadline = 0;
-    /// The time that the client meant, for EXPIRETIME.
+    /// The expiry time on the client's clock, for EXPIRETIME.
     std::uint64_t since_1970 = 0;
 };
 

@@ -15,7 +15,7 @@ namespace resp {
 
 namespace {
 
-/// Redis clients know this code from clusters without a quorum, and try again.
+/// Redis Cluster uses this error code when it has no quorum, so clients know that they should retry.
 [[nodiscard]] std::string unavailable(const std::string& why) {
     return "CLUSTERDOWN " + why;
 }
@@ -136,7 +136,7 @@ net::task<> agreement::answer(client_state& client, std::span<const std::string_
         if (net::is_canceled(e.code())) {
             throw;
         }
-        // CLUSTERDOWN promises that nothing was applied, but a change of the members may still complete.
+        // CLUSTERDOWN promises that nothing was applied, but a membership change may still complete.
         const bool is_down =
             e.code() == replication::errc::unavailable && !equals_nocase(request[0], "phoenix.raft");
         refused = is_down ? unavailable(e.what()) : "ERR " + std::string(e.what());
@@ -292,7 +292,7 @@ void agreement::reply_status(reply_writer& reply) const {
     field("role").bulk(role_of(now));
     field("failure").bulk(now.failure);
     field("leader_reason").bulk(leader_reason(now));
-    // These ids have 64 bits, which exceeds the integers of RESP.
+    // These ids are unsigned 64-bit numbers, which do not fit into RESP's signed integers.
     field("disk").bulk(std::to_string(now.self.disk));
     field("founding").bulk(std::to_string(now.members.founding));
     for (const auto& [name, value] : numbers) {

@@ -52,7 +52,7 @@ struct call {
 
 /// Number of elements that a command handles between two pauses. This takes less than a millisecond.
 inline constexpr std::size_t elements_a_step = 512;
-/// Number of places in the store (each can hold one key) that a command scans between two pauses.
+/// Number of places in the store (slots for one key each) that a command scans between two pauses.
 inline constexpr std::size_t places_a_step = 4096;
 
 template <class Handle, class Finish>
@@ -66,7 +66,7 @@ steps handle_in_steps(call c, std::size_t next, std::size_t width, Handle handle
 }
 
 /// Calls handle(c, from, to) for the arguments from `first` on, and then finish(c). `width` arguments form one element.
-/// If there are many elements, each call of handle() gets a part of them, and other clients are served in between.
+/// If there are many elements, handle() gets them in chunks, and other clients are served in between.
 template <class Handle, class Finish>
 void handle_elements(call& c, std::size_t first, std::size_t width, Handle handle, Finish finish) {
     if (c.count() - first <= elements_a_step * width) {

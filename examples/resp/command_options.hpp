@@ -1,6 +1,6 @@
 // Options and arguments that commands on ordinary keys share with commands on keys that begin with "raft:".
 //
-// `request` is a command's name, followed by its arguments. Invalid arguments throw command_error with the text of Redis.
+// `request` is a command's name, followed by its arguments. Invalid arguments throw command_error with Redis's message.
 #pragma once
 
 #include "deadlines.hpp"

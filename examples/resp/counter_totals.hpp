@@ -1,11 +1,11 @@
-// Counters that can be reset. For each incarnation of a node (each start of its process), a counter stores the totals
-// that were added and subtracted, and for each total a floor: the part that resets have removed. These numbers only
-// grow, and states are merged by taking the maximum of each. So a delta that arrives again has no effect.
+// Counters that can be reset. A counter stores two totals, added and subtracted, for each incarnation (process) of a
+// node. Each total has a floor: the part that resets have removed. These numbers only grow, and states are merged by
+// taking the maximum of each, so a duplicate delta has no effect.
 //
 // A floor never exceeds its total, since a reset sends each floor together with its total.
 //
-// The counter of a key also has a total and a floor for the key's deadline. The total is the number of writes of the
-// deadline, and the floor is the number of those that were replaced. deadlines.hpp stores the deadlines themselves.
+// The counter of a key also has a total and a floor for the key's deadline. The total counts how often the deadline was
+// written, and the floor how many of those writes were replaced. deadlines.hpp stores the deadlines themselves.
 #pragma once
 
 #include <phoenix/crdt/bytes.hpp>
@@ -51,7 +51,7 @@ public:
     /// Removes the deadline: marks all of its writes seen here as replaced.
     void replace_deadlines(counter_totals& delta) { write_off(deadlines, delta); }
 
-    /// Calls visit(replica, number) for the writes of the deadline that were not replaced: at most one of each replica.
+    /// Calls visit(replica, number) for the writes of the deadline that were not replaced: at most one per replica.
     template <class Visitor>
     void for_each_deadline(Visitor&& visit) const {
         for (const auto& each : numbers_) {
@@ -94,7 +94,7 @@ private:
         return of[total] - of[total + 1];
     }
 
-    /// Most keys have no counts, so this is checked inline.
+    /// Raises the floors to their totals. Most keys have no counts, so the check for that is inline.
     void write_off(std::size_t total, counter_totals& delta) {
         if (!numbers_.empty()) {
             raise_floors(total, delta);
@@ -162,7 +162,7 @@ private:
     std::unique_ptr<counters> counters_;
 };
 
-/// The digest of a field_counters: a copy if it has few counters, and otherwise a crdt::entry_hashes.
+/// The digest of a hash's counters: a copy if it has few counters, and otherwise a crdt::entry_hashes.
 struct field_counters_digest {
     field_counters listed;
     crdt::entry_hashes hashes;

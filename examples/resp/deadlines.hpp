@@ -4,8 +4,8 @@
 // create a key. The counter_totals of the key (counter_totals.hpp) give each of these writes a
 // number, and record which were replaced. This type stores their times.
 //
-// A SET without options writes no deadline, so it costs nothing extra for keys that never had one. The string
-// value that it writes keeps the key from expiring. This ends when a replica that has seen the value writes a deadline.
+// A SET without options writes no deadline, so it costs nothing extra for keys that never had one. Instead, the string
+// that it writes keeps the key from expiring, until a replica that has seen this string writes a deadline.
 // `entry::strings` records which values no longer keep the key from expiring.
 #pragma once
 

@@ -352,7 +352,7 @@ outcome executor::reply_from(std::size_t begin, reply_writer& reply, Act&& act) 
         reply.error(refused.what());
     } catch (const std::system_error& failed) {
         reply.cut_back(begin);
-        // Clients know MISCONF from Redis: the server cannot write to its disk.
+        // MISCONF is Redis's error for a server that cannot write to its disk, so clients recognize it.
         const bool is_full = failed.code() == replication::errc::storage_full;
         reply.error((is_full ? "MISCONF " : "ERR ") + std::string(failed.what()));
     } catch (const std::length_error& too_large) {

@@ -35,7 +35,7 @@ namespace replication = phoenix::replication;
 
 struct command;
 
-/// The functions of replication::node that commands use, and the time since this peer started.
+/// The functions of replication::node that commands use, and this peer's uptime.
 class cluster {
 public:
     virtual ~cluster() = default;
@@ -68,7 +68,7 @@ struct client_state {
     net::nanoseconds heard{0};
     /// The last command; null before the first.
     const command* last = nullptr;
-    /// Identifies the client's last write before its last WAIT.
+    /// Identifies the client's writes up to its most recent WAIT.
     replication::write_mark mark;
     /// True if the client has written since `mark` was taken.
     bool has_written = false;
@@ -97,8 +97,8 @@ struct outcome {
         /// The caller waits until `nodes` other nodes have the writes that `mark` identifies, but no longer
         /// than `at_most`. It replies with the number of nodes that have them.
         wait,
-        /// Like `wait`, but for copies on disk, including this node's copy if `needs_local` is set. The reply contains
-        /// two numbers: 1 if this node has the writes on disk, else 0, and the number of other nodes that have them.
+        /// Like `wait`, but for copies on disk, including this node's copy if `needs_local` is set. The reply has two
+        /// numbers: whether this node has the writes on disk (1 or 0), and how many other nodes do.
         wait_durable,
         agree, ///< the caller passes the request to agreement::answer()
     };

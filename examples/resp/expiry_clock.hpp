@@ -17,7 +17,7 @@ public:
     /// The cluster time. It is constant while a command runs, but advances when a long command pauses (steps.hpp).
     [[nodiscard]] virtual unix_milliseconds now() const = 0;
 
-    /// A cluster time in the past. All changes that known nodes made until then have reached every known node.
+    /// A cluster time in the past, up to which all changes by known nodes have reached every known node.
     [[nodiscard]] virtual unix_milliseconds settled_until() const = 0;
 
     /// The time of this machine's own clock. Absolute times in the commands of clients refer to this clock.

@@ -8,8 +8,8 @@ namespace resp {
 
 namespace {
 
-/// True if `c` matches the character class whose opening bracket is just before `at`. Moves `at` behind the
-/// closing bracket. As in Redis, an unclosed class extends to the end of the pattern.
+/// True if `c` matches the character class whose opening bracket is just before `at`. Moves `at` past the closing
+/// bracket. As in Redis, an unclosed class extends to the end of the pattern.
 bool is_in_class(std::string_view pattern, std::size_t& at, char c) noexcept {
     const bool is_negated = at < pattern.size() && pattern[at] == '^';
     at += is_negated ? 1U : 0U;
@@ -39,7 +39,7 @@ bool is_in_class(std::string_view pattern, std::size_t& at, char c) noexcept {
     return found != is_negated;
 }
 
-/// True if `c` matches the element of the pattern at `at`, which is not a star. Moves `at` behind the element.
+/// True if `c` matches the element of the pattern at `at`, which is not a star. Moves `at` past the element.
 bool matches_one(std::string_view pattern, std::size_t& at, char c) noexcept {
     const char wanted = pattern[at++];
     if (wanted == '?') {

@@ -148,8 +148,8 @@ unix_milliseconds keyspace::sweep_limit() {
     const unix_milliseconds now = clock_.now();
     const unix_milliseconds settled = clock_.settled_until();
     if (sweep_until_ <= swept_until_ && settled > swept_until_) {
-        // Peers take turns, so that most receive the first peer's deletions before their own turn, and need
-        // not repeat them. The order changes each minute.
+        // Peers sweep at staggered times. Most of them then receive the first peer's deletions before their own turn,
+        // and need not repeat them. The order changes each minute.
         constexpr unix_milliseconds minute = 60'000;
         constexpr unix_milliseconds turn = 500;
         constexpr std::uint64_t turns = 8;

@@ -82,8 +82,8 @@ public:
 
     [[nodiscard]] client_clock& clients() noexcept { return clients_; }
 
-    /// Number of visible keys. This and the next two functions may count some keys as not expired if thousands have
-    /// just expired together.
+    /// Number of visible keys. If thousands of keys have just expired at once, size(), expiring() and expired() may
+    /// still count some of them as not expired.
     [[nodiscard]] std::size_t size() {
         hide_expired(hidden_at_once);
         return visible_;

@@ -1,7 +1,7 @@
 // Replies with all elements of a large collection in sorted order. Pauses regularly, so that other clients are served.
 //
 // Another client may change the key while the reply pauses. The reply is then started again, because its elements are
-// views of the old value. The third attempt does not pause, so that a key that is written constantly can be read, too.
+// views of the old value. The third attempt does not pause, so even a key that changes constantly can be read.
 #pragma once
 
 #include "command.hpp"

@@ -109,7 +109,7 @@ net::task<> sweep_expired(keyspace* keys) {
     }
 }
 
-/// Serves clients until it is stopped. From then on, new connections are refused, so that clients go to another peer.
+/// Serves clients until it is stopped. After that, new connections are refused, so that clients go to another peer.
 net::task<> serve_until_stopped(std::vector<net::listener>* doors, executor* run, replication::node* self,
                                 agreement* agreed, server_options clients) {
     struct closed_at_end {
@@ -218,7 +218,7 @@ void keep_standard_streams() {
 int run_program(peer_options options) {
     // Log output to a closed pipe must not end the program.
     (void)std::signal(SIGPIPE, SIG_IGN);
-    // A terminal that closes, or log rotation, must not end a peer.
+    // A peer must survive a closed terminal and log rotation.
     (void)std::signal(SIGHUP, SIG_IGN);
 
     net::loop_options how;

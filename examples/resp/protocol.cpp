@@ -30,7 +30,7 @@ bool is_digit(char c) noexcept {
     return c >= '0' && c <= '9';
 }
 
-/// A fast path for lines such as "$12", whose number has one or two digits. Moves `position` behind the line. Returns
+/// A fast path for lines such as "$12", whose number has one or two digits. Moves `position` past the line. Returns
 /// nothing if read_line() must parse the line.
 std::optional<std::int64_t> take_short_count(std::string_view input, std::size_t& position) noexcept {
     constexpr std::size_t longest = 5;
@@ -54,7 +54,7 @@ int hex_digit(char c) noexcept {
     return lower >= 'a' && lower <= 'f' ? lower - 'a' + 10 : -1;
 }
 
-/// Reads the text after an opening double quote, and moves `at` behind the closing one. Returns false if it is missing.
+/// Reads the text after an opening double quote, and moves `at` past the closing one. Returns false if it is missing.
 bool read_double_quoted(std::string_view line, std::size_t& at, std::string& word) {
     for (; at < line.size(); ++at) {
         const char c = line[at];
@@ -161,7 +161,7 @@ void request_parser::go_back() {
         begin_ = position_ = ends_[current_].input;
         in_array_ = in_bulk_ = false;
         pieces_.clear();
-        // The input from here on is parsed again, which finds the error again.
+        // The rest of the input will be parsed again, so any error in it will be found again.
         error_.clear();
     }
     arguments_.clear();
@@ -186,8 +186,8 @@ void request_parser::hold() {
     position_ -= begin_;
     begin_ = 0;
     if (in_bulk_) {
-        // held_ is copied each time it grows, so it grows in few steps. One large step could waste memory on bytes that
-        // never arrive.
+        // Each reallocation copies held_, so it grows by a large factor. Reserving the full announced size at once
+        // could waste memory on bytes that never arrive.
         constexpr std::size_t growth = 8;
         held_.reserve(std::min(position_ + bulk_size_ + 2, kept_bytes + growth * held_.size()));
     }

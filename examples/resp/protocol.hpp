@@ -55,7 +55,7 @@ public:
     }
 
     /// If the current request is the first of a group that was parsed together, returns the whole group, so that its
-    /// keys can be prefetched. Otherwise returns none. Valid as long as arguments().
+    /// keys can be prefetched. Otherwise returns an empty span. Valid as long as arguments().
     [[nodiscard]] std::span<const std::span<const std::string_view>> fresh() const noexcept {
         return current_ == 0 ? std::span(requests_) : std::span<const std::span<const std::string_view>>();
     }
@@ -103,7 +103,7 @@ private:
     std::size_t bulk_size_ = 0;
     std::vector<piece> pieces_;
 
-    // --- The arguments of requests that were read together. `ends_` tells for each request where it ends, both in
+    // --- The arguments of requests that were read together. `ends_` records where each request ends, both in
     // `arguments_` and in the input.
     std::vector<std::string_view> arguments_;
 
@@ -146,7 +146,7 @@ public:
     void integer(std::int64_t value) { head(':', value); }
 
     void bulk(std::string_view bytes);
-    /// Writes text for people: a verbatim string in version 3.
+    /// Writes human-readable text: a verbatim string in version 3.
     void text(std::string_view lines);
     void real(double value);
     void boolean(bool value);

@@ -302,8 +302,8 @@ bool redis_value::editor::count(std::int64_t amount) {
 void redis_value::editor::remove() {
     const bool expires = mine_.deadline() != never;
     remove_content();
-    // The removed string had overridden deadlines that were set concurrently with it. Without the string,
-    // they would take effect for additions that survive the removal.
+    // The removed string overrode any deadline that was set concurrently with it. Keep that deadline from taking effect
+    // now, since it would apply to concurrent additions that survive the removal.
     if (!expires && mine_.deadline() != never) {
         set_deadline(never);
     }

@@ -20,8 +20,8 @@
 // metadata, so that changes that arrive late do not bring it back.
 //
 // Encoding: a number with a bit for each non-empty part (slots, counter, deadlines, counters of fields), then these
-// parts. For a further type, add a slot to redis_slots, or a part here. A release that does not know a slot or part
-// refuses the value, since skipping it would lose data.
+// parts. To support another type, add a slot to redis_slots, or a part here. A release that does not know a slot or
+// part refuses the value, since skipping it would lose data.
 #pragma once
 
 #include <phoenix/crdt/boxed_store.hpp>

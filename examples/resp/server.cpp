@@ -39,7 +39,7 @@ constexpr std::size_t copied_at_once = 8UL * 1024;
 constexpr std::size_t slice_units = 1024;
 constexpr std::size_t bytes_a_unit = 2048;
 
-/// The delay of each refusal while this peer loads, since many clients retry immediately.
+/// The delay before each -LOADING reply, since many clients retry immediately.
 constexpr net::nanoseconds loading_pause = 100ms;
 /// Longest pause of a client that writes while the disk cannot keep up.
 constexpr net::nanoseconds behind_pause_max = 1s;
@@ -60,11 +60,11 @@ struct linger {
     std::size_t bytes;
 };
 
-/// 1 GiB lets a client finish sending a value that is too large here, but not for Redis (512 MiB).
+/// 1 GiB lets a client finish sending a value that this server refuses but Redis would accept (up to 512 MiB).
 constexpr linger after_error{5s, 60s, 1024UL * 1024 * 1024};
 constexpr linger after_refusal{1s, 2s, 64UL * 1024};
 
-/// Resumes after the loop has polled its sockets. net::yield() would only let tasks run that are already ready.
+/// Resumes after the loop has polled its sockets. net::yield() would only run tasks that are already ready.
 net::sleep_awaiter after_others() noexcept {
     return net::sleep_for(net::nanoseconds(1));
 }
@@ -146,7 +146,7 @@ private:
     net::task<std::span<const std::byte>> read_refused();
     /// Executes the requests that have arrived completely. Returns false if the connection must be closed.
     net::task<bool> execute();
-    /// Counts the incomplete request that is held for this client. Returns false if there is no room for it.
+    /// Adds this client's incomplete request to the memory total. Returns false if that exceeds the limit.
     bool count_request();
     /// Answers a request on keys that begin with "raft:". Returns false if the connection must be closed.
     net::task<bool> agree();

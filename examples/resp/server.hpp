@@ -30,9 +30,9 @@ struct server_options {
     /// Maximum size of the incomplete requests of all clients together. Beyond this, a client whose own
     /// incomplete request exceeds 64 KiB is disconnected when it sends more of it.
     std::size_t total_request_bytes_max = 1024UL * 1024 * 1024;
-    /// For this time after the start, a request that arrives during loading waits, instead of being refused
-    /// with -LOADING. Meant for a peer that was started without addresses of other peers: it loads for a few
-    /// seconds only, or until it has the data of a peer that connects to it.
+    /// For this time after the start, a request that arrives during loading waits, instead of being refused with
+    /// -LOADING. Meant for a peer that was started without addresses of other peers: such a peer loads for only a few
+    /// seconds, or until it has the data of a peer that connects to it.
     net::nanoseconds opening_max{0};
     /// A client whose last request arrived while this peer was loading is disconnected after this silence: it has
     /// probably moved on to another peer. 0: never.
@@ -42,9 +42,9 @@ struct server_options {
     request_limits requests;
 };
 
-/// Returns options with which a client that is silent for `keepalive` is probed, and is disconnected if it does not
-/// answer for another `keepalive`. A client that accepts no reply for twice `keepalive` is disconnected, too. 0
-/// disables both.
+/// Returns listener options for TCP keepalive. A client that is silent for `keepalive` is probed, and is disconnected
+/// if it does not answer for another `keepalive`. So is a client that reads no reply for twice `keepalive`. 0 disables
+/// both checks.
 [[nodiscard]] net::listener_options client_listener_options(std::chrono::seconds keepalive);
 
 /// Serves clients until it is stopped, or all `doors` are closed. All arguments must outlive the task. Without

@@ -17,8 +17,8 @@
 namespace resp {
 
 enum class key_kind : std::uint8_t {
-    none,     ///< a command such as PING, which fits into any block
-    ordinary, ///< also all other commands without keys
+    none,     ///< a command such as PING, which is allowed in any block
+    ordinary, ///< ordinary keys, and all other commands without keys
     agreed,   ///< keys that begin with "raft:"
 };
 

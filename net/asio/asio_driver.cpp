@@ -493,7 +493,7 @@ void asio_driver::turn(monotonic_time deadline) {
         report("not a std::exception");
     }
     if (guard && !context_.stopped()) {
-        // Without other work, releasing the guard stops the context, and the host's next run() would return at once.
+        // Releasing the guard stops an idle context. Restart it, or the host's next run() would return at once.
         guard.reset();
         if (context_.stopped()) {
             context_.restart();

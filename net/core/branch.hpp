@@ -1,5 +1,4 @@
-// A task that can be cancelled without cancelling the coroutine that awaits it. For this, it runs on its own
-// strand (strand.hpp).
+// A task that runs on its own strand (strand.hpp), so that it can be cancelled independently of its awaiter.
 #pragma once
 
 #include <phoenix/net/task.hpp>

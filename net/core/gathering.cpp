@@ -20,7 +20,7 @@ void completion::decided() noexcept {
 }
 
 void promise_base::announce_result() noexcept {
-    // Stands for `completion_` if the result is announced before tell_at_end() sets the real one.
+    // Stored in `completion_` to mark that the result was announced before tell_at_end() set a completion.
     class unset_completion final : public completion {
     public:
         constexpr unset_completion() noexcept : completion([](completion&) noexcept {}) {}

@@ -18,7 +18,7 @@ bool waiter::suspend(bool ready, waiter_list& list) noexcept {
 
 void waiter::stop(waitable& self) noexcept {
     auto& here = static_cast<waiter&>(self);
-    // A waiter outside a list is in the ready queue already, and continues normally.
+    // A waiter that is in no list has already been woken, and continues normally.
     if (here.list_ != nullptr) {
         here.list_->remove(here);
         here.canceled_ = true;

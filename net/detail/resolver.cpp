@@ -25,8 +25,8 @@ namespace phoenix::net::detail {
 
 namespace {
 
-/// Returns -EMFILE or -ENFILE if no descriptor is free, and otherwise `code`. getaddrinfo reports a lack of descriptors
-/// as an unknown host.
+/// getaddrinfo reports a lack of descriptors as an unknown host. So this returns -EMFILE or -ENFILE if no descriptor is
+/// free, and otherwise `code`.
 int unless_out_of_descriptors(int code) noexcept {
     const int probe = ::open("/dev/null", O_RDONLY | O_CLOEXEC);
     if (probe >= 0) {

@@ -124,7 +124,7 @@ bool accepted_needs_apply(const stream_options& options, address_family family) 
 }
 
 void configure_accepted(int fd, const stream_options& options) {
-    // The first check usually avoids the system call of local_endpoint().
+    // Checking for the worst case, a Unix socket, usually saves the system call in local_endpoint().
     if (accepted_needs_apply(options, address_family::local)) {
         const address_family family = local_endpoint(fd).family();
         if (accepted_needs_apply(options, family)) {

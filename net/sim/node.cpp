@@ -166,7 +166,7 @@ loop_options node::adapted(loop_options options) {
 
 void node::journal(log_options& said) {
     if (!said.sink) {
-        // This log goes only to the journal, so it can be detailed.
+        // Without a sink, the log goes only to the journal, so everything can be logged.
         said.level = log_level::trace;
         said.messages_per_window = std::max(said.messages_per_window, 10'000U);
     }

@@ -109,8 +109,8 @@ void ring::give_up() noexcept {
 
 void ring::close() noexcept {
     if (was_forked() || !runs_here()) {
-        // With this flag, liburing would unregister the ring's descriptor by a number that is valid only on
-        // the ring's own thread. On this thread, the same number may stand for another ring.
+        // Clear the flag, or liburing would unregister the ring's descriptor by its index. That index is valid only on
+        // the ring's own thread; on this thread, it may belong to another ring.
         ring_.int_flags &= static_cast<std::uint8_t>(~registered_ring_flag);
     }
     ::io_uring_queue_exit(&ring_);

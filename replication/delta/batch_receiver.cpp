@@ -157,8 +157,8 @@ bool batch_receiver::begin_batch(net::monotonic_time now, const codec::batch_hea
     }
     if (!group_) {
         if (head.last >= head.group_last) {
-            // A group in a single frame would break the counts of batch_ack: the receiver counts all frames of a
-            // group, but the sender does not count a batch in a single frame.
+            // A group in a single frame would make batch_ack wrong: the receiver would count the frame as part of a
+            // group, but the sender never counts a batch that fits into one frame.
             throw_error(errc::protocol_violation,
                         "expected a group of several batches, found one that ends with its first batch");
         }

@@ -78,8 +78,8 @@ private:
     void hold(const codec::frame& frame);
     void end_member(net::monotonic_time now, const codec::batch_head& head);
     void join_group(net::monotonic_time now, incoming_group whole);
-    /// Called if an exception interrupted the joining of a batch. Adds the objects that had changed by then (`touched`)
-    /// to `uncovered_`, so that other nodes get these changes even if the batch never arrives intact.
+    /// Called if joining a batch threw an exception. Adds the objects that had changed by then (`touched`) to
+    /// `uncovered_`, so that other nodes get these changes even if the batch never arrives intact.
     void cover_partly_joined(net::monotonic_time now, const codec::batch_head& head,
                              const std::vector<std::size_t>& touched);
     void log(net::monotonic_time now, const codec::batch_head& head, std::vector<codec::frame> frames);

@@ -146,8 +146,8 @@ void delta_machine::tick(net::monotonic_time now, protocol_output& out) {
             // Part of the output may be missing, so the link must be closed.
             out_.fail(id, e.what());
             if (own_.is_open()) {
-                // No report with the current time may be sent while changes are pending. This was ensured above, but
-                // serve_transfer() may have added changes before it failed. So the other links wait for the next tick.
+                // A report with the current time must not be sent while changes are pending. serve_transfer() may have
+                // added new pending changes before it failed, so the other links must wait for the next tick.
                 wake_at(now);
                 break;
             }
@@ -216,8 +216,8 @@ void delta_machine::serve(net::monotonic_time now, link_state& link) {
 
 void delta_machine::serve_transfer(net::monotonic_time now, link_state& link) {
     if (link.transfer.has_room()) {
-        // The peer must know which batches contain the changes of the objects that it gets. So all changes,
-        // even those that arrived without a batch, are first put into batches and reported to it.
+        // The peer must know which batches cover the transferred objects. So all changes, even those that arrived
+        // without a batch, are first put into batches and reported to it.
         const bool is_ready = (!objects_.may_have_unsent() &&
                                uncovered_.is_held_by(link.peer, incoming_.is_active_beside(link.peer))) ||
                               (uncovered_.publish_some(incoming_.is_active()) && !objects_.may_have_unsent());
@@ -307,7 +307,7 @@ void delta_machine::restore_leftovers(net::monotonic_time now, const std::vector
 }
 
 void delta_machine::end_restore(std::uint64_t changes, const crdt::version_vector& has) {
-    // If objects are uncovered or a batch is open, the objects contain changes that a node with these batches lacks.
+    // Skip the history if objects are uncovered or a batch is open: some changes are then in none of these batches.
     if (uncovered_.is_empty() && !own_.is_open() && changes > 0) {
         reports_.history().add(changes, has);
         if (objects_.changes() > changes) {

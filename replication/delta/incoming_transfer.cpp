@@ -160,8 +160,8 @@ void incoming_transfer::receive_end(net::monotonic_time now, const peer_link& fr
         const crdt::version_vector& has = target->finish(message);
         const auto& members = with_.reports.members().rows();
         if (const auto source = members.find(from.peer.node); source != members.end()) {
-            // The peer had skipped changes of these types, so this node now lacks them, too. Types that are registered
-            // here are not marked as skipped. Otherwise, if no node has these changes any more, all nodes would stay
+            // The peer had skipped changes of these types, so this node now lacks them, too. Mark only the types that
+            // are unknown here. If known types were marked, and no node had the changes any more, all nodes would stay
             // incomplete forever.
             for (const std::uint64_t type : source->second.skipped) {
                 if (with_.objects.types().find(type) == nullptr) {

@@ -33,8 +33,8 @@ struct joined_batches {
         for (const codec::frame& each : batch.frames) {
             batch.bytes += each.bytes().size();
         }
-        // The vector advances first. If an exception follows, the batch is only missing from the log, which costs a
-        // state transfer. If the log came first, two batches could get the same number, which loses data.
+        // The vector advances first. If logging then throws, the batch is only missing from the log, which costs a
+        // state transfer. In the reverse order, two batches could get the same number, and data would be lost.
         vector.advance(origin, batch.last);
         if (observer != nullptr) {
             observer->batch_joined(origin, batch);

@@ -23,7 +23,7 @@ std::vector<codec::vector_entry> outgoing_transfer::missing_at_peer() const {
 
 net::monotonic_time outgoing_transfer::announce(net::monotonic_time now) {
     if (source_) {
-        // If the peer still lacks batches after this transfer, the next announcement follows then.
+        // If the peer still lacks batches after this transfer, it gets another announcement when the transfer ends.
         return net::no_deadline;
     }
     if (next_announcement_ <= now) {

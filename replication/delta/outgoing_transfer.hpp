@@ -66,8 +66,8 @@ public:
     void receive(net::monotonic_time now, const codec::transfer_ack& message);
     void receive(net::monotonic_time now, const codec::transfer_cancel& message);
 
-    /// Returns true if objects can be sent now. If so, first put all changes into batches and report these to the
-    /// peer, since it must know which batches contain the changes of the objects.
+    /// Returns true if objects can be sent now. Before sending them, the caller must put all changes into batches and
+    /// report these, since the peer must know which batches cover the transferred objects.
     [[nodiscard]] bool has_room() const noexcept;
 
     /// Sends objects within the limit of the window. Returns true if the transfer has ended.

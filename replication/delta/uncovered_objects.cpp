@@ -124,7 +124,7 @@ std::size_t uncovered_objects::publish(std::size_t place) {
     with_.objects.write_state(object, state);
     const codec::limits accepted = with_.options.filled(with_.lowest);
     if (!is_accepted(object.key().size(), state.size(), accepted)) {
-        // The state is not published: it would be merged with later small changes, which could then not be sent.
+        // If it were published, the oversized state would absorb later small changes, and block them, too.
         with_.out.log(net::log_level::error, "too large",
                       "the state of an object is not sent: " +
                           describe_too_large(object, state.size(), accepted));

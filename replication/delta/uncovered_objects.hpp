@@ -1,11 +1,11 @@
-// Objects with changes that arrived without their batches.
-// This happens if transferred objects contain more changes than the version vector of the transfer covers, if a
-// transfer is interrupted, or if an error ends the joining of a batch midway. The missing batches normally
-// follow. But if the only node that had them has died, no other node would ever get the changes. So if the
-// batches do not arrive in time, this node publishes the changes: it sends them in a batch of its own.
+// Objects with changes that arrived without their batches. There are three causes: transferred objects contain more
+// changes than the transfer's version vector covers, a transfer is interrupted, or joining a batch fails midway. The
+// missing batches normally follow. But if the only node that had them has died, no other node would ever get the
+// changes. So if the batches do not arrive in time, this node publishes the changes: it sends them in a batch of its
+// own.
 //
-// If a peer transfers new changes although this node already has all batches that the peer has reported, no batch
-// contains these changes. This node then publishes them at once.
+// If this node already has all batches that a peer has reported, and the peer still transfers new changes, then these
+// changes are in no batch. This node then publishes them at once.
 //
 // Once all members know a new version of a type, this node also publishes the state that the previous version could not
 // express (object_store::find_unsent). Not thread-safe.
@@ -66,8 +66,8 @@ public:
 
 private:
     void publish_unnumbered();
-    /// Publishes objects from the end of a list, and removes them from the list: up to delta_options::batch_changes_max,
-    /// and about as many bytes as fit into the window of a link.
+    /// Removes objects from the end of `places`, and publishes them. Stops after delta_options::batch_changes_max
+    /// objects, or after about as many bytes as fit into the send window of a link.
     void publish_some(std::vector<std::size_t>& places);
     /// Publishes an object, unless its state is larger than a member accepts. Returns the number of bytes published.
     std::size_t publish(std::size_t place);

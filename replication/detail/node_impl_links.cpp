@@ -124,8 +124,8 @@ std::uint64_t node_impl::kept_time() const {
     if (!delta_.reports().has_opened()) {
         return 0;
     }
-    // A node that has never met another one adopts a correction of its machine's clock only after the first handshake
-    // (session_up()). The handshake itself must already use the corrected time, since peers would refuse the wrong one.
+    // If the wall clock was corrected before this node met any peer, the node adopts the new time in session_up(),
+    // after the first handshake. But the handshake must already use the new time, since peers would refuse the old one.
     return is_alone() && life_.shared_clock().was_wrong(loop_.now(), wall_us(loop_)) ? wall_us(loop_)
                                                                                      : cluster_time();
 }
@@ -142,8 +142,8 @@ void node_impl::overtaken(std::uint64_t highest) {
 }
 
 void node_impl::begin_incarnation(std::uint64_t highest) {
-    // The clock may have been set back since an earlier start, so the new incarnation is above the highest known one.
-    // The distance is random, so that a second process with the same node id chooses a different incarnation.
+    // The clock may have been set back, so the new incarnation must also exceed the highest known one. A random offset
+    // makes sure that a second process with the same node id chooses a different incarnation.
     constexpr std::uint64_t spread_us = 10'000'000;
     const std::uint64_t luck = PHOENIX_PLANTED(life_taken_twice) ? 0 : loop_.random() % spread_us;
     static_cast<void>(writes_.mark());

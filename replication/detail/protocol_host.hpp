@@ -53,13 +53,13 @@ public:
     /// kinds are skipped.
     void receive(net::monotonic_time now, const session& from, const codec::received_frame& frame);
 
-    /// Calls tick() of all protocols, and sends their output. Returns true if the output contained other frames than
+    /// Calls tick() of all protocols, and sends their output. Returns true if the output contained frames other than
     /// reports and acknowledgements. An exception of one protocol does not affect the others.
     bool tick(net::monotonic_time now, const closer& close);
 
     [[nodiscard]] net::monotonic_time next_tick() const noexcept;
 
-    /// True if any protocol::delays_stop().
+    /// True if delays_stop() is true for any protocol.
     [[nodiscard]] bool delays_stop() const noexcept;
 
     /// True if the kernel has not taken all frames yet.

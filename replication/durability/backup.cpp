@@ -140,10 +140,10 @@ private:
     co_return co_await records.finish();
 }
 
-/// Prefix of the names of restored files until all of them are complete.
+/// Prefix that restored files carry until all of them are complete.
 constexpr std::string_view is_unfinished = "restoring-";
 
-/// Removes the files of a restoration that failed.
+/// Removes the files of a failed restore.
 [[nodiscard]] net::task<> remove_unfinished(std::string directory) {
     const std::vector<std::string> names = co_await net::list_directory(directory);
     for (const std::string& name : names) {

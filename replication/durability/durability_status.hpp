@@ -11,7 +11,7 @@ struct durability_status {
     std::uint64_t snapshot_bytes = 0;
     std::uint64_t snapshots = 0;
     /// Number of times that the journal was interrupted (journal.hpp): by a disk error, or because too many changes
-    /// waited for a full or slow disk.
+    /// were waiting for a full or slow disk.
     std::uint64_t interruptions = 0;
     /// False while the disk is full or has failed, so changes that must be durable are refused.
     bool accepts_changes = false;

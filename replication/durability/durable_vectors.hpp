@@ -1,4 +1,4 @@
-// Exchanges the durable vectors of linked nodes: the batches that each of them would have after a crash.
+// Exchanges durable vectors between linked nodes. A durable vector lists the batches a node would have after a crash.
 //
 //   durable_vectors durable(limits);
 //   self.add(durable);

@@ -170,7 +170,7 @@ void append(std::vector<std::byte>& to, const codec::frame& added) {
     net::file file = co_await net::file::open(directory + "/repaired", how);
     co_await file.write_at(0, segment);
     co_await file.sync_data();
-    // The new segment replaces the old ones, even if a crash prevents their renaming below.
+    // The new segment supersedes the old ones, even if a crash occurs before they are renamed below.
     co_await net::rename_file(directory + "/repaired",
                               directory + "/segment-" + std::to_string(last_segment_number(found) + 1));
     co_await net::sync_directory(directory);

@@ -126,7 +126,7 @@ void persistence::coverage::add(const journaled_batch& added, std::uint64_t firs
 void persistence::batch_joined(const crdt::replica_id& origin, const logged_batch& batch) noexcept {
     try {
         if (!journal_) {
-            // The program has changed objects before recover() had ended.
+            // The program changed objects before recover() finished.
             early_.push_back({origin, batch});
             return;
         }
@@ -344,7 +344,7 @@ net::task<crdt::version_vector> persistence::end_snapshot() {
     const crdt::version_vector covered = delta_.covered();
     journal_->use_reserve(true);
     if (journal_->is_full() && !journal_->fits_reserve()) {
-        // Without the interruption, the snapshot would wait for disk space that is freed only after it is complete.
+        // The snapshot would otherwise deadlock: it waits for disk space that is freed only once it is complete.
         journal_->interrupt("the disk is full");
     }
     if (is_interrupted_) {

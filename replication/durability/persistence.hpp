@@ -7,8 +7,8 @@
 //   co_await disk.until_durable();                      // all changes made here so far
 //
 // Every batch is appended to a journal in its encoded form. When the journal has grown enough, a snapshot of all
-// objects is written, and the journal releases the batches before it. After a restart, the node joins the objects of
-// the snapshot, and then the batches of the journal. It then exchanges only missing changes with its peers.
+// objects is written, and the journal releases the batches before it. After a restart, the node joins (merges) the
+// objects of the snapshot, and then the batches of the journal. It then exchanges only missing changes with its peers.
 //
 // The node's durable vector contains the batches that it would have after a crash. If the journal has a gap, this
 // vector does not advance past the gap until the next snapshot is complete. Gaps occur when a state transfer brings
@@ -68,13 +68,13 @@ public:
     void tick();
 
     /// Waits until all changes made here so far are durable. Throws errc::not_durable if the journal is interrupted
-    /// before that, or was interrupted since the last snapshot.
+    /// meanwhile, or has been since the last snapshot.
     [[nodiscard]] net::task<> until_durable();
 
     /// False if the disk is full or has failed, so that changes might not become durable soon.
     [[nodiscard]] bool accepts_changes() const noexcept;
 
-    /// True if many changes wait for a slow disk, so that writers should await until_durable().
+    /// True if many changes are waiting for a slow disk. Writers should then await until_durable().
     [[nodiscard]] bool is_behind() const noexcept {
         return journal_ && !is_interrupted_ && !journal_->is_full() && journal_->is_behind();
     }
@@ -82,7 +82,7 @@ public:
     /// Makes all changes durable before the process ends. Gives up after a few seconds, and logs an error.
     [[nodiscard]] net::task<> finish();
 
-    /// Makes all present and later calls of until_durable() throw.
+    /// Makes all pending and future calls of until_durable() throw.
     void close() noexcept;
 
     /// The batches that this node would have after a crash.
@@ -158,7 +158,7 @@ private:
     bool is_interrupted_ = false;
     bool is_closed_ = false;
     bool is_damaged_ = false;
-    /// Batches that were made before recover() had ended.
+    /// Batches that were made before recover() finished.
     std::vector<early_batch> early_;
     std::uint64_t interruptions_seen_ = 0;
     std::uint64_t transfers_seen_ = 0;

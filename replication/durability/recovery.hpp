@@ -3,9 +3,9 @@
 //   recovery before(loop, objects, delta, members, directory, cluster, has_peers);
 //   const recovered_data found = co_await before.run();
 //
-// Joins the objects of the latest snapshot, and then the later batches of the journal. If a part of the data is
-// damaged, the rest is joined, and the node's peers supply the missing part. Without peers, run() throws. Use it only
-// on the loop's thread.
+// Joins (merges) the objects of the latest snapshot, and then the later batches of the journal. If a part of the data
+// is damaged, the rest is joined, and the node's peers supply the missing part. Without peers, run() throws. Use it
+// only on the loop's thread.
 #pragma once
 
 #include <phoenix/codec/member_messages.hpp>

@@ -60,8 +60,8 @@ struct snapshot_content {
 using snapshot_gate = std::function<net::task<crdt::version_vector>()>;
 
 /// Replaces the file with a snapshot. Uses `has`, `latest` and `members` of `content`, which describe the node at the
-/// time of the call. Returns the snapshot's size in bytes. Yields to other tasks often. Throws std::system_error; the
-/// former content may be lost.
+/// time of the call. Returns the snapshot's size in bytes. Yields to other tasks often. Throws std::system_error, in
+/// which case the file's previous content may be lost.
 [[nodiscard]] net::task<std::uint64_t> write_snapshot(std::string path, snapshot_head head,
                                                       snapshot_content content, const object_store& objects,
                                                       codec::limits limits, snapshot_gate until_durable);
@@ -69,7 +69,7 @@ using snapshot_gate = std::function<net::task<crdt::version_vector>()>;
 /// Size of a snapshot's head. The frames follow it.
 inline constexpr std::size_t snapshot_head_bytes = 4096;
 
-/// Returns limits that accept every frame that a node can have written.
+/// Returns limits that accept every frame that a node could have written.
 [[nodiscard]] codec::limits any_limits() noexcept;
 
 /// Returns the head of the latest snapshot in a node's directory; nothing if there is none.
@@ -78,13 +78,13 @@ inline constexpr std::size_t snapshot_head_bytes = 4096;
 /// Returns nothing if the file does not exist, or contains no complete snapshot. Throws errc::unsupported_format.
 [[nodiscard]] net::task<std::optional<snapshot_head>> read_snapshot_head(std::string path);
 
-/// Writes the head again, and synchronizes it. Call this after a restart, since the former process may have ended
-/// before the head was durable.
+/// Writes the head again, and syncs it. Call this after a restart, since the previous process may have ended before the
+/// head was durable.
 [[nodiscard]] net::task<> renew_snapshot_head(std::string path, snapshot_head head);
 
 using frame_visitor = std::function<void(const codec::received_frame&)>;
 
-/// The reaction of visit_frames() to a frame that is damaged, or that the visitor refuses.
+/// How visit_frames() handles a frame that is damaged, or that the visitor refuses.
 enum class on_damage : std::uint8_t { stop, skip };
 
 /// Calls visit(frame) for each frame of a snapshot. Returns false if any of them is damaged. Yields to other tasks

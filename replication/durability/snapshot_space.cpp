@@ -48,7 +48,7 @@ namespace {
 /// Tries smaller sizes after a file of `present` bytes could not be extended to `wanted` bytes.
 [[nodiscard]] net::task<> reserve_less(net::file& file, std::uint64_t present, std::uint64_t usual,
                                        std::uint64_t wanted) {
-    // After a failure, the file may have kept a part of the space.
+    // A failed allocation may have left the file with part of the space.
     co_await file.resize(present);
     for (std::uint64_t bytes = wanted / 2; bytes > present; bytes /= 2) {
         const std::string failure = co_await extend(file, bytes);

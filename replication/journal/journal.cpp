@@ -16,8 +16,8 @@ namespace {
 
 constexpr std::string_view journal_component = "replication.journal";
 
-/// Number of segment generations that are skipped after a restart. The former process may have begun segments whose
-/// first record was lost. If their generations were used again, their later records would not be recognized as stale.
+/// Number of segment generations that are skipped after a restart. The previous process may have begun segments whose
+/// first record was lost. If their generations were reused, the remaining records in them would not look stale.
 constexpr std::uint32_t lost_generations_max = 64;
 
 [[nodiscard]] std::size_t size_of(std::span<const std::span<const std::byte>> pieces) noexcept {
@@ -86,7 +86,7 @@ void journal::begin_segment(std::size_t record) {
     segment_begin begin;
     begin.first = next_;
     begin.replaces_from = replaces_from_.value_or(next_);
-    // Earlier segments are synchronized before this one is written, except after an interruption or a restart.
+    // Earlier segments are synced before this one is written, except after an interruption or a restart.
     begin.durable = follows_gap_ || replaces_from_ ? durable_ : next_ - 1;
     begin.generation = ++generation_;
     begin.owner = owner_;
@@ -195,7 +195,7 @@ net::task<> journal::write() {
 }
 
 net::task<> journal::write_queue() {
-    // Records that are appended during this call are written by the next one, after the synchronization.
+    // Records that are appended during this call are left for the next call, after the sync.
     const std::uint64_t until = last();
     while (!queue_.empty() && written_ < until) {
         if (const std::uint64_t bytes = queue_.front().segment_bytes) {

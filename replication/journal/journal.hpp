@@ -1,4 +1,4 @@
-// A journal: records that survive a crash of the process and a loss of power.
+// A journal: records that survive a process crash or a power failure.
 //
 //   const journal_content before = co_await read_journal(folder, from, visit);
 //   journal log(loop, folder, options, {cluster, node, incarnation}, before, [] { ... });
@@ -6,14 +6,14 @@
 //   const std::uint64_t number = log.append(kind, pieces);
 //   co_await log.until_durable(number);
 //
-// Records are written immediately. They are synchronized together when a caller waits for one of them, and at least
-// once per journal_options::sync_interval. Records are kept in segments: files of a fixed size that are allocated in
-// advance, and reused once forget_before() has released their records. So an append neither changes the size of a file
-// nor allocates disk space.
+// Records are written immediately. They are synced (flushed to disk) together when a caller waits for one of them, and
+// at least once per journal_options::sync_interval. Records are kept in segments: files of a fixed size that are
+// allocated in advance, and reused once forget_before() has released their records. So an append neither changes the
+// size of a file nor allocates disk space.
 //
 // If the disk is full, records wait in memory, and has_room() returns false until a new segment can be allocated. If
 // too many records wait, the journal is interrupted: it drops them, and continues in a new segment. A failed write or
-// synchronization also interrupts it. It then drops all records that are not durable, and never reuses the segment,
+// sync also interrupts the journal, which then drops all records that are not durable, and never reuses the segment,
 // since the kernel may have lost data. After an interruption, users must append the dropped data again, or write a
 // snapshot.
 //
@@ -58,7 +58,7 @@ public:
     /// Appends a record, whose payload consists of `pieces`. Returns its number.
     std::uint64_t append(record_kind kind, std::span<const std::span<const std::byte>> pieces);
 
-    /// The number of the last record; 0 if there was never any.
+    /// The number of the last record; 0 if there has never been one.
     [[nodiscard]] std::uint64_t last() const noexcept { return next_ - 1; }
 
     /// All records up to this number are durable, except those that interruptions have dropped.
@@ -72,23 +72,23 @@ public:
     /// Waits until a record is durable. Throws errc::not_durable if the journal was interrupted before that.
     [[nodiscard]] net::task<> until_durable(std::uint64_t number);
 
-    /// Makes all records durable before the process ends, and then marks them as durable in the journal. Throws like
-    /// until_durable().
+    /// Makes all records durable before the process ends, and then appends an all_durable record that says so. Throws
+    /// like until_durable().
     [[nodiscard]] net::task<> finish();
 
     /// False if the disk is full, so that records of `bytes` bytes might not become durable soon.
     [[nodiscard]] bool has_room(std::size_t bytes) const noexcept;
 
-    /// True if so many records wait to be written that appending more may soon interrupt the journal.
+    /// True if so many records are waiting to be written that appending more may soon interrupt the journal.
     [[nodiscard]] bool is_behind() const noexcept { return queued_bytes_ > options_.backlog_bytes_max / 4; }
 
     /// True if no segment can be allocated, and no suitable one is free. The reserved segment does not count as free.
     [[nodiscard]] bool is_full() const noexcept { return segments_.is_full(); }
 
-    /// Allows or forbids the use of the reserved segment, for records that must be durable before space can be freed.
+    /// Sets whether the reserved segment may be used. It is for records that must be durable before space is freed.
     void use_reserve(bool may) noexcept { segments_.use_reserve(may); }
 
-    /// True if all records that wait to be written fit into the reserved segment.
+    /// True if all unwritten records fit into the reserved segment.
     [[nodiscard]] bool fits_reserve() const noexcept { return queued_bytes_ < options_.segment_bytes / 2; }
 
     /// Drops all records that were not written yet, and continues in a new segment. `why` is logged.
@@ -119,10 +119,10 @@ private:
     [[nodiscard]] net::task<> synchronize();
     /// Marks all records written so far as durable.
     void note_durable();
-    /// True if the last record is durable, but the journal does not contain this information yet.
+    /// True if the last record is durable, but no all_durable record says so yet.
     [[nodiscard]] bool needs_mark() const noexcept;
     void append_mark();
-    /// Appends a record even if too many wait to be written.
+    /// Appends a record even if the backlog is full.
     std::uint64_t enqueue(record_kind kind, std::span<const std::span<const std::byte>> pieces);
     void begin_segment(std::size_t record);
     /// Abandons the current segment after an error, and drops all records that are not durable.
@@ -163,11 +163,11 @@ private:
     std::uint64_t end_ = 0;
     std::uint64_t file_bytes_ = 0;
     segment_pool segments_;
-    /// Set when there is something to write or to synchronize.
+    /// Set when there is something to write or sync.
     net::event work_;
     net::event_timer sync_due_;
     net::monotonic_time synchronized_;
-    /// Set and reset at once by report_progress(), to wake until_durable().
+    /// Set and immediately reset by report_progress(), to wake until_durable().
     net::event has_progressed_;
 };
 

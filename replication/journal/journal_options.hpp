@@ -13,11 +13,11 @@ struct journal_options {
     /// Size of each segment file, in bytes; at least 4 KiB. A larger record gets a segment of its own.
     std::uint64_t segment_bytes = 16UL * 1024 * 1024;
 
-    /// Interval at which records are synchronized if no caller waits for them.
+    /// Interval at which records are synced if no caller is waiting for them.
     net::nanoseconds sync_interval = std::chrono::seconds(1);
 
-    /// Maximum size of the records that wait to be written, in bytes. If more have to wait, since the disk is full or
-    /// slow, the journal is interrupted (journal.hpp).
+    /// Maximum size of the unwritten records, in bytes. If a full or slow disk makes the backlog exceed this, the
+    /// journal is interrupted (journal.hpp).
     std::size_t backlog_bytes_max = 64UL * 1024 * 1024;
 
     /// Throws errc::invalid_options with the name of the invalid field.

@@ -54,7 +54,7 @@ struct segment_file {
             continue;
         }
         if (!guess) {
-            // Only the first readable record is used, since later ones can be stale.
+            // Base the guess on the first readable record, since later ones can be stale.
             guess.emplace();
             guess->first = each->number;
             guess->replaces_from = segment_walk::no_limit;
@@ -151,7 +151,7 @@ void put_in_order(std::vector<segment_file>& all, std::vector<journal_file>& fre
             all[latest].begin.replaces_from = begin.first; // it has all records from this number on
             all[latest].is_durable = is_durable;
         }
-        // Only the first segment after a gap tells which records before the gap are durable.
+        // After a gap, only the first segment that follows it can say which earlier records are durable.
         durable = begin.follows_gap ? begin.durable : std::max(durable, begin.durable);
     }
 }
@@ -160,7 +160,7 @@ void put_in_order(std::vector<segment_file>& all, std::vector<journal_file>& fre
 [[nodiscard]] net::task<std::vector<segment_file>> find_segments(std::string folder, std::uint64_t from,
                                                                  journal_content& found) {
     std::vector<segment_file> all;
-    // A former process may have ended before the names of its last files were durable.
+    // An earlier process may have ended before the names of its last files were durable.
     co_await net::sync_directory(folder);
     const std::vector<std::string> names = co_await net::list_directory(folder);
     for (const std::string& name : names) {
@@ -198,7 +198,7 @@ void put_in_order(std::vector<segment_file>& all, std::vector<journal_file>& fre
     co_return all;
 }
 
-/// Keeps the records that are not known to be durable, and those of the last segment unless it is nearly full.
+/// Keeps the records that are not known to be durable, and also those of the last segment unless it is nearly full.
 class tail_keeper {
 public:
     /// All records up to number `durable` are durable. `last` is null if there is no segment.
@@ -255,7 +255,7 @@ private:
 
     std::deque<numbered_record> records_;
     std::uint64_t durable_;
-    /// Records are kept from this number on even if they are durable, up to `keep_bytes_` more bytes.
+    /// From this number on, even durable records are kept, up to another `keep_bytes_` bytes.
     std::uint64_t kept_from_ = no_record;
     std::uint64_t keep_bytes_ = 0;
 };
@@ -276,9 +276,9 @@ bool is_segment_name(std::string_view name) noexcept {
 }
 
 net::task<> allocate_segment(net::file& to, std::uint64_t bytes) {
-    // If the disk space were only allocated, the first write to each block would also change the file's metadata, which
-    // makes its synchronization slower. So the file is filled with zeros, in writes of 4 KiB: after larger ones, the
-    // kernel would count each later small write as a large one (write_bytes in /proc/PID/io).
+    // If the space were only allocated, the first write to each block would also change the file's metadata, which
+    // slows down the sync. So the file is filled with zeros. The writes are 4 KiB each: after larger ones, the kernel
+    // would account each later small write as a large one (write_bytes in /proc/PID/io).
     constexpr std::uint64_t at_once = 4096;
     const std::vector<std::byte> zeros(std::min(bytes, at_once));
     try {
@@ -324,7 +324,7 @@ net::task<journal_content> read_journal(std::string folder, std::uint64_t from,
             next_begin != nullptr ? next_begin->replaces_from : segment_walk::no_limit;
         const std::uint64_t durable = next_begin != nullptr ? next_begin->durable : 0;
         if (limit <= from) {
-            // A snapshot or the next segment has all of its records.
+            // All records of this segment are also in a snapshot or in the next segment.
             (all[index + 1].is_durable ? found.free : found.repeated).push_back(all[index].file);
             continue;
         }
@@ -362,8 +362,7 @@ net::task<journal_content> read_journal(std::string folder, std::uint64_t from,
     tail.move_to(found);
     if (!found.tail.empty() && found.is_tail_contiguous &&
         found.next - found.tail.size() == all.back().begin.first) {
-        // The next segment will replace the last one, so it must not declare more of the earlier records durable than
-        // the last one did.
+        // The new segment will replace the last one, so it must not declare more records durable than the last one did.
         found.durable = std::min(found.durable, all.back().begin.durable);
         found.does_tail_follow_gap = all.back().begin.follows_gap;
     }

@@ -3,10 +3,10 @@
 //   const journal_content found = co_await read_journal("/var/lib/tea", snapshot.next_record, visit);
 //   journal log(loop, "/var/lib/tea", options, self, found, progressed);    // appends after the last intact record
 //
-// After a crash of the process, the last records may exist only in the kernel's memory, and a new synchronization might
-// not write them if an earlier one has failed. So the journal appends them again. After a loss of power, the last
-// records may be incomplete: the journal then ends before the first incomplete one. Damage anywhere else is reported,
-// and the later records are still visited.
+// After a process crash, the last records may exist only in the page cache. If an earlier sync failed, another sync
+// might not write them, so the journal appends them again. After a power failure, the last records may be incomplete:
+// the journal then ends before the first incomplete one. Damage anywhere else is reported, and the later records are
+// still visited.
 #pragma once
 
 #include <phoenix/net/file.hpp>
@@ -27,8 +27,7 @@ struct journal_file {
     std::uint64_t bytes = 0;
     /// The number of its first record; 0 if none of its records is needed.
     std::uint64_t first = 0;
-    /// True if a write or synchronization has failed, or if nothing in the file can be read. Such a file is deleted,
-    /// not reused.
+    /// True if a write or sync has failed, or if nothing in the file can be read. Such a file is deleted, not reused.
     bool has_failed = false;
 };
 
@@ -49,9 +48,9 @@ struct journal_content {
     std::uint64_t next = 1;
     /// All records up to this number are known to be durable.
     std::uint64_t durable = 0;
-    /// The records that may exist only in the kernel's memory, and all records of the last segment unless it is nearly
-    /// full. The journal appends them again, under their old numbers, and then reuses their segments.
-    /// Frequent restarts therefore need no additional space.
+    /// The records that may exist only in the page cache, and all records of the last segment unless it is nearly full.
+    /// The journal appends them again, under their old numbers, and then reuses their segments. Frequent restarts
+    /// therefore need no additional space.
     std::vector<kept_record> tail;
     /// False if records are missing within the tail. The journal then gives the tail new numbers.
     bool is_tail_contiguous = true;

@@ -15,7 +15,7 @@ constexpr int attempts_max = 8;
 constexpr net::nanoseconds until_next_read = std::chrono::milliseconds(10);
 constexpr std::size_t block_bytes = 4096;
 
-/// Returns nothing after an input/output error.
+/// Returns nothing after an I/O error.
 [[nodiscard]] net::task<std::optional<std::size_t>> try_to_read(const net::file& from, std::uint64_t at,
                                                                 std::span<std::byte> to) {
     try {

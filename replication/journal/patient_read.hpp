@@ -10,9 +10,8 @@
 
 namespace phoenix::replication {
 
-/// Reads like net::file::read_at(), but repeats the read after an input/output error. If the disk still cannot read
-/// some blocks, returns zeros in their place, so the content needs checksums. `from` and `to` must exist until the task
-/// ends.
+/// Reads like net::file::read_at(), but retries after an I/O error. If the disk still cannot read some blocks, returns
+/// zeros in their place, so the content needs checksums. `from` and `to` must exist until the task ends.
 [[nodiscard]] net::task<std::size_t> read_patiently(const net::file& from, std::uint64_t at,
                                                     std::span<std::byte> to);
 

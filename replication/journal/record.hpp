@@ -10,7 +10,7 @@
 //   number                                                      8 bytes
 //   generation of the segment, number minus durable             4 bytes each
 //
-// Segments are reused. Stale records from an earlier use have another generation.
+// Segments are reused. Stale records from an earlier use have a different generation.
 #pragma once
 
 #include <cstddef>
@@ -32,9 +32,9 @@ struct record_head {
     record_kind kind = {};
     std::uint64_t number = 0;
     /// All records up to this number were durable when this one was appended. If one of them cannot be read, the disk
-    /// has damaged it. A record that was not yet durable can also be unreadable because its write was interrupted.
+    /// has damaged it. An unreadable record after this number may just be a torn write.
     std::uint64_t durable = 0;
-    /// Increases with each segment that is begun.
+    /// Increases with each new segment.
     std::uint32_t generation = 0;
 };
 

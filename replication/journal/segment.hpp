@@ -37,12 +37,12 @@ struct journal_owner {
 struct segment_begin {
     /// The number of the first record that follows.
     std::uint64_t first = 0;
-    /// Records of earlier segments are ignored from this number on, since their write was interrupted. The number
-    /// exceeds `first` if this segment repeats records that a former process had written, but perhaps not synchronized.
+    /// In earlier segments, records from this number on are ignored, since their write was interrupted. The number
+    /// exceeds `first` if this segment repeats records that an earlier process wrote but may not have synced.
     std::uint64_t replaces_from = 0;
     /// All records up to this number are durable in earlier segments.
     std::uint64_t durable = 0;
-    /// Increases with each segment that is begun.
+    /// Increases with each new segment.
     std::uint32_t generation = 0;
     journal_owner owner = {};
     /// True if records before this segment are missing because the journal was interrupted.
@@ -72,7 +72,7 @@ struct record_range {
 /// Finds the records of a segment.
 class segment_walk {
 public:
-    /// Expects the records from number `begin.first` on, up to the one before `limit`. All records up to number
+    /// Expects the records numbered from `begin.first` up to, but not including, `limit`. All records up to number
     /// `durable` are known to be durable, so any of them that cannot be read is damaged.
     segment_walk(std::span<const std::byte> segment, const segment_begin& begin,
                  std::uint64_t limit = no_limit, std::uint64_t durable = 0) noexcept

@@ -23,8 +23,8 @@ constexpr std::size_t spares_min = 2;
 constexpr std::size_t spares_max = 3;
 constexpr net::nanoseconds until_next_attempt = std::chrono::seconds(1);
 
-/// Overwrites a file with its own content, and makes it durable. A synchronization alone is not enough: if an earlier
-/// one has failed, the kernel does not write the data again.
+/// Overwrites a file with its own content, and makes it durable. A sync alone is not enough: if an earlier sync failed,
+/// the kernel does not write the data again.
 [[nodiscard]] net::task<> rewrite(std::string path) {
     net::file_options how;
     how.access = net::file_access::read_write;
@@ -50,7 +50,7 @@ segment_pool::segment_pool(net::loop& owner, std::string folder, std::uint64_t s
       repeated_(before.repeated.begin(), before.repeated.end()),
       repeated_until_(before.next - 1 + (before.is_tail_contiguous ? 0 : before.tail.size())),
       files_made_(last_segment_number(before)), spare_bytes_(segment_bytes) {
-    // Files of another size are deleted: a former process may have ended while it allocated them.
+    // Files of the wrong size are deleted: an earlier process may have ended while it was allocating them.
     const auto unusable = std::ranges::partition(
         free_, [&](const journal_file& each) { return !each.has_failed && each.bytes == segment_bytes_; });
     for (const journal_file& each : unusable) {

@@ -26,7 +26,7 @@ namespace phoenix::replication {
 
 class segment_pool {
 public:
-    /// Takes over the files that read_journal() has found. `first` is the number of the first found record that the
+    /// Takes over the files that read_journal() has found. `first` is the number of the first old record that the
     /// journal appends again. `owner` must outlive the pool. `changed` is called when is_full() may have changed.
     segment_pool(net::loop& owner, std::string folder, std::uint64_t segment_bytes,
                  const journal_content& before, std::uint64_t first, std::function<void()> changed);
@@ -46,7 +46,7 @@ public:
     /// be appended again.
     void interrupt();
 
-    /// Must be called after a failed write or synchronization of the last file, which is then never reused.
+    /// Must be called after a failed write or sync of the last file, which is then never reused.
     void note_failure() noexcept;
 
     /// Must be called when all records up to number `last` are durable.
@@ -55,13 +55,13 @@ public:
     /// Releases the files that contain only records before this number.
     void forget_before(std::uint64_t number);
 
-    /// True if no file can be allocated although one is needed: at most the reserved file is free, or enter() waits for
-    /// a file that is larger than usual.
+    /// True if a file is needed but cannot be allocated. That is, at most the reserved file is free, or enter() is
+    /// waiting for an unusually large file.
     [[nodiscard]] bool is_full() const noexcept {
         return is_full_ && (spares(segment_bytes_) <= 1 || spare_bytes_ > segment_bytes_);
     }
 
-    /// Allows or forbids enter() to take the reserved file.
+    /// Sets whether enter() may take the reserved file.
     void use_reserve(bool may) noexcept;
 
     /// Size of the files with records, in bytes.
@@ -74,8 +74,8 @@ private:
     [[nodiscard]] bool may_enter(std::uint64_t bytes) const noexcept;
     /// Reuses or deletes a file whose records are no longer needed.
     void release(journal_file&& unneeded);
-    /// Releases the files whose records are repeated in the last one. Needed if former processes have used all free
-    /// files of a full disk to repeat records.
+    /// Releases the files whose records are repeated in the last one. This is needed if the disk is full, and earlier
+    /// processes have used up all free files by repeating records.
     [[nodiscard]] net::task<> free_duplicates();
     /// Allocates files until there are enough free ones.
     [[nodiscard]] net::task<> keep_spares();
@@ -93,8 +93,8 @@ private:
     /// Files whose records this process appends again. They are released once record `repeated_until_` is durable.
     std::deque<journal_file> repeated_;
     std::uint64_t repeated_until_;
-    /// True if the last file of `repeated_` contains all records of those other files there that begin with the same
-    /// record or a later one.
+    /// True if the last file of `repeated_` makes the other files in that list redundant, except for those that begin
+    /// with an earlier record.
     bool may_free_duplicates_ = false;
     std::vector<std::string> unwanted_;
     std::uint64_t files_made_;

@@ -16,8 +16,8 @@ void change_history::add(std::uint64_t changes, const crdt::version_vector& batc
 }
 
 void change_history::thin_out() {
-    // Without the mark at `at`, a peer whose vector lies between the previous and the next mark gets up to `gap`
-    // changes that it already has, in addition to at least `lacking` changes that it lacks.
+    // The cost of removing the mark at `at`: a peer whose vector lies between the two neighbouring marks would get up
+    // to `gap` redundant changes, in addition to the `lacking` or more changes that it needs.
     const auto cost_of = [this](std::size_t at) {
         const double gap = static_cast<double>(marks_[at + 1].changes - marks_[at - 1].changes);
         const double lacking = static_cast<double>(marks_.back().changes - marks_[at + 1].changes);

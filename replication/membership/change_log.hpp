@@ -1,4 +1,4 @@
-// A log of the changed keys of a table, so that a reader who knows an earlier state gets only the changes.
+// A log of the changed keys of a table, so that a reader that knows an earlier state can get just the changes.
 //
 //   change_log<crdt::replica_id> changes;
 //   changes.note(origin);

@@ -10,7 +10,7 @@ namespace phoenix::replication {
 struct loading_options {
     /// Maximum time to wait for links to all configured peers.
     net::nanoseconds links_max = std::chrono::seconds(10);
-    /// Replaces `links_max` if a linked peer is neither loading nor stopping, and for nodes without configured peers.
+    /// Used instead of `links_max` if a linked peer is open (not loading or stopping), or if no peers are configured.
     net::nanoseconds links_max_beside_open = std::chrono::seconds(3);
 
     /// Throws errc::invalid_options with the name of the invalid field.

@@ -95,7 +95,7 @@ void member_exchange::apply(std::span<const codec::member> rows) {
     for (const codec::member& each : rows) {
         members_.merge(each);
     }
-    // A row may remove a node that is still linked to this one.
+    // A row may have removed a node that is still linked to this one. Such a node becomes a member again.
     for (const auto& [id, link] : links_) {
         members_.restore(link.node);
     }

@@ -10,7 +10,7 @@
 // members.
 //
 // Each row describes one node. Rows form a lattice: nodes that have received the same rows, in any order, have
-// equal lists. Time alone never removes a node. Not thread-safe.
+// equal lists. A long absence alone never removes a node. Not thread-safe.
 #pragma once
 
 #include <phoenix/codec/limits.hpp>
@@ -24,7 +24,7 @@
 
 namespace phoenix::replication {
 
-/// Returns `own`, with each limit for frames, entries, keys and objects lowered to that of the node `to`, if known.
+/// Returns the minimum of `own` and the known limits of the node `to`, for frames, entries, keys and objects.
 [[nodiscard]] codec::limits lowered(codec::limits own, const codec::member& to) noexcept;
 
 class member_list {

@@ -10,8 +10,8 @@ namespace phoenix::replication {
 
 namespace {
 
-/// A node without a link to this node or its peers counts as absent if no peer has reported anything new about it for
-/// this long.
+/// A node that is linked neither to this node nor to its peers counts as absent once no peer has reported anything new
+/// about it for this long.
 constexpr net::nanoseconds absent_after = std::chrono::seconds(30);
 
 } // namespace

@@ -41,8 +41,8 @@ struct peer_link {
     /// makes the value slightly too low.
     std::optional<std::chrono::microseconds> clock_ahead;
 
-    /// Pairs of replicas and times from a report. Once this node has joined `until`, it has everything that each of
-    /// these replicas had at the time in its pair.
+    /// The (replica, time) pairs of a report. Once this node has joined the batches in `until`, it has everything that
+    /// each of these replicas had at the given time.
     struct joined_claim {
         crdt::version_vector until;
         std::vector<std::pair<crdt::replica_id, std::uint64_t>> joined_us;

@@ -157,7 +157,7 @@ void report_exchange::send(net::monotonic_time now, peer_link& to) {
         PHOENIX_ASSERT(objects_.pending() == 0,
                        "a report with a time covers everything that was written before it",
                        objects_.pending());
-        // One microsecond less, since later writes in the same microsecond are not included.
+        // Subtract one microsecond, since further writes can still happen in the current one.
         own.joined_us = std::max<std::uint64_t>(objects_.wall_time(), 2) - 1;
         own.settled_us = settled_here();
     }
@@ -231,8 +231,8 @@ bool report_exchange::receive(net::monotonic_time now, peer_link& from, const co
             joined_us.emplace_back(about, each.joined_us);
         }
     }
-    // The times of an earlier report stay pending until this node has joined all batches that the peer had then.
-    // If newer times replaced them, none would ever be applied under constant load.
+    // The times of an earlier report stay pending until this node has joined all batches that the peer had then. Newer
+    // times must not replace them: under constant load, no time would then ever be applied.
     if (!from.claim && !joined_us.empty()) {
         from.claim = peer_link::joined_claim{from.has, std::move(joined_us)};
         settle_claim(now, from);

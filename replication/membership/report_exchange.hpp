@@ -143,7 +143,7 @@ public:
     [[nodiscard]] change_history& history() noexcept { return history_; }
 
 private:
-    /// False if `node` has skipped changes of a type that this node knows, and `node` can read no version of that type.
+    /// False if `node` has skipped changes of a type that is known here, and cannot read any version of that type.
     [[nodiscard]] bool knows_types(std::uint64_t node) const noexcept;
     void update_neighbourhood();
     void retire_absent(net::monotonic_time now);
@@ -171,7 +171,7 @@ private:
     report_guard guard_;
     change_history history_;
     std::map<link_id, peer_link> links_;
-    /// Every link has a report due by this time, so schedule() does nothing for this time or a later one.
+    /// A report is already scheduled on every link by this time, so schedule() ignores this time and later ones.
     net::monotonic_time all_due_ = net::no_deadline;
     codec::node_phase phase_ = codec::node_phase::open;
     bool has_opened_ = true;

@@ -31,7 +31,7 @@ net::task<> dialer::run() {
             const std::uint64_t heals = sessions_.heals(peer_.node);
             co_await while_linked();
             if (sessions_.heals(peer_.node) != heals || loop_.now() - began > options_.longest_pause) {
-                // The end of a cut resets the backoff, and so does a long session.
+                // Reset the backoff after a cut link was healed, or after a long session.
                 pauses.reset();
             }
         }

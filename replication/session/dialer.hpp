@@ -3,10 +3,10 @@
 //   dialer one(loop, "db.internal:7000", endpoint, sessions, connector, options);
 //   co_await one.run();                             // until it is stopped, or set_dropped() ends it
 //
-// Only a handshake tells which node is at an address. The address is dialled again when the session with that
-// node has ended. If the session uses another connection, for example one that the peer opened, the address
-// is also dialled at intervals, to notice if another node has taken it over. The same is done if the address
-// led to the dialling node itself. Use only on the loop's thread.
+// Only a handshake tells which node is at an address. The address is dialled again when the session with that node has
+// ended. It is also redialled at intervals, to notice if another node has taken it over, in two cases: if the session
+// uses another connection, such as one that the peer opened, or if the address led to the dialling node itself. Use
+// only on the loop's thread.
 #pragma once
 
 #include <phoenix/crdt/replica.hpp>

@@ -60,9 +60,9 @@ net::task<greeting> greeter::greet(frame_stream& frames, handshake::side side, s
     }
     if (who_.self.incarnation != incarnation && !net::loop::is_cancellation(met.failure) &&
         !PHOENIX_PLANTED(greeted_in_earlier_life)) {
-        // The peer may have authenticated this node's earlier incarnation. It would then wait in vain for a report of
-        // that incarnation, and send no changes. If the peer refused this node, the refusal is ignored, since it may
-        // concern only the earlier incarnation.
+        // This node changed its incarnation during the handshake. A peer that authenticated the old one would wait
+        // forever for its report, and send no changes, so the handshake must fail. A refusal by the peer is ignored,
+        // since it may apply only to the old incarnation.
         met.welcomed.reset();
         met.failure = std::make_exception_ptr(
             handshake_refused(close_reason::replaced, "node " + std::to_string(who_.self.node) +

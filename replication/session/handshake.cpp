@@ -82,7 +82,7 @@ std::vector<codec::frame> handshake::answer(const codec::frame& frame) {
     if (frame.kind() == codec::frame_kind::bye) {
         auto told = codec::decode<codec::bye>(frame.payload(), how_.frames);
         if (!is_authenticated()) {
-            // A stranger could invent an incarnation, so its value is not used.
+            // An unauthenticated peer could invent an incarnation, so the value is ignored.
             told.highest_incarnation = 0;
         }
         throw handshake_refused(told);

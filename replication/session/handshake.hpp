@@ -64,7 +64,7 @@ struct handshake_options {
     std::uint32_t packing_window_bytes = 64 * 1024;
     /// Name and version of the program, which peers show in their status.
     std::string software = "phoenix";
-    /// True if this process is no node, but only asks nodes about their objects (visitor.hpp).
+    /// True if this process is not a node, and only asks nodes about their objects (visitor.hpp).
     bool is_visitor = false;
 
     /// Throws errc::invalid_options with the name of the invalid field.

@@ -9,16 +9,16 @@ namespace phoenix::replication {
 
 namespace {
 
-/// A method is tried only if the comparison promises at least this gain.
+/// A method is tried only if compressing a sample predicts at least this speedup.
 constexpr double promised_gain = 1.25;
-/// A method stays in use only if its trial shows at least this gain.
+/// A method stays in use only if its trial shows at least this speedup.
 constexpr double proven_gain = 1.05;
 
 /// The network is the bottleneck if the connection uses at least this fraction of the network's speed.
 constexpr double full_use = 0.8;
 
-/// Number of successive intervals in which the network must be the bottleneck before a method is tried. A single one
-/// can have another cause, such as a busy machine of the peer.
+/// Number of successive intervals in which the network must be the bottleneck before a method is tried. A single slow
+/// interval can have another cause, such as a busy peer.
 constexpr int intervals_to_try = 2;
 
 /// Compression ends when the uncompressed data would use less than this fraction of the network's speed.
@@ -132,7 +132,7 @@ void packing_choice::judge_method(double raw_speed) {
         return;
     }
     tried.rest = std::clamp(2 * tried.rest, first_rest, longest_rest);
-    // The other methods would probably fail for the same reason, so they rest, too.
+    // The other methods would probably fail for the same reason, so they are not tried for a while either.
     for (candidate& each : methods_) {
         each.rests_until =
             std::max(each.rests_until, begun_.at + (&each == &tried ? tried.rest : first_rest));

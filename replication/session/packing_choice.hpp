@@ -10,8 +10,8 @@
 // Compression pays only while the network is the bottleneck, so the automatic choice starts without it. It measures the
 // speed of the network, and the speed and ratio of each method on frames that wait to be sent. If a method promises to
 // be faster, it is tried. It stays in use only if more data gets through than the network could carry uncompressed. A
-// method that fails this test is not tried again for a while, which grows with each failure. So a wrong choice, for
-// example because the peer is too busy to decompress, costs little. Snappy is never chosen, since lz4 is faster and
+// method that fails this test is not tried again until after a pause that grows with each failure. So a wrong choice,
+// for example because the peer is too busy to decompress, costs little. Snappy is never chosen, since lz4 is faster and
 // compresses better.
 //
 // All times come from the caller, so a simulation makes the same choices each time. Not thread-safe.

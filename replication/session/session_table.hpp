@@ -33,7 +33,7 @@ public:
     session_table& operator=(const session_table&) = delete;
 
     /// Returns a session with the node; null if there is none. If several processes with this node id have sessions,
-    /// returns the one with the latest process.
+    /// returns the session of the latest process.
     [[nodiscard]] session* find(std::uint64_t node) const noexcept;
 
     /// Returns null if there is no session with the process.

@@ -348,7 +348,7 @@ std::span<stored_object* const> object_store::sorted_pending() {
     const std::string_view first = pending_.front()->key();
     std::size_t common = first.size();
     for (std::size_t at = 0; at < pending_.size(); ++at) {
-        // Objects may have left the cache since they changed.
+        // Prefetch ahead, since the objects may have left the CPU cache after they changed.
         crdt::detail::prefetch(pending_[std::min(at + 8, pending_.size() - 1)]);
         const std::string_view key = pending_[at]->key().substr(0, common);
         common = static_cast<std::size_t>(std::ranges::mismatch(key, first).in1 - key.begin());

@@ -251,7 +251,7 @@ public:
     }
 
     /// The number of the last change; 0 before the first. Joining a batch and making changes pending count as changes,
-    /// even if the object stays equal. So an object's last change is never earlier than the last batch with the object.
+    /// even if the object stays equal. So an object's last change is never earlier than the last batch containing it.
     [[nodiscard]] std::uint64_t changes() const noexcept { return changes_; }
 
     /// Returns the first place >= `from` whose object changed after change number `since`; places() or more if none.

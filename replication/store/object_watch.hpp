@@ -29,7 +29,7 @@ public:
 
     [[nodiscard]] const std::string& key() const noexcept { return key_; }
 
-    /// Collects news from now on, which makes changes of the object more expensive.
+    /// Starts to collect the object's changes for take_news(). This makes each change more expensive.
     void collect_news() {
         if (news_ == nullptr) {
             news_ = type_.create_news();

@@ -144,7 +144,7 @@ private:
     [[gnu::cold, gnu::noinline]] void add_news(std::unique_ptr<pending_state> earlier, object_news& news) {
         const std::unique_ptr<pending_state> latest = std::exchange(pending_, std::move(earlier));
         if (latest != nullptr) {
-            // The pending delta comes first, so that other nodes get the change even if memory for the news runs out.
+            // Update the pending delta first, so that other nodes get the change even if updating `news` throws.
             pending().join(latest->state);
             static_cast<typed_news<T>&>(news).delta.join(latest->state);
         }

@@ -36,7 +36,7 @@ constexpr limits roomy{.frame_bytes_max = 16 * 1024 * 1024};
     }
 }
 
-/// Checks that a payload is refused, or is a message that can be encoded and decoded again.
+/// Checks that a payload is either refused, or yields a message that survives another round trip.
 void expect_refused_or_valid(frame_kind kind, std::span<const std::byte> payload) {
     const std::optional<frame> first = decoded_again(kind, payload);
     if (first) {

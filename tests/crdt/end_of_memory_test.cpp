@@ -70,9 +70,9 @@ void expect_indexed(Set mine) {
     BOOST_TEST(mine.size() == 0U);
 }
 
-/// Says whether a join can leave gaps between the dots of the causal context. A join that fails must still record in
-/// the context which dots it has added. If there are gaps, this record needs memory. The tests then let only a single
-/// allocation fail, and not all later ones.
+/// Says whether a join can leave gaps between the dots of the causal context. A failed join must still add its dots to
+/// the context, which needs memory if there are gaps. In that case, the tests let only a single allocation fail, and
+/// not all later ones.
 enum class gaps { none, some };
 
 template <class State>

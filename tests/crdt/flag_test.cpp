@@ -32,8 +32,8 @@ static_assert(decomposable<disable_wins_flag> && operable<disable_wins_flag> &&
 static_assert(!std::is_convertible_v<enable_wins_flag, bool>);
 static_assert(!std::is_convertible_v<disable_wins_flag, bool>);
 
-/// The two flags mirror each other, so most tests run for both, with enable() and disable() exchanged. `win`
-/// is the call that wins against a concurrent call of the other kind.
+/// The two flags mirror each other, so most tests run for both, with enable() and disable() swapped. `win` is the call
+/// that wins against a concurrent call of the other kind.
 struct enabling {
     using flag = enable_wins_flag;
     using win_operation = flag::store_type::operations::enable;

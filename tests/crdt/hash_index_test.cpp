@@ -51,7 +51,7 @@ BOOST_AUTO_TEST_CASE(distinguishes_keys_with_equal_hashes) {
 }
 
 BOOST_AUTO_TEST_CASE(probing_wraps_around_at_the_end) {
-    // Every hash belongs in the last slot.
+    // Every hash maps to the last slot.
     agrees_with_a_map([](std::uint64_t key) { return ~std::uint64_t(0) - (key << 33); });
 }
 

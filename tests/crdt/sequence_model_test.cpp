@@ -183,7 +183,7 @@ struct edit {
     std::string text;
 };
 
-/// Records the order of the letters in every text that a replica reads. One common order must fit all these texts.
+/// Records the order of the letters in every text that a replica reads. All texts must agree with one common order.
 class read_order {
 public:
     void note(const std::string& text) {
@@ -225,7 +225,7 @@ private:
 
 /// Checks the text that a replica reads against the specification of lists (H. Attiya et al., Specification and
 /// Complexity of Collaborative Text Editing, 2016). The text must consist of exactly the letters that were inserted and
-/// not erased. A letter may stand within the text of another insertion only if the letter's writer had seen that text.
+/// not erased. A letter may appear inside the text of another insertion only if the letter's writer had seen that text.
 std::string misread(const std::string& text, const testing::causal_history<edit>& history,
                     const std::vector<bool>& seen) {
     std::map<char, std::size_t> writer;

@@ -3,8 +3,8 @@
 
   agreement.py PHOENIX_PEER [--seconds N] [--seed N] [--short]
 
-Several clients at each of three peers increment and read one counter. Again and again, one, two or all peers get SIGKILL and are started again, or get
-SIGSTOP and continue later. The history of all calls must be linearizable, so no acknowledged increment may be lost. The test also measures the time from a
+Several clients at each of three peers increment and read one counter. Meanwhile, one, two or all peers are repeatedly killed (SIGKILL) and restarted, or
+frozen (SIGSTOP) and resumed. The history of all calls must be linearizable, so no acknowledged increment may be lost. The test also measures the time from a
 SIGKILL of the leader until a write at another peer succeeds.
 """
 

@@ -3,10 +3,10 @@
 
   hostile.py PHOENIX_PEER [--rounds N] [--seed N] [--short]
 
-In each round, the port for peers receives random bytes; truncated and oversized frames; frames with a wrong checksum or
+In each round, the peer port receives random bytes; truncated and oversized frames; frames with a wrong checksum or
 of an unknown kind; hellos (the first messages of a connection) with another version, a wrong clock or garbage; a
 recorded handshake; connections of real peers with another secret or of another cluster; and connections that stay
-silent. The port for clients receives random bytes, excessive counts and lengths, truncated requests, and connections of
+silent. The client port receives random bytes, excessive counts and lengths, truncated requests, and connections of
 clients that never read or never send. Meanwhile, other clients write to all three peers. The attacked peer must close
 each connection with malformed input, and log few lines. The links must stay up, memory must stay bounded, and all peers
 must converge.
@@ -231,8 +231,8 @@ def judge_hostile(given, random):
             quiet_clients = silent(victim.port, STRANGERS // 5)
             # The malformed input is sent again while hundreds of silent connections are open.
             thrown += throw_at_peers_port(victim, random, recorded) + throw_at_clients_port(victim, random)
-            # Peers that are refused dial again and again, and cause a warning each time. Warnings are rate-limited, so
-            # these peers start last. Otherwise, their warnings could suppress those about malformed input.
+            # Refused peers keep redialling, and cause a warning each time. Warnings are rate-limited, so these peers
+            # start last. Otherwise, their warnings could suppress those about malformed input.
             strangers = strangers or wrong_peers(cluster, victim)
             for connection in quiet:
                 expect(is_closed(connection), "expected a silent connection to be closed at the handshake timeout")

@@ -29,7 +29,7 @@ class Grant:
     fence: int
     # The time at which the reply arrived.
     granted: float
-    # The holder relies on the lock until this time: the lease after it sent its request, or the start of its release.
+    # The holder relies on the lock until this time: one lease after its request, or until it begins to release it.
     valid_until: float
 
 

@@ -1,5 +1,5 @@
 #!/usr/bin/env python3
-"""Peers handle the everyday actions of machines, service managers, load balancers and shells.
+"""Peers handle the everyday behaviour of machines, service managers, load balancers and shells.
 
   operation.py PHOENIX_PEER [--rounds N] [--seed N] [--short]
 

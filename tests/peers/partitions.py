@@ -1,5 +1,5 @@
 #!/usr/bin/env python3
-"""Peers converge without losing an acknowledged write, although peers are killed, and proxies between them drop data.
+"""Peers converge without losing an acknowledged write, even when peers are killed and the proxies between them drop data.
 
   partitions.py PHOENIX_PEER [--rounds N] [--seed N] [--short]
 

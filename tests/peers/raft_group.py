@@ -1,4 +1,4 @@
-"""Shared code of the tests of the keys that begin with raft:: a group of peers, and clients that reconnect."""
+"""Shared code for the tests of `raft:` keys: a group of peers, and clients that reconnect."""
 
 import threading
 import time
@@ -61,7 +61,7 @@ def is_outage(error):
 
 
 class Clients:
-    """Within a `with` block, `each` threads for each peer call step(connection) again and again. They reconnect after an outage. Any other
+    """Within a `with` block, runs `each` threads per peer, which call step(connection) in a loop. They reconnect after an outage. Any other
     exception fails the test."""
 
     def __init__(self, peers, each, step):

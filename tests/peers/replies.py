@@ -255,7 +255,7 @@ TTL K|TTL K|PERSIST K|PEXPIRE K 1|SET K V px 1|MULTI|MULTI|EXEC|EXEC|DISCARD|UNW
 
 
 class AgreedRequests(Requests):
-    """Random requests on keys that begin with raft:. They have no sets, and commands on all keys do not see them."""
+    """Random requests on keys that begin with raft:. These keys do not support sets, and commands such as KEYS ignore them."""
 
     KEYS = ("raft:1", "raft:2", "raft:3")
     FORMS = Requests.FORMS + "WATCH K|WATCH K|WATCH K K|MULTI|EXEC|EXEC|EXEC x|PING|PING a b|ECHO V|SELECT 0|RESET|DEL K|DEL K|HSET K F V F"
@@ -263,7 +263,7 @@ class AgreedRequests(Requests):
 
     def __init__(self, random):
         super().__init__(random)
-        # An expiry takes an entry in the log, and so an unknown time. Keys expire here only by deadlines in the past.
+        # Expiry needs a log entry, which takes an unknown time. So keys expire here only through deadlines in the past.
         self.forms = [form for form in self.forms if form[0] not in self.OTHERS and form[-1] != "1"]
         self.forms += [["EXPIREAT", "K", "33000000000", "[expire]"], ["GETEX", "K", "PXAT", "5"]]
 

@@ -23,8 +23,8 @@ from peers.resp import ReplyError
 
 WRITERS = 4
 DRIVERS = ("uring", "asio", "auto")
-OPEN_SECONDS = 10 # time in which all peers must answer after they were restarted at the same time
-WRITABLE_SECONDS = 5 # time in which a peer must accept a command, including all retries
+OPEN_SECONDS = 10 # time limit for all peers to answer after a simultaneous restart
+WRITABLE_SECONDS = 5 # time limit for a command to be accepted, including all retries
 VALUE = "v" * 100
 
 

@@ -27,7 +27,7 @@ BOOST_AUTO_TEST_SUITE(resp_workload)
 
 namespace {
 
-/// Knows just the commands that the tests need.
+/// A server that supports only the commands that the tests need.
 struct small_server {
     std::map<std::string, std::string, std::less<>> values = {};
     /// The password that a client has to send; empty for none.

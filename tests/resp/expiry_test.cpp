@@ -49,8 +49,8 @@ struct two_peers {
         }
     }
 
-    /// Lets the peer delete its expired keys. Peers take turns at this, so the first call of keyspace::sweep() only
-    /// schedules the peer's turn, which begins within 4 s. Returns the number of further calls.
+    /// Lets the peer delete its expired keys, and returns how many calls of keyspace::sweep() that took. Peers take
+    /// turns at deleting, so an uncounted first call only schedules this peer's turn, which begins within 4 s.
     std::size_t sweep(bench& at) {
         BOOST_TEST(!at.keys.sweep());
         pass(4000);

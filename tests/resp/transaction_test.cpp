@@ -102,7 +102,7 @@ BOOST_AUTO_TEST_CASE(wait_does_not_split_a_block) {
     BOOST_TEST(run({"WAIT", "0", "0"}) == queued);
     BOOST_TEST(run({"SET", "b", "1"}) == queued);
     BOOST_TEST(run({"EXEC"}) == "*3\r\n+OK\r\n:0\r\n+OK\r\n");
-    // In a block, WAIT must not call cluster::mark(): it would send the write of "a" without the write of "b".
+    // Inside MULTI, WAIT must not call cluster::mark(), which would send the write of "a" without the write of "b".
     BOOST_TEST(run.around.marks == 0U);
     (void)run({"WAIT", "0", "0"});
     BOOST_TEST(run.around.marks == 1U);

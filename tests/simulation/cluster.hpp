@@ -5,7 +5,7 @@
 // bytes for every object, and then stop sending batches. If no node has crashed, counters must be exact.
 //
 // An orderly cluster guarantees more. Its nodes start and stop, but never crash. No write may ever be lost, and a node
-// that opens to clients must have everything that was written before it started.
+// that opens (begins to serve clients) must have everything that was written before it started.
 #pragma once
 
 #include <phoenix/net/event.hpp>
@@ -41,8 +41,8 @@ struct cluster_shape {
     std::size_t value_bytes = 20;
     /// If true, clients write only to open nodes, and no write may be lost.
     bool is_orderly = false;
-    /// If true, the checks compare only the content of objects, not the records of the writes that nodes have seen.
-    /// These records can differ after objects were replaced by earlier states.
+    /// If true, the checks compare only the content of objects, not their causal contexts (the writes that a node has
+    /// seen). Those can differ after objects were replaced by earlier states.
     bool compares_only_content = false;
     replication::delta_options delta;
     /// Only the scenario `repair` compares states, since repairs would hide faults of the other parts.
@@ -151,7 +151,7 @@ public:
         return restarts_ + world_.counted().crashes;
     }
 
-    /// Number of batches that running nodes have sent, plus those that they received although they had them already.
+    /// Number of batches that running nodes have sent, plus the duplicates that they have received.
     [[nodiscard]] std::uint64_t batches_sent() const;
 
     [[nodiscard]] std::uint64_t transfers_joined() const;

@@ -162,7 +162,7 @@ std::string cluster::judge_durable_writes(const replication::node& peer) const {
 std::string cluster::judge_counters(const replication::node& peer) const {
     const net::sim::statistics& came = world_.counted();
     if (came.kills + came.power_losses > 0 || shape_.durability) {
-        // Counters may be wrong after a crash. With durability, a disk failure during the start is also a crash.
+        // Counters may be wrong after a crash. With durability, a disk failure at startup counts as a crash, too.
         return {};
     }
     for (const auto& [key, sum] : counted_) {

@@ -1,4 +1,4 @@
-// The course of a scenario: clients write during faults. Then nodes must reach the same state and stop sending batches.
+// The phases of a scenario: clients write during faults, and then the nodes must converge and stop sending batches.
 #pragma once
 
 #include <phoenix/net/sim/runner/scenario.hpp>

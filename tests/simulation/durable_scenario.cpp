@@ -1,5 +1,5 @@
 // Nodes keep their objects on disk. Processes are killed, machines lose power, and disks fail in all ways. Most runs
-// end with a loss of power on all machines at once, or with an orderly restart of one node after the other. No write
+// end with a power failure on all machines at once, or with an orderly restart of one node after the other. No write
 // may be lost after a client was told that it is durable.
 //
 // In a quarter of the runs, one disk also damages data, which the other nodes must replace.
@@ -29,7 +29,7 @@ void end_all(cluster& nodes) {
     }
 }
 
-/// An orderly restart of one node after the other.
+/// A rolling restart with orderly shutdowns.
 void restart_in_turn(cluster& nodes) {
     for (std::size_t index = 0; index < nodes.size(); ++index) {
         nodes.stop(index);

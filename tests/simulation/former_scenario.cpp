@@ -1,4 +1,4 @@
-// Two nodes stay, while dozens join, write and leave for good. All writes must remain, and newcomers must open quickly.
+// Two nodes stay, while dozens join, write and leave for good. No write may be lost, and new nodes must serve quickly.
 #include <phoenix/net/sleep.hpp>
 #include <phoenix/net/with_scope.hpp>
 

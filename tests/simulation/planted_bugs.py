@@ -2,7 +2,7 @@
 
 PHOENIX_SIM is the path of phoenix-sim from a build with PHOENIX_PLANTS. Prints the table of planted bugs that
 net/sim/README.md contains. BUGS lists bugs that were invented for this test. They must be found within 2,000 seeds,
-or 5,000 for the scenario raft.
+or 5,000 for the `raft` scenario.
 FOUND lists real bugs that the simulator once found. They may need up to 10,000 seeds, and are tried only if the command
 names them."""
 

@@ -1,4 +1,4 @@
-// The clients of the scenario raft, and the check of everything that they have seen.
+// The clients of the `raft` scenario, and the check of everything that they have seen.
 //
 // Each register must look linearizable to all clients together. The lock must never have two holders. All nodes must
 // execute the same commands, and each watch must return exactly those.
@@ -33,7 +33,7 @@ public:
 
     void note_applied(std::uint64_t node, replication::raft::log_index index, std::uint64_t hash);
 
-    /// Makes the clients begin no further operations.
+    /// Stops the clients from starting new operations.
     void stop() noexcept { is_running_ = false; }
 
     /// The number of operations that have succeeded.

@@ -69,7 +69,7 @@ public:
     /// True if a leader has all nodes as voters.
     [[nodiscard]] bool is_complete() const;
 
-    /// The bytes that each node has received on its present link to each other node.
+    /// The bytes that each node has received on its current link to each other node.
     using link_traffic = std::map<std::pair<std::uint64_t, std::uint64_t>, std::uint64_t>;
 
     [[nodiscard]] link_traffic received_bytes() const;

@@ -15,8 +15,8 @@ namespace {
 
 constexpr net::nanoseconds faulty = 10s;
 
-/// The events of a run beside the random faults. A group survives the loss of one member's data at a time, but not while
-/// it is shrinking, so these are not combined.
+/// The events of a run, in addition to the random faults. Each run has only one theme: a group survives the loss of one
+/// member's data at a time, but not while it is also shrinking.
 enum class theme : std::uint8_t { plain, changing_members, lost_disks, changed_bytes, orderly_stops };
 
 constexpr std::array theme_texts{"", ", changing members", ", losing disks", ", changing bytes on disks",
@@ -71,7 +71,7 @@ void disturb(raft_cluster& nodes, theme chosen, net::sim::random_source& random)
     }
 }
 
-/// Ends all faults, and returns what goes wrong afterwards.
+/// Ends all faults, and checks that the group recovers. Returns an error, or an empty string.
 [[nodiscard]] std::string recover(raft_cluster& nodes, const raft_shape& shape) {
     nodes.world().calm();
     nodes.add_members(true);

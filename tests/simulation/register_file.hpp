@@ -1,4 +1,4 @@
-// The state machine of the scenario raft: a few registers, a lock, and a map that makes snapshots large.
+// The state machine of the `raft` scenario: a few registers, a lock, and a map that makes snapshots large.
 #pragma once
 
 #include <phoenix/crdt/bytes.hpp>

@@ -1,7 +1,7 @@
 // Some copies of objects are damaged, and anti-entropy must repair them.
 //
-// In a third of the runs, nodes fail in all ways, and some go back to a backup. In another third, bits flip in the
-// memory of fewer than half of an object's copies. In the remaining runs, nodes fail, but no object is damaged, so
+// In a third of the runs, nodes fail in all ways, and some are restored from a backup. In another third, bits flip in
+// the memory of fewer than half of an object's copies. In the remaining runs, nodes fail, but no object is damaged, so
 // anti-entropy must not repair anything.
 #include <phoenix/crdt/lattice.hpp>
 
@@ -129,7 +129,7 @@ private:
     std::map<std::string, net::nanoseconds> flipped_;
 };
 
-/// Returns an error unless all nodes have found out that they are equal.
+/// Returns an error unless all nodes have determined that their states are equal.
 std::string judge_agreement(const cluster& nodes, damage kind) {
     for (std::size_t index = 0; index < nodes.size(); ++index) {
         const replication::convergence_status seen = nodes.peer(index)->status().convergence;
@@ -160,7 +160,7 @@ net::sim::outcome run_repair(const net::sim::run_options& how) {
         shape = cluster_shape::orderly_from(random);
     }
     if (kind == damage::lost_changes) {
-        // With more keys, nodes can differ in more objects than a sketch can show.
+        // With more keys, nodes can differ in more objects than one sketch (codec/WIRE.md) can identify.
         shape.keys *= random.between(1, 5);
     }
     shape.compares_only_content = true;

@@ -1,5 +1,5 @@
 "use strict";
-// The course of a run: the throughput of each interval, and below it the latency.
+// The timeline of a run: the throughput of each interval, and below it the latency.
 
 /// Runs with more intervals than this are drawn as lines of medians, with bands for the range of the values.
 const steps_max = 300;
@@ -15,7 +15,7 @@ class time_chart {
         this.panels = [workload === "stream" ?
             {its: "rate", title: "Data per second", value: each => each.bits_per_s, words: in_bits} :
             {its: "rate", title: capital(unit) + " per second", value: rate_of, words: in_count}];
-        // In rounds such as the start of a new node, an interval has too few samples for percentiles.
+        // If each sample is a whole round, such as the start of a new node, an interval has too few for percentiles.
         if (!courses[workload] && intervals.some(each => each.p99_us)) {
             this.panels.push({its: "latency", title: in_percent(0.99) + " took at most", words: in_time,
                 // An interval without replies has no latency.

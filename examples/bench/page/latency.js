@@ -24,7 +24,7 @@ class percentile_chart {
         const {latency} = this;
         const height = stretch * Math.min(360, 220 + width / 7);
         const high = latency.at(latency.end);
-        // The fastest samples interest few readers, but could take up most of a logarithmic axis.
+        // The fastest samples are of little interest, but could take up most of a logarithmic axis.
         const low = Math.max(latency.value("min"), latency.value("p50") / 10);
         const axis = axis_of(low, high, 5);
         this.set_scales(axis, low, width, height);

@@ -104,8 +104,8 @@ function times_until(end, step_min, count_max) {
     return Array.from({length: Math.floor(end / step + 1e-9) + 1}, (_, index) => index * step);
 }
 
-/// Joins neighbouring intervals, so that at most `count_max` remain: {from, to, low, middle, high}. Leaves out joined
-/// intervals without a value, and begins a new list after each of these gaps. Returns the lists.
+/// Merges neighbouring intervals until at most `count_max` remain, each as {from, to, low, middle, high}. Intervals
+/// without a value are gaps. Returns one list for each run of intervals between the gaps.
 function join_intervals(intervals, value_of, count_max) {
     const size = Math.ceil(intervals.length / count_max);
     const lists = [[]];

@@ -1,5 +1,5 @@
 "use strict";
-// Numbers and sentences for readers.
+// Formats numbers and sentences for the report.
 
 /// Joins words so that no line break separates them.
 const together = (...words) => words.join("\u00a0");
@@ -40,7 +40,7 @@ function in_duration(seconds) {
     return seconds === size ? together(1, name) : together(in_digits(seconds / size), name + "s");
 }
 
-/// Writes a time of a long run as on a clock: 48:21 min.
+/// Formats a time in a long run like a clock: 48:21 min.
 function in_clock(seconds) {
     if (seconds < 120) {
         return together(in_digits(seconds, 4), "s");

@@ -130,7 +130,7 @@ int connection_end::receive(std::span<std::byte> into) {
     const std::size_t taken = owner_.part_to_read(std::min(into.size(), waiting.size()));
     std::memcpy(into.data(), waiting.data(), taken);
     read_ += taken;
-    // Like kernels, announces free buffer space only from time to time.
+    // Like a kernel, announces free buffer space only from time to time.
     room_untold_ += taken;
     if (room_untold_ >= holds_ / 4) {
         tell_room();

@@ -61,8 +61,8 @@ void for_each_sector(std::uint64_t offset, std::uint64_t bytes, What&& what) {
 } // namespace
 
 luck draw_luck(random_source& random) noexcept {
-    // In half of the cases, all sectors are kept or all are lost. Independent draws for each sector would almost never
-    // do this.
+    // In half of the cases, all sectors are kept or all are lost. This would almost never happen if each sector were
+    // drawn independently.
     switch (random.below(4)) {
     case 0:
         return luck::nothing;
@@ -104,7 +104,7 @@ disk_file::sector& disk_file::at(std::uint64_t number) {
 disk_file::version& disk_file::add_version(std::uint64_t number, sector& versions, change_number change) {
     if (!versions.back().is_dropped) {
         if (versions.size() >= versions_max) {
-            // A failure is harmless: it occurs only if many of the versions are truncations, and add_size() limits
+            // Merging fails only if many of the versions are truncations. That is harmless, since add_size() limits
             // their number.
             static_cast<void>(forget_one(versions));
         }

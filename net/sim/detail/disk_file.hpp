@@ -104,7 +104,7 @@ private:
         change_number change = 0;
         std::uint64_t bytes = 0;
         bool is_cut = false;
-        /// Made by a write. A loss of power may leave only its first pages, and the file then ends after these.
+        /// Made by a write. A loss of power may keep only the write's first pages, and the file then ends after them.
         bool is_written = false;
     };
 

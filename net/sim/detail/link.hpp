@@ -23,8 +23,8 @@ struct link {
     std::uint64_t openings = 0;
     /// Time at which the first of the waiting connections began to wait.
     monotonic_time stands_since{};
-    /// True if the waiting data must be sent again, because a cut or the receiver's loss of power has lost them; false
-    /// if a clog only delays them.
+    /// True if the waiting data must be retransmitted, because the link was cut or the receiver lost power; false if a
+    /// clog only delays them.
     bool loses = false;
     /// Time at which all data sent so far have left the sender, if the plan limits the bandwidth.
     monotonic_time free_at{};

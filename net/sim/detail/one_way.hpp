@@ -107,12 +107,12 @@ private:
     void deliver(message arrived);
     /// True if the receiver no longer exists and its machine answers with a reset.
     [[nodiscard]] bool asks_for_reset(const message& arrived) const noexcept;
-    /// Suspends this direction until the link `closed` opens. Without that link, the first message cannot arrive or
-    /// cannot be answered.
+    /// Suspends this direction until the link `closed` opens. The first message needs that link to arrive, or to be
+    /// answered.
     void stand_still(link& closed);
-    /// Starts the timeout of waiting messages that need an acknowledgement.
+    /// Starts the retransmission timeout, if any of the waiting messages needs an acknowledgement.
     void bound_wait();
-    /// Starts a timeout if the link back is closed, since the acknowledgement of an arrived message then cannot return.
+    /// Starts a timeout if the reverse link is closed, since a delivered message then cannot be acknowledged.
     void expect_acknowledgement();
     void give_up();
 
@@ -133,13 +133,13 @@ private:
     const std::size_t power_losses_there_;
     std::deque<message> messages_;
     monotonic_time last_due_{};
-    /// An event for the first message is scheduled.
+    /// True if an event for the first message is scheduled.
     bool is_expected_ = false;
     std::uint64_t expectations_ = 0;
     bool stands_still_ = false;
-    /// The timeout of an unacknowledged message runs.
+    /// True while the timeout of an unacknowledged message is running.
     bool is_bounded_ = false;
-    /// Messages wait because the link back is closed, so the other machine could not answer.
+    /// True if messages wait because the reverse link is closed, so that the other machine cannot answer.
     bool lacks_answer_ = false;
     /// Value of way_back_.openings when the timeout of an acknowledgement started.
     std::optional<std::uint64_t> unacknowledged_since_;

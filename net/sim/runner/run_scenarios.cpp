@@ -151,7 +151,7 @@ public:
         return line;
     }
 
-    /// If the green seeds prove nothing, returns the reason; otherwise, an empty string.
+    /// Returns why the green (passed) seeds prove nothing; an empty string if they are meaningful.
     [[nodiscard]] std::string emptiness(const command& asked) const {
         if (red_ > 0) {
             return {};

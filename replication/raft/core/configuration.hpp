@@ -20,7 +20,7 @@ namespace phoenix::replication::raft {
 
 struct member {
     member_id id;
-    /// Of the voters with a complete log, those with the highest priority are preferred as leaders.
+    /// Among the voters with an up-to-date log, those with the highest priority are preferred as leaders.
     std::uint32_t priority = 0;
     /// True for a learner that becomes a voter as soon as it has caught up. It then replaces any old voter on its
     /// node.
@@ -29,7 +29,7 @@ struct member {
     friend bool operator==(const member&, const member&) = default;
 };
 
-/// Inserts a member into a list that is sorted by id, and removes all other members on its node.
+/// Inserts a member into a list that is sorted by id, and removes any other member with the same node id.
 void place_member(std::vector<member>& in, const member& added);
 
 /// Removes all members on a node from a list.

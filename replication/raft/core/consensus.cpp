@@ -101,7 +101,7 @@ void consensus::receive(net::monotonic_time /*now*/, const message& /*from*/, co
 
 void consensus::refuse(const message& from, const append_request& request) {
     append_reply reply;
-    // Session and round numbers restart in each term, and the sender of an old request may be the leader again.
+    // Do not echo numbers from an old term: they restart in each term, and the sender may be the leader again.
     if (from.term == vote().term) {
         reply.session = request.session;
         reply.round = request.round;
@@ -139,7 +139,7 @@ void consensus::receive(net::monotonic_time now, const message& from, const appe
     reply.session = request.session;
     reply.round = request.round;
     reply.is_unfit = is_unfit_;
-    // Heartbeats are answered at once, even if the disk is slow.
+    // A reply to a heartbeat reports only durable entries, so that it never has to wait for a slow disk.
     reply.index = request.entries.empty() ? std::min(end, log_.durable()) : end;
     out_.send(from.from, reply, reply.index > log_.durable());
 }
@@ -230,7 +230,7 @@ void consensus::written(net::monotonic_time now, std::uint64_t write) {
     const bool was_voting = !out_.is_durable();
     out_.note_durable(write);
     if (was_voting && out_.is_durable() && !leader_) {
-        // The vote messages go out only now, and the other members' disks are probably as slow as this one.
+        // The vote messages go out only now, so restart the timer. Allow for other disks being as slow as this one.
         restart_timer(now);
         vote_write_time_ = now - vote_written_at_;
         timer_.extend(vote_write_time_);
@@ -320,7 +320,7 @@ void consensus::flush_leader(net::monotonic_time now) {
     if (leading_ && !leading_->flush(now)) {
         cause_ = election_cause::quorum_lost;
         follow(now, vote().term, {});
-        campaign(now); // the trial tells the remaining followers that they have no leader
+        campaign(now); // the trial (pre-vote) tells the remaining followers that they have no leader
     }
 }
 

@@ -66,13 +66,13 @@ public:
     /// Makes the voter on a node the leader. The current leader abandons the transfer after two election timeouts.
     void transfer(net::monotonic_time now, std::uint64_t node);
 
-    /// Hands leadership to another voter, if this member is the leader, before the process exits. Call it repeatedly
-    /// while this member leads.
+    /// Hands leadership to another voter before the process exits. Call it repeatedly until this member no longer
+    /// leads.
     void resign(net::monotonic_time now);
 
-    /// Makes this member the only one, and commits its whole log. Only for a group that has lost its majority for
-    /// good: entries that other members had committed may be missing. `founding` makes it a new group, so that a
-    /// former member which returns cannot disturb it.
+    /// Makes this member the only one, and commits its whole log. Only for a group that has lost its majority for good:
+    /// entries that other members had committed may be missing. `founding` makes it a new group, so that returning
+    /// former members cannot disturb it.
     void recover(net::monotonic_time now, std::uint64_t founding);
 
     /// Starts an election now.
@@ -84,8 +84,8 @@ public:
     /// Reports that this member has saved a snapshot at `point`. Removes entries that are no longer needed.
     void compact(net::monotonic_time now, snapshot_point point);
 
-    /// An unfit member campaigns only after a long time without a leader, and hands over as soon as it can. Set this
-    /// while the state is incomplete or entries cannot be applied.
+    /// Marks this member as unfit to lead, because its state is incomplete or it cannot apply entries. An unfit member
+    /// campaigns only after a long time without a leader, and hands over leadership as soon as it can.
     void set_unfit(bool is_unfit) noexcept { is_unfit_ = is_unfit; }
 
     /// Reports that a snapshot from the leader `from` is durable here. `session` comes from the snapshot_task.
@@ -158,7 +158,7 @@ private:
     void start_trial(net::monotonic_time now);
     void start_election(net::monotonic_time now, bool is_transfer);
     void ask_for_votes(net::monotonic_time now, term wanted, bool is_transfer);
-    /// Abandons this member's trial (pre-vote) in favour of a better rival's concurrent one, to avoid a split vote.
+    /// Abandons this member's trial (pre-vote) if a better candidate is running one, too. This avoids a split vote.
     void yield_to(net::monotonic_time now, const member_id& rival, const vote_request& request);
     void count_votes(net::monotonic_time now);
     void lead(net::monotonic_time now);
@@ -167,7 +167,7 @@ private:
     /// True while a leader may rely on this member's promise not to elect another one.
     [[nodiscard]] bool is_bound(net::monotonic_time now) const noexcept;
     void restart_timer(net::monotonic_time now) noexcept;
-    /// Expects heartbeats again.
+    /// Leaves the quiet state, in which the leader sends no heartbeats.
     void wake(net::monotonic_time now) noexcept;
     void check() const noexcept;
 
@@ -185,7 +185,7 @@ private:
     std::vector<received_vote> votes_;
     /// The last term in which this member has given up a trial in favour of another member.
     std::optional<term> yielded_in_;
-    /// The time at which the latest vote was handed out to be written.
+    /// The time at which the write of the latest vote was requested.
     net::monotonic_time vote_written_at_;
     /// How long the last vote took to become durable.
     net::nanoseconds vote_write_time_{0};

@@ -10,7 +10,7 @@ namespace phoenix::replication::raft {
 
 class election_timer {
 public:
-    /// The timer starts at `now`, because a former process of this member may just have promised a leader not to elect
+    /// The timer starts at `now`, because this member's previous process may just have promised a leader not to elect
     /// another one.
     election_timer(net::nanoseconds timeout, std::uint64_t seed, net::monotonic_time now) noexcept
         : timeout_(timeout), random_(seed), heard_at_(now) {}
@@ -22,7 +22,7 @@ public:
         return now - heard_at_ < timeout_;
     }
 
-    /// The time since a leader was last heard, or since the start.
+    /// The time since a leader was last heard from, or since the start.
     [[nodiscard]] net::nanoseconds silence(net::monotonic_time now) const noexcept { return now - heard_at_; }
 
     /// Sets due() to a random time 1 to 1.5 timeouts from now. `is_patient` adds a quarter of a timeout.

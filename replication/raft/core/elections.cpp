@@ -20,7 +20,7 @@ void consensus::receive(net::monotonic_time now, const message& from, const vote
     }
     if (is_quiet_ && is_member) {
         is_quiet_ = false;
-        // The leader may have failed, or only the candidate cannot reach it. In the second case, an unsolicited reply
+        // Either the leader has failed, or only the candidate cannot reach it. In the second case, an unsolicited reply
         // makes the leader send heartbeats again before this member's timer expires.
         append_reply reminder;
         reminder.is_unfit = is_unfit_;
@@ -29,7 +29,7 @@ void consensus::receive(net::monotonic_time now, const message& from, const vote
         restart_timer(now);
     }
     if (request.is_trial && from.from == leader_ && from.term > vote().term) {
-        set_leader({}); // it has stepped down
+        set_leader({}); // the leader is campaigning, so it has stepped down
         timer_.hurry(now);
     }
     const bool is_refused = !request.is_transfer && is_bound(now);
@@ -73,7 +73,7 @@ void consensus::receive(net::monotonic_time now, const message& from, const vote
         votes_.push_back({from.from, reply.is_granted});
     }
     if (!reply.is_granted) {
-        // The votes may be split. But a vote that decides the election may still be on its way to a disk.
+        // The vote may be split, so retry early. But leave time for a deciding vote to be written to disk.
         timer_.hurry(net::later(now, reply.is_trial ? net::nanoseconds(0) : vote_write_time_));
     }
     count_votes(now);
@@ -108,8 +108,8 @@ void consensus::count_votes(net::monotonic_time now) {
 }
 
 bool consensus::can_lead() const noexcept {
-    // A voter whose removal is not committed may be the only one with a complete log. After a restart, the commit
-    // index may be far behind, but all configurations before the latest one are committed.
+    // A voter whose removal is not committed must still campaign: it may be the only one with a complete log. The
+    // commit index may lag after a restart, but all configurations before the latest are known to be committed.
     const log_index latest = log_.members_since();
     const log_index settled = latest > log_.committed() ? latest.previous() : log_.committed();
     const bool is_voter = log_.members().is_voter(self()) || log_.members_at(settled).is_voter(self());
@@ -117,7 +117,7 @@ bool consensus::can_lead() const noexcept {
 }
 
 void consensus::campaign(net::monotonic_time now) {
-    // An unfit member may be the only one with a complete log. It then leads until another member has that log.
+    // An unfit member may be the only one with a complete log. If so, it leads until another member catches up.
     if (can_lead() && (!is_unfit_ || timer_.silence(now) >= 10 * options_.election_timeout)) {
         start_trial(now);
     }
@@ -141,7 +141,7 @@ void consensus::start_trial(net::monotonic_time now) {
     is_quiet_ = false;
     ask_for_votes(now, vote().term.next(), false);
     if (role_ == raft::role::pre_candidate) {
-        timer_.hurry(now); // a trial disturbs nobody, and late answers still count for the next one
+        timer_.hurry(now); // retry early: trials disturb nobody, and late answers count for the next one
     }
 }
 

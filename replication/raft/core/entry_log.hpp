@@ -97,9 +97,8 @@ public:
 
     [[nodiscard]] bool has_unwritten() const noexcept { return written_ < last(); }
 
-    /// Returns the entries that were appended since the last call. `write` is any number higher than those passed
-    /// before. If the range begins at or before an entry that was returned earlier, it replaces that entry and all
-    /// later ones.
+    /// Returns the entries that were appended since the last call. `write` must be higher than in all earlier calls. If
+    /// the range begins at or before an entry that was returned earlier, it replaces that entry and all later ones.
     [[nodiscard]] index_range take_unwritten(std::uint64_t write);
 
     /// Records that the entries of this write, and of all earlier ones, are durable.
@@ -122,8 +121,8 @@ public:
     /// Records that a snapshot at `point` was saved here, and removes entries up to min(point.index, keep_after).
     void compact(snapshot_point point, log_index keep_after);
 
-    /// Continues from another member's snapshot. Entries after it are kept if the log contains its last entry, and
-    /// removed otherwise.
+    /// Continues from another member's snapshot. Later entries are kept if the log contains the snapshot's last entry,
+    /// and are removed otherwise.
     void install(snapshot_point point);
 
     // --- Members.
@@ -134,8 +133,8 @@ public:
     /// The index of the latest configuration.
     [[nodiscard]] log_index members_since() const noexcept { return configurations_.back().index; }
 
-    /// True if the group was recovered after the snapshot. The entries before the recovery belong to another group,
-    /// and must not be sent to new members.
+    /// True if the group was recovered (consensus::recover()) after the snapshot. The entries before the recovery
+    /// belong to another group, and must not be sent to new members.
     [[nodiscard]] bool spans_recovery() const noexcept;
 
     /// Returns the members at `index`. Precondition: index >= snapshot().index.

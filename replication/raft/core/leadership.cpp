@@ -74,8 +74,7 @@ void leadership::read(net::monotonic_time now, const member_id& from, std::uint6
 }
 
 bool leadership::is_ready_to_read() const noexcept {
-    // Until an entry of this term is committed, entries of earlier terms may be committed without this leader knowing
-    // it.
+    // Until this leader has committed an entry of its own term, it may not know which earlier entries are committed.
     return log_.committed() >= first_ || PHOENIX_PLANTED(read_before_no_op);
 }
 
@@ -114,7 +113,7 @@ void leadership::receive(net::monotonic_time now, const member_id& from, const a
         return;
     }
     if (is_quiet_ && (reply.is_refused || reply.round == 0 || is_silent(*peer, now))) {
-        wake(now); // the member expects heartbeats: it has woken up, or the group became quiet without it
+        wake(now); // the member expects heartbeats: it woke up, or missed the start of the quiet period
     }
     peer->heard_at = now;
     peer->is_unfit = reply.is_unfit;
@@ -227,7 +226,7 @@ bool leadership::flush(net::monotonic_time now) {
         if (is_beat) {
             each.retry();
         }
-        // The reply to a probe waits for the member's disk; the reply to a heartbeat does not.
+        // A probed member also gets a heartbeat, which it can answer without waiting for its disk.
         const bool is_enough = send_entries(each, round, now) &&
                                (each.state() != replication_state::probing || !is_beat || now == began_);
         if (!is_enough && (round != 0 || each.is_behind(log_.committed()))) {
@@ -263,7 +262,7 @@ bool leadership::send_entries(replica_progress& to, std::uint64_t round, net::mo
             break;
         }
         append_request request = request_after(to, to.next().previous(), round);
-        // A probe is repeated until it is answered, and may be refused, so it is small.
+        // Probes are kept small, since they are repeated until they are answered, and may be refused.
         const std::size_t bytes_wanted = to.state() == replication_state::probing
                                              ? std::min<std::size_t>(options_.append_bytes_max, 4096)
                                              : options_.append_bytes_max;
@@ -283,7 +282,7 @@ bool leadership::send_entries(replica_progress& to, std::uint64_t round, net::mo
 }
 
 void leadership::send_heartbeat(replica_progress& to, std::uint64_t round) {
-    // After a failed snapshot, there may be no entry that could serve as a probe.
+    // After a failed snapshot transfer, there may be no entry to send, so the heartbeat serves as the probe.
     const bool is_probe = to.state() == replication_state::probing && to.next() > log_.last();
     const bool is_replicating = to.state() == replication_state::replicating;
     log_index previous = is_replicating || is_probe ? to.next().previous() : to.matched();

@@ -1,7 +1,7 @@
 // The work of a leader: replicates its log, commits entries, and confirms reads.
 //
-// One instance exists for each term that a member leads. New entries are only recorded until flush() sends them, so
-// all proposals of one turn travel in one message to each follower.
+// One instance exists for each term that a member leads. New entries are held back until flush(), so all proposals of
+// one event loop turn travel in one message to each follower.
 #pragma once
 
 #include <phoenix/net/time.hpp>
@@ -44,7 +44,7 @@ public:
     void log_written(net::monotonic_time now);
     [[nodiscard]] bool needs_snapshot(const snapshot_task& task) const noexcept;
     void snapshot_ended(const snapshot_task& task) noexcept;
-    /// Sends heartbeats again if the group was quiet.
+    /// Resumes heartbeats if the group was quiet (idle, with heartbeats paused).
     void wake(net::monotonic_time now) noexcept;
     /// Reports that messages to a member may have been lost.
     void lost(net::monotonic_time now, const member_id& peer);
@@ -71,7 +71,7 @@ public:
         return time_before_ + std::chrono::duration_cast<std::chrono::microseconds>(now - began_);
     }
 
-    /// Returns the index after which followers still need the log. Counts only followers that are answering or
+    /// Returns the index up to which no follower needs the log any more. Counts only followers that are answering or
     /// receiving a snapshot.
     [[nodiscard]] log_index needed_from(net::monotonic_time now) const noexcept;
 
@@ -134,7 +134,7 @@ private:
     net::monotonic_time awake_since_;
     /// No transfer to a member with a higher priority begins before this time.
     net::monotonic_time preference_due_;
-    /// The time since which entries have been waiting for this member's disk without any progress.
+    /// The time since which this member's disk has had pending entries without making progress.
     net::monotonic_time unwritten_since_ = net::no_deadline;
     std::optional<handover> transfer_;
     bool is_quiet_ = false;

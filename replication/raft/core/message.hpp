@@ -24,7 +24,7 @@ struct vote_request {
     /// True for a trial (pre-vote), which only asks whether the receiver would vote. This keeps a node that was cut
     /// off from disrupting the others with a higher term when it returns.
     bool is_trial = false;
-    /// The leader has asked for this election, so its lease does not count.
+    /// True if the leader has asked for this election, so its lease does not count.
     bool is_transfer = false;
 };
 
@@ -37,7 +37,7 @@ struct vote_reply {
 struct append_request {
     /// The number of the leader's replication session with this follower. Replies from earlier sessions are ignored.
     std::uint64_t session = 0;
-    /// The leader's counter of heartbeats and reads; 0 if no reply is needed, except to acknowledge entries.
+    /// The leader's heartbeat round (read_rounds.hpp); 0 if no reply is needed, except to acknowledge entries.
     std::uint64_t round = 0;
     /// The entry before `entries`.
     log_index previous;
@@ -77,7 +77,7 @@ struct transfer_request {
 /// Asks the leader to change the members. `id` is chosen by the sender.
 struct change_request {
     std::uint64_t id = 0;
-    /// The sender's commit index. The request is refused if the members have changed after this entry.
+    /// The sender's commit index. The request is refused if the membership has changed after this entry.
     log_index base;
     /// An encoded configuration without old voters.
     shared_bytes wanted;
@@ -123,8 +123,8 @@ struct read_reply {
 struct message {
     member_id from;
     member_id to;
-    /// The sender's term. In a trial vote_request, and in a reply that grants it, the term that the election would
-    /// start.
+    /// The sender's term. A trial vote_request, and a reply that grants it, instead carry the term that the real
+    /// election would start.
     raft::term term;
     std::variant<append_request, append_reply, vote_request, vote_reply, campaign_request, proposal,
                  proposal_refused, read_request, read_reply, transfer_request, change_request>

@@ -32,7 +32,7 @@ struct snapshot_task {
     std::uint64_t session;
 };
 
-/// Filled by consensus::tick(). Process the fields in this order.
+/// Filled by consensus::tick(). Process the fields in the order of their declaration.
 struct output {
     /// Messages to send now.
     std::vector<message> messages;

@@ -37,7 +37,7 @@ public:
         return !has_given_up_lease_ && now < lease_end_;
     }
 
-    /// Ends the lease for the rest of the term. A member that was asked to campaign may do so at any later time.
+    /// Ends the lease for the rest of the term. Needed once a member was asked to campaign: it may do so at any time.
     void give_up_lease() noexcept { has_given_up_lease_ = true; }
 
     void add(const read& asked) { reads_.push_back({asked, latest_ + 1}); }

@@ -45,8 +45,8 @@ void replica_progress::sent(log_index last, std::size_t bytes) {
 }
 
 void replica_progress::acknowledged(log_index index) {
-    // Replies to heartbeats may name an earlier index: they say nothing about the entries or the snapshot on their
-    // way.
+    // A reply to a heartbeat may name an earlier index, and then says nothing about the entries or the snapshot in
+    // flight.
     const bool has_arrived = index.next() >= next_;
     matched_ = std::max(matched_, index);
     next_ = std::max(next_, matched_.next());

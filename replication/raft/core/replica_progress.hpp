@@ -1,4 +1,4 @@
-// A leader's view of one other member: the entries that it has, and those on their way to it.
+// A leader's view of one other member: the entries that it has, and those in flight to it.
 #pragma once
 
 #include <phoenix/net/time.hpp>

@@ -6,8 +6,8 @@
 //   co_await stock.catch_up();          // then read the state machine before the next co_await: it is up to date
 //
 // All functions work on every member. Requests are forwarded to the leader, or to its successor if it fails. Requests
-// can be cancelled. If a majority does not answer, they end within two election timeouts, and name the missing nodes.
-// Only a node that has just started gives the others more time.
+// can be cancelled. If a majority does not answer, they end within two election timeouts, with an error that names the
+// missing nodes. A node that has just started waits longer, so that it can reach the others first.
 //
 // A group is a handle that can be copied. Use it only on the loop's thread, and only while its raft_service exists.
 #pragma once
@@ -56,8 +56,8 @@ public:
     [[nodiscard]] net::task<outcome> propose_if_leading(std::vector<std::byte> command,
                                                         net::nanoseconds timeout = default_timeout);
 
-    /// Settles a proposal of unknown outcome, which any node may have made. Afterwards, the proposal either has been
-    /// applied or never will be. The outcome is `unknown` only if the group does not answer in time.
+    /// Settles a proposal of unknown outcome, whichever node made it. Afterwards, the proposal either has been applied
+    /// or never will be. The outcome is `unknown` only if the group does not answer in time.
     [[nodiscard]] net::task<outcome> resolve(operation_id which, net::nanoseconds timeout = default_timeout);
 
     // --- Reading. The state machine is incomplete while a snapshot is being restored, so read it only right after one
@@ -87,8 +87,8 @@ public:
     /// that case, it also throws errc::unreadable_data and the errors of net::file.
     [[nodiscard]] net::task<> found(std::string backup = {});
 
-    /// Adds a node, or changes its kind or priority. A new voter first receives the state as a learner. Of the voters
-    /// with a complete log, one with the highest priority becomes the leader.
+    /// Adds a node, or changes its kind or priority. A new voter first receives the state as a learner. Among the
+    /// voters with an up-to-date log, one with the highest priority becomes the leader.
     [[nodiscard]] net::task<> add_member(std::uint64_t node, member_kind kind = member_kind::voter,
                                          std::uint32_t priority = 0,
                                          net::nanoseconds timeout = default_timeout);
@@ -105,7 +105,7 @@ public:
 
     /// Lets this node continue alone after a majority of the voters has been lost for good. Commands that only lost
     /// members had are gone, so do this on the survivor with the highest group_status::last_term and `last`. Refused
-    /// while a majority is linked. Add other nodes afterwards; former members first need empty directories.
+    /// while this node can reach a majority. Add other nodes afterwards; former members first need empty directories.
     void recover();
 
     // --- Inspection.

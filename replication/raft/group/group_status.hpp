@@ -15,8 +15,8 @@ namespace phoenix::replication::raft {
 
 /// Totals since this process started.
 struct group_counters {
-    /// Calls of propose() and resolve(), by outcome. Expired ones count as unknown. For resolve(), the outcome of the
-    /// fence counts, not the verdict.
+    /// Calls of propose() and resolve(), by outcome. Expired ones count as unknown. A resolve() counts by the outcome
+    /// of its own fence entry, not by that of the proposal that it settles.
     std::uint64_t committed = 0;
     std::uint64_t rejected = 0;
     std::uint64_t unknown = 0;
@@ -30,7 +30,7 @@ struct group_counters {
     std::uint64_t snapshot_bytes_sent = 0;
 };
 
-/// A change of the leader or of the members.
+/// A leader change or a membership change.
 struct group_event {
     log_index index;
     raft::term term;

@@ -7,8 +7,8 @@
 //   std::optional<microseconds> next_deadline() const override { return leases_.next_deadline(); }
 //
 // A lease holds any number of keys, and releases all of them when it ends. It is measured in the group's time, so it
-// never ends early: a holder may rely on it for its length, counted from when it proposed the grant or the renewal. A
-// change of leader extends it by at most the duration of an election plus one second.
+// never ends early: a holder may rely on its full length, counted from when the grant or renewal was proposed. A change
+// of leader extends a lease by at most the duration of an election plus one second.
 //
 // A holder can be paused for longer than its lease without noticing. So it should send its fencing number with each
 // request to a shared resource, which refuses numbers below the highest one it has seen. Source: M. Burrows, "The

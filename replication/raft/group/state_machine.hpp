@@ -11,8 +11,8 @@
 // thread.
 //
 // snapshot() writes its output at once. If the state is larger than a megabyte or so, keep the bulk of it in a
-// snapshot_map, and override stream_parts() and restore_part(). It is then saved, sent and restored in small parts,
-// and is never held twice in memory.
+// snapshot_map, and override stream_parts() and restore_part(). The state is then saved, sent and restored in small
+// parts, and is never held twice in memory.
 #pragma once
 
 #include <phoenix/crdt/core/byte_stream.hpp>
@@ -59,8 +59,8 @@ public:
     /// Advances the state to the group's time. Called before each command, and when next_deadline() has passed.
     virtual void pass_time(std::chrono::microseconds /*now*/) {}
 
-    /// Returns the earliest time at which something in the state expires. While there is one, the leader commits the
-    /// time at least once per second, so that a new leader continues from nearly the same time.
+    /// Returns the earliest time at which something in the state expires. While there is one, the leader commits an
+    /// entry with the current time at least once per second, so that a new leader continues from nearly the same time.
     [[nodiscard]] virtual std::optional<std::chrono::microseconds> next_deadline() const {
         return std::nullopt;
     }

@@ -1,4 +1,4 @@
-// The commands that a Raft group has applied, in order and each once, whatever happens to its leaders.
+// The commands that a Raft group has applied, in order and exactly once each, even across leader changes.
 //
 //   co_await stock.catch_up();                             // then read the state
 //   raft::watch changes = stock.watch(stock.applied().next());
@@ -35,8 +35,8 @@ public:
     [[nodiscard]] log_index position() const noexcept { return next_; }
 
     /// Waits for the next command. A cancelled wait skips nothing. Throws errc::compacted if a snapshot has replaced
-    /// the entries: then read the state, and watch from there on. Throws errc::unavailable if this node has stopped
-    /// applying entries, or is no longer a member.
+    /// the entries; in that case, read the state and start a new watch from there. Throws errc::unavailable if this
+    /// node has stopped applying entries, or is no longer a member.
     [[nodiscard]] net::task<change> next();
 
 private:

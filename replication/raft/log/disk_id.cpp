@@ -44,7 +44,7 @@ constexpr std::size_t id_bytes = 24;
 } // namespace
 
 net::task<std::optional<std::uint64_t>> read_disk_id(std::string folder) {
-    // A former process may have ended before the name of the file was durable.
+    // An earlier process may have ended before the name of the file was durable.
     co_await net::sync_directory(folder);
     const std::vector<std::byte> content = co_await read_content(path_in(folder));
     if (content.size() == id_bytes) {
@@ -61,7 +61,7 @@ net::task<std::optional<std::uint64_t>> read_disk_id(std::string folder) {
 
 net::task<> write_disk_id(std::string folder, std::uint64_t id) {
     // The file gets its name only after its content is durable. Otherwise, a later process could trust an id that is
-    // only in the kernel's memory.
+    // only in the page cache.
     const std::string unnamed = path_in(folder) + ".new";
     net::file_options how;
     how.access = net::file_access::read_write;

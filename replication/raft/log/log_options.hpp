@@ -8,7 +8,7 @@
 
 namespace phoenix::replication::raft {
 
-/// The component in the log records of Raft groups.
+/// The component name in the log messages of Raft groups.
 inline constexpr std::string_view raft_component = "replication.raft";
 
 struct log_options {

@@ -56,7 +56,7 @@ void take_checkpoint(saved_state& log, const log_record& head) {
                     "the log of a Raft group ends before entry " + std::to_string(head.previous.value));
     }
     if (log.snapshot.index == log_index()) {
-        log.snapshot = *head.snapshot; // the founding members, which are in no file
+        log.snapshot = *head.snapshot; // the founding members, which no snapshot file contains
     }
 }
 

@@ -31,7 +31,7 @@ shared_log::shared_log(net::loop& owner, std::string folder, const log_options& 
         }
     }
     if (!before.has_checkpoint) {
-        checkpoint_due_.set(); // without its file, a lost journal would look like one that was never used
+        checkpoint_due_.set(); // without a checkpoint file, a lost journal would look like an unused one
     }
     if (journal_.last() > 0) {
         is_used_.set();
@@ -151,7 +151,7 @@ net::task<> shared_log::write_segment(std::uint64_t group, group_log* of) {
     constexpr std::size_t record_bytes_wanted = 256UL * 1024;
     log_record head{
         .group = group, .previous = of->filed(), .previous_term = *of->log().term_at(of->filed())};
-    // A snapshot may remove the entries from the log while they are written. The copies share their data.
+    // Copy the entries, since a snapshot may remove them from the log during the write. The copies share their data.
     std::vector<entry> entries;
     std::uint64_t bytes = 0;
     for (log_index at = head.previous.next(); at <= of->log().applied(); at = at.next()) {

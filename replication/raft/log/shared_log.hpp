@@ -59,8 +59,8 @@ public:
     /// True after a failed write or sync. Records that were not yet durable are lost.
     [[nodiscard]] bool has_failed() const noexcept { return journal_.interruptions() > 0; }
 
-    /// Waits until all records are durable, including those of the previous process, which may exist only in the
-    /// kernel's memory. Throws errc::not_durable.
+    /// Waits until all records are durable, including those of the previous process, which may exist only in the page
+    /// cache. Throws errc::not_durable.
     [[nodiscard]] net::task<> flush() { return journal_.until_durable(journal_.last()); }
 
     /// Like flush(), but also marks the end of the log, so that damage to its last records is noticed.

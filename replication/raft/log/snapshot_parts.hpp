@@ -17,8 +17,8 @@ public:
     snapshot_parts& operator=(const snapshot_parts&) = delete;
     virtual ~snapshot_parts() = default;
 
-    /// Writes the next part to `out`, which is empty. Writes nothing after the last part. Equal states must be divided
-    /// into equal parts.
+    /// Writes the next part to `out`, which is empty. Writes nothing after the last part. Equal states must produce
+    /// identical sequences of parts.
     virtual void write_next(crdt::byte_writer& out) = 0;
 };
 

@@ -79,8 +79,8 @@ task<> session(progress& so_far) {
     so_far.has_ended = true;
 }
 
-/// Waits for `count` turns of the loop, and then yields `passes` times. If several turns in a row bring no
-/// progress, only the first of them counts. The wait for turns ends early if the session ends.
+/// Waits for `count` turns of the loop, or until the session ends, and then yields `passes` times. Consecutive turns
+/// without progress count as one.
 task<> wait_for_point(const progress& so_far, unsigned count, unsigned passes) {
     loop& here = co_await this_loop();
     const auto mark = [&] {

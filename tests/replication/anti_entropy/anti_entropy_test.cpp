@@ -1,4 +1,4 @@
-// Nodes find out in which objects they differ, and repair the differences.
+// Nodes find out which of their objects differ, and repair the differences.
 #include <phoenix/crdt/grow_counter.hpp>
 #include <phoenix/crdt/lattice.hpp>
 #include <phoenix/crdt/or_set.hpp>
@@ -297,7 +297,7 @@ BOOST_AUTO_TEST_CASE(a_corrupt_copy_is_replaced_and_does_not_spread) {
     repair_lab here(3, {.scrub_interval = 2s});
     repair_lab::add(here[0], "basket", "tea");
     BOOST_TEST(here.converges(31s));
-    // Changes the state without the knowledge of the store, as a flipped bit in memory does.
+    // Changes the state without telling the store, as a flipped bit in memory would.
     auto& state = const_cast<text_set&>(here[0]->objects().read<text_set>("basket"));
     state.add({99, 1}, "poison");
     here.pass(5s);

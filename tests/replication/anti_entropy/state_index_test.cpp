@@ -167,7 +167,7 @@ BOOST_AUTO_TEST_CASE(sketches_find_the_objects_in_which_two_stores_differ) {
         const bool is_missing = mine.at(place).key() == "missing";
         BOOST_TEST((is_missing || mine.at(place).key() == "17"));
         BOOST_TEST(others.find(each.name).has_value() == !is_missing);
-        // The sketch of a range shows the differences in this range, whatever its length.
+        // For any length of the prefix, the sketch of a range shows the differences in this range.
         for (unsigned bits = 1; bits <= field_element::bits; bits += 4) {
             const auto near = differences_in(name_range::of(each.name, bits));
             BOOST_TEST(std::ranges::count(near, each) == 1);

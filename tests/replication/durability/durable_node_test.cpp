@@ -1,4 +1,4 @@
-// Nodes with a directory keep their objects through crashes and losses of power.
+// Nodes with a directory keep their objects through crashes and power failures.
 #include <phoenix/net/sim/disk_plan.hpp>
 #include <phoenix/replication/core/error.hpp>
 

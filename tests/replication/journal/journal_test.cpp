@@ -1,4 +1,4 @@
-// A journal keeps its records through crashes, losses of power, full disks and damaged files.
+// A journal keeps its records through crashes, power failures, full disks and damaged files.
 #include <phoenix/net/file.hpp>
 #include <phoenix/net/file_system.hpp>
 #include <phoenix/net/sim/disk_plan.hpp>

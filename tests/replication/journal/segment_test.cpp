@@ -73,7 +73,7 @@ found read(const bytes& disk, std::uint64_t first) {
 } // namespace
 
 BOOST_AUTO_TEST_CASE(trap_torn_tail_is_cut_without_reporting_damage) {
-    // Three records are durable. Eight writes follow without a synchronization. Any of them can be lost or incomplete.
+    // Three records are durable. Eight writes follow without a sync. Any of them can be lost or incomplete.
     constexpr std::uint64_t first = 1000;
     constexpr std::uint64_t durable = first + 2;
     constexpr std::size_t writes = 8;

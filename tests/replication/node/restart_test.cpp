@@ -102,9 +102,9 @@ BOOST_AUTO_TEST_CASE(a_node_with_a_wrong_clock_does_not_change_the_cluster_time_
     here.all.run_for(10s);
     BOOST_TEST(three.links() == 0U);
     const std::uint64_t time = one->cluster_time();
-    // Node 2 restarts. It accepts node 3, because a node does not compare times while it starts. Node 2 then tells
-    // nodes 1 and 3 about each other. Now these two accept each other as well, because a node compares times only with
-    // nodes that it has not heard of.
+    // Node 2 restarts. It accepts node 3, because a starting node does not compare clocks. Node 2 then tells nodes 1
+    // and 3 about each other. These two now accept each other as well, because a node compares clocks only with nodes
+    // that it has never heard of.
     here.all.stop(two.machine());
     here.all.start(two.machine());
     here.all.run_for(20s);

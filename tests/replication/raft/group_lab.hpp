@@ -1,4 +1,4 @@
-// The members of a Raft group without a network and disks. A test decides when messages arrive, when writes become
+// The members of a Raft group without a real network or disks. A test decides when messages arrive, when writes become
 // durable, and when processes end. After each step, the lab checks the safety properties of Raft.
 //
 //   group_lab lab(members({1, 2, 3}), {});

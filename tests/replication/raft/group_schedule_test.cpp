@@ -260,7 +260,7 @@ private:
     schedule_counts& counts_;
     const std::uint64_t size_;
     group_lab lab_;
-    /// Differs between the schedules, since some mistakes only show if leaders fail often.
+    /// Varies between schedules, since some bugs appear only if leaders fail often.
     std::uint64_t crash_rate_;
     std::map<std::uint64_t, std::int64_t> speeds_;
     std::set<std::pair<std::uint64_t, std::uint64_t>> cuts_;

@@ -1,5 +1,5 @@
-// Checks whether the history of a register is linearizable, that is, whether each operation can have taken effect at
-// one moment between its begin and its end.
+// Checks whether the history of a register is linearizable, that is, whether each operation could have taken effect at
+// a single moment between its start and its end.
 //
 //   std::vector<register_operation> history;
 //   history.push_back({.begin = 1, .end = 4, .kind = operation_kind::write, .value = 7});
@@ -24,7 +24,7 @@ struct register_operation {
     /// 0 if the client never learned whether the operation had an effect.
     std::uint64_t end = 0;
     operation_kind kind = operation_kind::read;
-    /// The value that was read or written. Each written value is unique, and not 0, the first value.
+    /// The value that was read or written. Written values are unique, and differ from the initial value 0.
     std::uint64_t value = 0;
     /// For a swap: it writes only if the register has this value.
     std::uint64_t expected = 0;
@@ -91,7 +91,7 @@ private:
         return false;
     }
 
-    /// Returns false if the operation contradicts the present value. Changes that value if it writes.
+    /// Returns false if the operation contradicts the current value. Updates that value if the operation writes.
     [[nodiscard]] static bool can_follow(const register_operation& next, std::uint64_t& present) noexcept {
         switch (next.kind) {
         case operation_kind::read:
@@ -116,8 +116,8 @@ private:
     return linearizability_check(std::move(history)).run();
 }
 
-/// Returns the first operation, by its end, that contradicts the earlier ones. Precondition: the history is not
-/// linearizable.
+/// Returns the first operation, in order of completion, that contradicts the earlier ones. Precondition: the history is
+/// not linearizable.
 [[nodiscard]] inline register_operation first_contradiction(std::vector<register_operation> history) {
     std::vector<std::uint64_t> ends;
     for (const register_operation& each : history) {

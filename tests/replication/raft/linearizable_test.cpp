@@ -42,7 +42,7 @@ BOOST_AUTO_TEST_CASE(possible_histories_are_accepted) {
 BOOST_AUTO_TEST_CASE(impossible_histories_are_refused) {
     // A stale read.
     BOOST_TEST(!is_linearizable({write(1, 2, 7), read(3, 4, 0)}));
-    // A value that is gone again.
+    // A value that disappears after it was read.
     BOOST_TEST(!is_linearizable({write(1, 10, 7), read(2, 3, 7), read(4, 5, 0)}));
     // A write that was lost.
     BOOST_TEST(!is_linearizable({write(1, 2, 7), write(3, 4, 8), read(5, 6, 7)}));

@@ -20,7 +20,7 @@ namespace {
     return std::ranges::any_of(in.events, [&](const group_event& each) { return mentions(each.text, text); });
 }
 
-/// Waits until node 2 knows why the present leader was elected, and returns the reason.
+/// Waits until node 2 knows why the current leader was elected, and returns the reason.
 [[nodiscard]] std::string_view last_cause(service_lab& here) {
     here.write(2, "tea");
     const std::vector<group_event> events = here.status(2).events;
@@ -203,7 +203,7 @@ BOOST_AUTO_TEST_CASE(trap_lost_disk_votes) {
     here.restart(3);
     here.all.run_for(10s);
     BOOST_TEST(here.leader() == 0U);
-    // Node 2 is replaced without anybody's help, and log and status say so.
+    // Node 2 is replaced automatically, and both the log output and the status report this.
     here.restart(1);
     BOOST_TEST(here.has_converged());
     BOOST_TEST(here.at(1).has_said("node 2 has a new data directory"));

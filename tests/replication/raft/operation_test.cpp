@@ -239,7 +239,7 @@ BOOST_AUTO_TEST_CASE(many_small_commands_on_a_slow_link_do_not_depose_the_leader
 BOOST_AUTO_TEST_CASE(a_burst_of_commands_on_a_follower_does_not_depose_the_leader) {
     service_lab here({.bytes_per_second = 12'500'000});
     here.kill(3);
-    // The link needs 0.4 s for all of them.
+    // The link needs 0.4 s to carry all commands.
     BOOST_TEST(count_committed(here, offer_many(here, 2, noise(100'000), 50)) == 50U);
     BOOST_TEST(here.status(1).term.value == 1U);
 }
@@ -293,7 +293,7 @@ BOOST_AUTO_TEST_CASE(a_member_catches_up_by_one_snapshot_under_steady_writes) {
     here.all.run_for(1s);
     here.write(1, text, 100);
     here.restart(3);
-    // The commands take two thirds of the link.
+    // The commands use two thirds of the link's bandwidth.
     offers all;
     while (all.size() < 1000) {
         all.push_back(&here.offer(1, text));

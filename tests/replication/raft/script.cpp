@@ -75,7 +75,7 @@ private:
         }
     }
 
-    /// Reads "1 2 3:9 learners 4", where 9 is a priority. A node stands for the member on its present disk.
+    /// Reads "1 2 3:9 learners 4", where 9 is a priority. A node stands for the member on its current disk.
     [[nodiscard]] configuration members_in(const words& given, std::size_t from = 0) const {
         configuration made;
         std::vector<member>* list = &made.voters;
@@ -109,7 +109,7 @@ private:
         *found->second = value(given, 1);
     }
 
-    /// Takes the messages that match "1->2 append 3": a link, the first word of the text, and a maximum number.
+    /// Takes the messages that match a filter such as "1->2 append 3": words to look for, and a maximum count.
     std::vector<message> take(const words& wanted) {
         std::vector<message> taken;
         std::deque<message> left;

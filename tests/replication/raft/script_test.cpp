@@ -24,7 +24,7 @@ std::filesystem::path script_folder() {
     return std::filesystem::path(source != nullptr ? source : ".") / "tests/replication/raft/scripts";
 }
 
-/// Returns no files if the folder is missing, because the build lists the suites without PHOENIX_SOURCE.
+/// Returns no files if the folder is missing. This happens when the build lists the suites without PHOENIX_SOURCE.
 std::set<std::filesystem::path> script_files() {
     std::set<std::filesystem::path> found;
     std::error_code ignored;

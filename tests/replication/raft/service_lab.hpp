@@ -64,7 +64,7 @@ public:
     lease_table leases;
     /// If true, apply() throws.
     bool is_broken = false;
-    /// The size of the largest part that restore_part() has got.
+    /// The size of the largest part that restore_part() has received.
     std::size_t largest_part = 0;
 };
 
@@ -74,11 +74,11 @@ struct lab_options {
     /// If true, the first group is founded on node 1, and has all nodes as voters.
     bool is_founded = true;
     std::size_t groups = 1;
-    /// If not 0, groups save a snapshot after so many entries, and keep only 5 entries before it.
+    /// If not 0, groups save a snapshot after this many entries, and keep only 5 entries before it.
     std::uint64_t snapshot_after = 0;
     std::function<void(service_options&)> adjust = {};
     std::uint64_t seed = 1;
-    /// Of each link; see net::sim::plan.
+    /// The latency of each link; see net::sim::plan.
     net::nanoseconds latency = 100us;
     std::uint64_t bytes_per_second = 0;
 };
@@ -107,7 +107,7 @@ struct lab_node {
     std::size_t groups = 1;
     /// If set, it replaces the content of the disk at the next start.
     std::optional<disk_image> next_disk;
-    /// The texts of all log records from level info on.
+    /// The texts of all log records at level info or above.
     texts said;
 };
 
@@ -119,7 +119,7 @@ public:
 
     [[nodiscard]] net::sim::node& machine(std::uint64_t id) { return *at(id).machine; }
 
-    // The next three need a process on the node.
+    // The next three functions require a running process on the node.
 
     [[nodiscard]] raft::group& group(std::uint64_t id, std::size_t which = 0) {
         return at(id).running->groups.at(which);
@@ -179,7 +179,7 @@ public:
     /// Returns the node that leads the first group; 0 if there is none within a few seconds.
     std::uint64_t leader();
 
-    /// Returns true if all nodes soon are voters with the written texts, and no others.
+    /// Returns true if, after a bounded wait, every node is a voter and holds exactly the written texts.
     [[nodiscard]] bool has_converged();
 
     /// Returns the simulated time that a function takes.

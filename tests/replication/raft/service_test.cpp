@@ -212,7 +212,7 @@ BOOST_AUTO_TEST_CASE(trap_promises_resolved) {
             here.restart(1); // the leader
         }
     }
-    // The service of node 2 ends.
+    // A disk error ends the service of node 2.
     here.all.change_disk(here.machine(2), {.sync_error_rate = 1'000'000});
     BOOST_TEST(here.all.run_until(
         [&] { return std::ranges::all_of(offers, [](const auto* each) { return each->has_value(); }); }, 1s));
@@ -366,7 +366,7 @@ BOOST_AUTO_TEST_CASE(trap_watch_skips_changes) {
     here.write(1, "milk", 50);
     here.all.rejoin(here.machine(3));
     BOOST_TEST(here.has_converged());
-    // The node has got a snapshot instead of the changes, and the watch says so.
+    // The node received a snapshot instead of the changes, and the watch says so.
     BOOST_TEST_REQUIRE(seen.size() == 2U);
     BOOST_TEST(mentions(seen.back(), "watch from there on"), seen.back());
 }

@@ -24,7 +24,7 @@ namespace {
     return leading != nullptr && leading->peers().back().state() == replication_state::restoring;
 }
 
-/// Makes node 3 miss so much that it needs a snapshot, and waits until it gets one.
+/// Makes node 3 miss so much that it needs a snapshot, and waits until the transfer begins.
 void begin_to_send(service_lab& here, const std::string& text, int count = 50) {
     here.kill(3);
     here.all.run_for(1s);

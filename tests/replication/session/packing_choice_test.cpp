@@ -1,4 +1,4 @@
-// The automatic choice of a compression, on simulated networks: it must help where the network is slow, and cost nothing elsewhere.
+// Automatic compression on simulated networks: it must help where the network is slow, and cost nothing elsewhere.
 #include <phoenix/codec/compressor.hpp>
 #include <phoenix/replication/session/packing_choice.hpp>
 

@@ -1,4 +1,4 @@
-// Sessions that compress their frames: peers get the same frames in the same order, and control frames are still quick.
+// Sessions that compress their frames: peers get the same frames in the same order, and control frames stay fast.
 #include <phoenix/codec/compressor.hpp>
 #include <phoenix/codec/session_messages.hpp>
 #include <phoenix/net/loop.hpp>

@@ -1,4 +1,4 @@
-// Subscriptions: which callbacks a change calls, in which order, and which part of the state they receive as new.
+// Subscriptions: which callbacks a change triggers, in which order, and which part of the state they receive as new.
 #include <phoenix/crdt/grow_set.hpp>
 #include <phoenix/crdt/or_set.hpp>
 #include <phoenix/crdt/pn_counter.hpp>
@@ -237,8 +237,8 @@ BOOST_FIXTURE_TEST_CASE(a_callback_may_edit_objects_and_start_or_end_subscriptio
 }
 
 BOOST_FIXTURE_TEST_CASE(the_destructor_of_a_callback_may_start_subscriptions, bench) {
-    // The callback of "guests" ends its own subscription and, when destroyed, subscribes to 200 other objects. The feed
-    // then drops objects without subscribers, but must keep "guests" until all callbacks of this object were called.
+    // The callback of "guests" ends its own subscription and, when destroyed, subscribes to 200 other objects. This
+    // makes the feed drop objects without subscribers, but it must keep "guests" until all its callbacks have run.
     std::vector<subscription> more;
     const auto subscribe_to_many = [&](const int* owned) {
         delete owned;

@@ -17,7 +17,7 @@ struct seed_range {
 
 struct seed_result {
     std::uint64_t seed = 0;
-    /// Empty if the seed is green.
+    /// Empty if the seed is green (passed).
     std::string failure;
     /// The seed took longer than runner_options::seed_time_max.
     bool is_endless = false;
@@ -28,7 +28,7 @@ struct seed_result {
 struct runner_options {
     run_options run;
     unsigned jobs = 1;
-    /// A seed that takes longer is red.
+    /// A seed that takes longer is red (failed).
     std::chrono::seconds seed_time_max{60};
     /// Runs each green seed a second time, and requires equal traces.
     bool twice = false;

@@ -213,7 +213,7 @@ public:
 
     ~open_snapshot() override { close(); }
 
-    /// Lets go of the state machine.
+    /// Detaches this snapshot from the state machine.
     void close() noexcept {
         rest_.reset();
         if (owner_ != nullptr) {

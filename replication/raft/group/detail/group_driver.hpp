@@ -19,8 +19,8 @@ namespace phoenix::replication::raft {
 
 class group_driver final : private group_host {
 public:
-    /// Starts the group. `log` is null if the node has no directory. `incoming` is the index of an incomplete
-    /// snapshot, or 0. `schedule` asks for a call of run(). All arguments must outlive the driver, which must outlive
+    /// Starts the group. `log` is null if the node has no directory. `incoming` is the index of an incomplete snapshot,
+    /// or 0. `schedule` asks for a call of run(). All arguments must outlive the driver, and the driver must outlive
     /// its tasks in `work`.
     group_driver(hosted_group& group, shared_log* log, net::scope& work, log_index incoming,
                  std::function<void()> schedule);

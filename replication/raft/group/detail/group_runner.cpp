@@ -60,7 +60,7 @@ net::task<> group_runner::serve(net::scope& children, group_runner* self) {
         [self] { self->stop_groups(self->doubt_.empty() ? "this node is stopping" : self->doubt_); });
     if (self->log_) {
         children.spawn(self->log_->run());
-        // The last records of the previous process may exist only in the kernel's memory, and must not be relied on yet.
+        // The previous process's last records may exist only in the page cache, so flush them before relying on them.
         const auto first = co_await net::when_any(self->log_->flush(), self->stop_requested_.wait());
         if (first.index() == 1 && !self->log_->has_failed()) {
             co_return;
@@ -166,7 +166,7 @@ void group_runner::reset_peer(std::uint64_t node) {
 }
 
 void group_runner::receive(std::uint64_t node, const codec::raft_hello& greeting) {
-    // The peer has ignored all messages before it sent its greeting.
+    // The peer ignored all messages that arrived before it sent its greeting.
     reset_peer(node);
     if (greeting.doubted == 0) {
         for (auto& [id, each] : slots_) {
@@ -222,7 +222,7 @@ void group_runner::tick(net::monotonic_time now) {
         take(next->second);
     }
     for (const std::uint64_t each : std::exchange(scheduled_, {})) {
-        // A group's write can interrupt the journal.
+        // A group's write can interrupt the journal, so check again before each group.
         if (is_running_) {
             run_group(each);
         }

@@ -75,8 +75,8 @@ void hosted_group::reset_peer(std::uint64_t node) {
 }
 
 bool hosted_group::can_submit() const noexcept {
-    // A node that is not a member would never learn the outcome. A new voter waits until its promotion is complete,
-    // because operators take its first answer as the sign that they can restart the next node.
+    // A non-member would never learn the outcome. A new voter waits until its promotion is complete, because operators
+    // take its first reply to a client as the sign that they can restart the next node.
     const configuration& members = core_->log().members();
     const auto own = std::ranges::find(members.learners, core_->self(), &member::id);
     const bool is_joining =
@@ -150,7 +150,7 @@ net::monotonic_time hosted_group::time_due() const {
     if (!deadline) {
         return net::no_deadline;
     }
-    // If the last entry is past the deadline, it only has to be applied.
+    // If the last entry's time has already reached the deadline, applying that entry is enough.
     const std::chrono::microseconds last = core_->log().last_time();
     const std::chrono::microseconds wanted = *deadline > last ? std::min(*deadline, last + 1s) : last + 1s;
     const net::monotonic_time now = with_.loop.now();

@@ -43,7 +43,7 @@ class group_host {
 public:
     /// Asks for a call of hosted_group::tick().
     virtual void wake() = 0;
-    /// Saves the state at once, because all members do so at this entry.
+    /// Saves a snapshot immediately, because all members save one at this entry.
     virtual void save_with_all() = 0;
     virtual void found(std::shared_ptr<founding_request> request) = 0;
 
@@ -109,8 +109,8 @@ public:
     /// The last entry in the state; 0 while the state is incomplete.
     [[nodiscard]] log_index applied() const noexcept { return is_restoring_ ? log_index() : state_.index(); }
 
-    /// The total entry::cost() of all entries that this process has applied. The entries that a snapshot itself causes do
-    /// not count, or they could make the next one due.
+    /// The total entry::cost() of all entries that this process has applied. Excludes save entries and state reports,
+    /// so that one snapshot cannot trigger the next.
     [[nodiscard]] std::uint64_t applied_bytes() const noexcept { return applied_bytes_; }
 
     /// True if the state machine has executed a command at this index. Precondition: the entry is in the log, and
@@ -172,7 +172,7 @@ private:
     void apply();
     void apply(log_index index);
     void compare(const state_report& next);
-    /// When the leader must next commit the time; no_deadline if the state does not need it.
+    /// When the leader must next commit an entry to advance the group's time; no_deadline if nothing can expire.
     [[nodiscard]] net::monotonic_time time_due() const;
     /// True if requests can be passed to a leader.
     [[nodiscard]] bool can_submit() const noexcept;
@@ -199,7 +199,7 @@ private:
     /// When leader_seen_ last changed.
     net::monotonic_time leader_seen_at_;
     std::map<member_id, net::monotonic_time> heard_at_;
-    /// The leader commits the time at most this often.
+    /// The earliest time at which the leader may propose another time entry.
     net::monotonic_time time_allowed_;
 
     applied_state state_;
@@ -210,7 +210,7 @@ private:
     std::set<log_index> skipped_;
     state_comparison comparison_;
     group_history history_;
-    /// Events up to this entry were logged by a former process.
+    /// Events up to this entry were logged by an earlier process.
     log_index logged_until_;
 
     proposal_queue proposals_;

@@ -94,7 +94,7 @@ net::task<> hosted_group::wait_while(obstacle reason, std::string action, net::n
 
 void hosted_group::request_change(configuration wanted,
                                   const std::shared_ptr<std::optional<refusal>>& refused) {
-    // The ids of proposals are in the lower half of the range.
+    // Use the upper half of the range, since the ids of proposals are in the lower half.
     change_id_ = with_.loop.random() | std::uint64_t{3} << 62;
     change_refused_ = refused;
     core_->change(with_.loop.now(), change_id_, std::move(wanted));
@@ -148,7 +148,7 @@ void hosted_group::give_up_without_quorum() {
     }
     const bool is_starting = counters.leader_changes == 0 && uptime() < 5 * options_.election_timeout;
     if (is_restoring_ || is_starting) {
-        return; // this node may not have looked for the others yet
+        return; // this node may not have tried to reach the others yet
     }
     const configuration& members = core_->log().members();
     if (core_->leader() && members.has(core_->self())) {

@@ -147,8 +147,7 @@ net::task<> transfer_leadership(hosted_group* group, std::uint64_t node, net::na
         if (find_node(group->core().log().members().voters, node) == nullptr) {
             refuse_request(*group, action, "it is not a voter");
         }
-        // The leader takes no proposals during an attempt, so only one attempt is made, in case the node does not
-        // answer.
+        // The leader refuses proposals during a transfer. So ask only once, in case the target node does not answer.
         if (!std::exchange(has_asked, true)) {
             group->core().transfer(with.loop.now(), node);
             group->wake();

@@ -22,7 +22,7 @@ void peer_links::set_greeting(link_id link, const codec::raft_hello& greeting) n
 }
 
 std::optional<std::size_t> peer_links::place_of(std::uint64_t node) const noexcept {
-    // The handshake with a process that has since exited can complete after the one with its successor.
+    // Do not rely on the order of the links: a handshake with an exited process can finish after its successor's.
     std::optional<std::size_t> best;
     for (std::size_t at = 0; at < peers_.size(); ++at) {
         const crdt::replica_id& process = peers_[at].process;

@@ -1,4 +1,4 @@
-// The links that carry the messages of Raft groups. If a node has several, the one to its latest process is used.
+// The links that carry the messages of Raft groups. Of several links to a node, the one to its latest process is used.
 //
 // Nodes greet each other with the ids of their directories. A message is sent only if its recipient is the member
 // named in the greeting. All groups share the same frames. Each group limits its own data in flight, but many groups

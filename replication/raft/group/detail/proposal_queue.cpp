@@ -69,7 +69,7 @@ void proposal_queue::submit(consensus& to) {
     for (auto next = waiting_.upper_bound(submitted_); next != waiting_.end(); ++next) {
         waiting_operation& each = *next->second;
         if (each.result) {
-            continue; // it may have been reported as rejected
+            continue; // never propose it again: its caller may have been told that it was rejected
         }
         if (now >= each.due) {
             is_window_full_ = bytes_in_flight_ >= window_bytes;
@@ -94,8 +94,8 @@ void proposal_queue::propose(waiting_operation& which, std::uint64_t settled, co
     }
     const std::vector<std::byte> data = operation{which.id, settled, which.data}.encode();
     to.propose(now, {proposal_base_ + which.id.number, which.kind, shared_bytes::copy_of(data)});
-    // Lost connections and new leaders cause a retry at once. Apart from that, only an overloaded link drops messages. So
-    // the pause is long, and grows: needless copies would keep an overloaded group from recovering.
+    // A lost connection or a new leader triggers an immediate retry. Otherwise, only an overloaded link drops messages,
+    // so back off exponentially from a long delay: needless copies would keep the group from recovering.
     const unsigned doublings = std::min(which.copies + 2, 8U);
     which.due = to.leading() != nullptr ? net::no_deadline
                                         : net::later(now, (1U << doublings) * 2 * options_.election_timeout);

@@ -109,8 +109,8 @@ private:
 
     net::loop& loop_;
     const raft_options& options_;
-    /// Added to the number of an operation to get the id of its proposal. It is random, so that a late refusal for a
-    /// former process of this member matches nothing.
+    /// Added to the number of an operation to get the id of its proposal. It is random, so that a late refusal meant
+    /// for an earlier process of this member matches nothing.
     const std::uint64_t proposal_base_;
 
     std::uint64_t session_ = 0;

@@ -32,7 +32,7 @@ class read_queue {
 public:
     using handle = std::list<waiting_read>::iterator;
 
-    /// `seed` must be random. Otherwise, a late answer to a former process of this member could confirm a newer read.
+    /// `seed` must be random. Otherwise, a late answer to an earlier process of this member could confirm a newer read.
     read_queue(std::uint64_t seed, const raft_options& how) noexcept
         : last_request_(seed / 2), options_(how) {}
 

@@ -53,7 +53,7 @@ net::task<> snapshot_receiver::run() {
         }
         if (!offset) {
             co_await discard();
-            // The disk may be full, and the sender starts over as soon as it has the answer.
+            // Delay the answer: the sender starts over as soon as it arrives, and the disk may still be full.
             co_await net::sleep_for(std::chrono::seconds(1));
         }
         answer(parts_.front(), offset.value_or(0));

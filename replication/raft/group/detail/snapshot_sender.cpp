@@ -106,7 +106,7 @@ net::task<bool> snapshot_sender::until_in_flight(transfer* to, std::size_t count
         if (to->in_flight.size() <= count) {
             co_return true;
         }
-        // The event is not set when this member stops leading.
+        // Poll, since the event is not set when this member stops leading.
         timer.set(net::later(with.loop.now(), with.options.group.election_timeout));
         to->changed.reset();
         co_await to->changed.wait();

@@ -101,7 +101,7 @@ void snapshot_store::save_if_due() {
     const log_index latest = core.log().snapshot().index;
     const std::uint64_t bytes = group_.applied_bytes() - saved_at_bytes_;
     if (core.log().spans_recovery() && group_.applied() >= core.log().members_since()) {
-        save(false); // no member can be added until then
+        save(false); // no member can be added until a snapshot covers the recovery
     }
     if (group_.applied() <= latest || bytes <= snapshot_bytes_ / 4 || busy_.available() == 0) {
         return;
@@ -112,7 +112,7 @@ void snapshot_store::save_if_due() {
                bytes * thirds / 3 >= how.snapshot_after_bytes;
     };
     if (is_due(2) && bytes * 2 / 3 >= snapshot_bytes_ / 4) {
-        save(false); // 50% past the threshold
+        save(false); // 50% past the threshold: stop waiting for a common snapshot
     } else if (is_due(3) && core.leading() != nullptr && asked_at_ != std::pair(latest, core.vote().term) &&
                all_know(state_report_entry)) {
         asked_at_ = {latest, core.vote().term};
