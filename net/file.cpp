@@ -308,6 +308,18 @@ std::uint64_t file::origin() const {
     return found.stx_ino * 0x9e3779b97f4a7c15U ^ created;
 }
 
+std::size_t file::direct_alignment() const {
+    expect_open(core_);
+#ifdef STATX_DIOALIGN
+    struct statx found = {};
+    const int descriptor = native_descriptor();
+    if (descriptor >= 0 && ::statx(descriptor, "", AT_EMPTY_PATH, STATX_DIOALIGN, &found) == 0) {
+        return std::max(found.stx_dio_mem_align, found.stx_dio_offset_align);
+    }
+#endif
+    return 0;
+}
+
 int file::native_descriptor() const noexcept {
     return core_ != nullptr ? core_->owner.backend().native_descriptor(core_->opened) : -1;
 }

@@ -95,6 +95,10 @@ public:
     /// time of the inode. Returns 0 for simulated files, and if these values are not available.
     [[nodiscard]] std::uint64_t origin() const;
 
+    /// Returns the alignment that file_options::is_direct requires for this file, in bytes. Returns 0 if direct access
+    /// is not supported, or if the kernel does not say (before Linux 6.1), and for simulated files.
+    [[nodiscard]] std::size_t direct_alignment() const;
+
     /// The path with which the file was opened. Precondition: is_open().
     [[nodiscard]] const std::string& path() const noexcept;
 

@@ -21,6 +21,9 @@ struct file_options {
     bool truncate = false;
     /// Permissions of a new file, reduced by the process's umask; 0 to 0777.
     std::uint32_t permissions = 0644;
+    /// Bypasses the page cache (O_DIRECT). Offsets, sizes and addresses of data must then be multiples of
+    /// file::direct_alignment(). Has no effect on simulated files.
+    bool is_direct = false;
 
     /// Throws errc::invalid_options with the field, its value and the accepted values.
     void validate() const;

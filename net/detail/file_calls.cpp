@@ -91,6 +91,9 @@ int native_flags(const file_options& options) noexcept {
     if (options.creation == file_creation::must_be_new) {
         flags |= O_EXCL;
     }
+    if (options.is_direct) {
+        flags |= O_DIRECT;
+    }
     return options.truncate ? flags | O_TRUNC : flags;
 }
 

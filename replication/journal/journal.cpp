@@ -203,11 +203,9 @@ net::task<> journal::write_queue() {
                 co_await synchronize();
                 continue; // the queue may have changed
             }
-            if (!file_ || end_ > 0 || file_bytes_ < bytes) {
+            if (!file_ || file_->size() > 0 || file_->capacity() < bytes) {
                 const std::uint64_t interruptions = interruptions_;
                 file_ = co_await segments_.enter(bytes, queue_.front().first);
-                end_ = 0;
-                file_bytes_ = bytes;
                 if (interruptions != interruptions_) {
                     co_return; // the record for this segment was dropped; a later one can use the segment
                 }
@@ -217,14 +215,12 @@ net::task<> journal::write_queue() {
         queue_.pop_front();
         queued_bytes_ -= next.bytes.size();
         if (queue_.empty() && written_ == durable_ && wanted_ > durable_) {
-            co_await file_->write_durably_at(end_, next.bytes);
-            end_ += next.bytes.size();
+            co_await file_->append_durably(next.bytes);
             written_ = next.last;
             note_durable();
             co_return;
         }
-        co_await file_->write_at(end_, next.bytes);
-        end_ += next.bytes.size();
+        co_await file_->append(next.bytes);
         written_ = next.last;
     }
     const bool is_due = net::later(synchronized_, options_.sync_interval) <= loop_.now();
@@ -235,7 +231,7 @@ net::task<> journal::write_queue() {
 
 net::task<> journal::synchronize() {
     if (!PHOENIX_PLANTED(acknowledged_before_sync)) {
-        co_await file_->sync_data();
+        co_await file_->synchronize();
     }
     note_durable();
 }

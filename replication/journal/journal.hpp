@@ -22,13 +22,13 @@
 
 #include <phoenix/net/event.hpp>
 #include <phoenix/net/event_timer.hpp>
-#include <phoenix/net/file.hpp>
 #include <phoenix/net/loop.hpp>
 #include <phoenix/net/scope.hpp>
 #include <phoenix/net/task.hpp>
 #include <phoenix/replication/journal/journal_options.hpp>
 #include <phoenix/replication/journal/journal_reader.hpp>
 #include <phoenix/replication/journal/segment_pool.hpp>
+#include <phoenix/replication/journal/segment_writer.hpp>
 
 #include <cstddef>
 #include <cstdint>
@@ -158,10 +158,8 @@ private:
     /// Free space in the segment of the last chunk, in bytes.
     std::uint64_t room_ = 0;
 
-    /// The current segment, and the end of its last record.
-    std::optional<net::file> file_;
-    std::uint64_t end_ = 0;
-    std::uint64_t file_bytes_ = 0;
+    /// The current segment.
+    std::optional<segment_writer> file_;
     segment_pool segments_;
     /// Set when there is something to write or sync.
     net::event work_;

@@ -149,7 +149,7 @@ void segment_pool::use_reserve(bool may) noexcept {
     has_spare_.set();
 }
 
-net::task<std::optional<net::file>> segment_pool::enter(std::uint64_t bytes, std::uint64_t first) {
+net::task<std::optional<segment_writer>> segment_pool::enter(std::uint64_t bytes, std::uint64_t first) {
     spare_bytes_ = std::max(segment_bytes_, bytes);
     is_interrupted_ = false;
     while (!may_enter(bytes) && !is_interrupted_) {
@@ -167,10 +167,8 @@ net::task<std::optional<net::file>> segment_pool::enter(std::uint64_t bytes, std
     free_.erase(found);
     spare_wanted_.set();
     next.first = first;
-    net::file_options how;
-    how.access = net::file_access::read_write;
     used_.push_back(next);
-    co_return co_await net::file::open(next.path, how);
+    co_return co_await segment_writer::open(next.path, bytes);
 }
 
 void segment_pool::interrupt() {

@@ -2,7 +2,7 @@
 //
 //   segment_pool segments(loop, folder, options, before, first, [] { ... });
 //   children.spawn(segments.run());
-//   net::file next = co_await segments.enter(bytes, number);    // the records from this number on go to this file
+//   auto next = co_await segments.enter(bytes, number);         // the records from this number on go to this file
 //   segments.forget_before(number);                             // and earlier records are no longer needed
 //
 // Use it only on the loop's thread.
@@ -13,6 +13,7 @@
 #include <phoenix/net/loop.hpp>
 #include <phoenix/net/task.hpp>
 #include <phoenix/replication/journal/journal_reader.hpp>
+#include <phoenix/replication/journal/segment_writer.hpp>
 
 #include <cstddef>
 #include <cstdint>
@@ -40,7 +41,7 @@ public:
 
     /// Waits for a free file of at least `bytes` bytes, and opens it for the records from number `first` on. Returns
     /// nothing if interrupt() is called while it waits.
-    [[nodiscard]] net::task<std::optional<net::file>> enter(std::uint64_t bytes, std::uint64_t first);
+    [[nodiscard]] net::task<std::optional<segment_writer>> enter(std::uint64_t bytes, std::uint64_t first);
 
     /// Must be called when the journal drops records. Ends a waiting enter(), and keeps the files whose records were to
     /// be appended again.

@@ -256,6 +256,10 @@ net::task<> lead_idle(std::vector<raft::group>* groups, const run_plan* how) {
 
 net::task<> lead(raft::group* group, const run_plan* how) {
     co_await found_with_all(group);
+    if (!how->directory.empty()) {
+        // New members allocate the spare files of their journals in the background, which keeps the disk busy.
+        co_await net::sleep_for(1s);
+    }
     co_await net::with_scope(&run_clients, group, how);
 }
 

@@ -320,7 +320,7 @@ void consensus::flush_leader(net::monotonic_time now) {
     if (leading_ && !leading_->flush(now)) {
         cause_ = election_cause::quorum_lost;
         follow(now, vote().term, {});
-        campaign(now); // the trial (pre-vote) tells the remaining followers that they have no leader
+        campaign(now); // the pre-vote tells the remaining followers that they have no leader
     }
 }
 

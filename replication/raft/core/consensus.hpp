@@ -155,10 +155,10 @@ private:
     void flush_leader(net::monotonic_time now);
     /// True if this member may start an election.
     [[nodiscard]] bool can_lead() const noexcept;
-    void start_trial(net::monotonic_time now);
+    void start_pre_vote(net::monotonic_time now);
     void start_election(net::monotonic_time now, bool is_transfer);
     void ask_for_votes(net::monotonic_time now, term wanted, bool is_transfer);
-    /// Abandons this member's trial (pre-vote) if a better candidate is running one, too. This avoids a split vote.
+    /// Abandons this member's pre-vote if a better candidate is running one, too. This avoids a split vote.
     void yield_to(net::monotonic_time now, const member_id& rival, const vote_request& request);
     void count_votes(net::monotonic_time now);
     void lead(net::monotonic_time now);
@@ -183,7 +183,7 @@ private:
     /// Set if and only if role_ is leader.
     std::optional<leadership> leading_;
     std::vector<received_vote> votes_;
-    /// The last term in which this member has given up a trial in favour of another member.
+    /// The last term in which this member has given up a pre-vote in favour of another member.
     std::optional<term> yielded_in_;
     /// The time at which the write of the latest vote was requested.
     net::monotonic_time vote_written_at_;

@@ -28,16 +28,16 @@ void consensus::receive(net::monotonic_time now, const message& from, const vote
         timer_.hear_leader(now);
         restart_timer(now);
     }
-    if (request.is_trial && from.from == leader_ && from.term > vote().term) {
+    if (request.is_pre_vote && from.from == leader_ && from.term > vote().term) {
         set_leader({}); // the leader is campaigning, so it has stepped down
         timer_.hurry(now);
     }
     const bool is_refused = !request.is_transfer && is_bound(now);
-    if (is_refused && !request.is_trial) {
+    if (is_refused && !request.is_pre_vote) {
         return; // without adopting the term, which would depose the leader
     }
     const bool is_complete = log_.is_covered_by(request.last, request.last_term);
-    if (request.is_trial) {
+    if (request.is_pre_vote) {
         const bool is_granted = !is_refused && is_complete && from.term > vote().term;
         if (is_granted) {
             yield_to(now, from.from, request);
@@ -59,13 +59,13 @@ void consensus::receive(net::monotonic_time now, const message& from, const vote
 }
 
 void consensus::receive(net::monotonic_time now, const message& from, const vote_reply& reply) {
-    const bool is_trial_won = reply.is_trial && reply.is_granted;
-    const term expected = is_trial_won ? vote().term.next() : vote().term;
-    if (!is_trial_won && from.term > vote().term) {
+    const bool is_pre_vote_won = reply.is_pre_vote && reply.is_granted;
+    const term expected = is_pre_vote_won ? vote().term.next() : vote().term;
+    if (!is_pre_vote_won && from.term > vote().term) {
         follow(now, from.term, {});
         return;
     }
-    const raft::role asked_as = reply.is_trial ? raft::role::pre_candidate : raft::role::candidate;
+    const raft::role asked_as = reply.is_pre_vote ? raft::role::pre_candidate : raft::role::candidate;
     if (from.term != expected || role_ != asked_as) {
         return;
     }
@@ -74,7 +74,7 @@ void consensus::receive(net::monotonic_time now, const message& from, const vote
     }
     if (!reply.is_granted) {
         // The vote may be split, so retry early. But leave time for a deciding vote to be written to disk.
-        timer_.hurry(net::later(now, reply.is_trial ? net::nanoseconds(0) : vote_write_time_));
+        timer_.hurry(net::later(now, reply.is_pre_vote ? net::nanoseconds(0) : vote_write_time_));
     }
     count_votes(now);
 }
@@ -119,7 +119,7 @@ bool consensus::can_lead() const noexcept {
 void consensus::campaign(net::monotonic_time now) {
     // An unfit member may be the only one with a complete log. If so, it leads until another member catches up.
     if (can_lead() && (!is_unfit_ || timer_.silence(now) >= 10 * options_.election_timeout)) {
-        start_trial(now);
+        start_pre_vote(now);
     }
     check();
 }
@@ -135,13 +135,13 @@ void consensus::recover(net::monotonic_time now, std::uint64_t founding) {
     check();
 }
 
-void consensus::start_trial(net::monotonic_time now) {
+void consensus::start_pre_vote(net::monotonic_time now) {
     set_leader({});
     role_ = raft::role::pre_candidate;
     is_quiet_ = false;
     ask_for_votes(now, vote().term.next(), false);
     if (role_ == raft::role::pre_candidate) {
-        timer_.hurry(now); // retry early: trials disturb nobody, and late answers count for the next one
+        timer_.hurry(now); // retry early: pre-votes disturb nobody, and late answers count for the next one
     }
 }
 
@@ -162,7 +162,7 @@ void consensus::ask_for_votes(net::monotonic_time now, term wanted, bool is_tran
     vote_request request;
     request.last = log_.last();
     request.last_term = log_.last_term();
-    request.is_trial = role_ == raft::role::pre_candidate;
+    request.is_pre_vote = role_ == raft::role::pre_candidate;
     request.is_transfer = is_transfer;
     for (const member& each : log_.members().all()) {
         if (each.id != self() && log_.members().is_voter(each.id)) {

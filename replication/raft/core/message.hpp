@@ -21,15 +21,15 @@ struct vote_request {
     /// The end of the candidate's log.
     log_index last;
     raft::term last_term;
-    /// True for a trial (pre-vote), which only asks whether the receiver would vote. This keeps a node that was cut
+    /// True for a pre-vote, which only asks whether the receiver would vote. This keeps a node that was cut
     /// off from disrupting the others with a higher term when it returns.
-    bool is_trial = false;
+    bool is_pre_vote = false;
     /// True if the leader has asked for this election, so its lease does not count.
     bool is_transfer = false;
 };
 
 struct vote_reply {
-    bool is_trial = false;
+    bool is_pre_vote = false;
     bool is_granted = false;
 };
 
@@ -123,7 +123,7 @@ struct read_reply {
 struct message {
     member_id from;
     member_id to;
-    /// The sender's term. A trial vote_request, and a reply that grants it, instead carry the term that the real
+    /// The sender's term. A pre-vote, and a reply that grants it, instead carry the term that the real
     /// election would start.
     raft::term term;
     std::variant<append_request, append_reply, vote_request, vote_reply, campaign_request, proposal,

@@ -23,12 +23,12 @@ struct body_text {
     }
 
     std::string operator()(const vote_request& body) const {
-        return std::string(body.is_trial ? "trial vote?" : "vote?") + " last " +
+        return std::string(body.is_pre_vote ? "pre-vote?" : "vote?") + " last " +
                place(body.last, body.last_term) + (body.is_transfer ? " transfer" : "");
     }
 
     std::string operator()(const vote_reply& body) const {
-        return std::string(body.is_trial ? "trial vote " : "vote ") +
+        return std::string(body.is_pre_vote ? "pre-vote " : "vote ") +
                (body.is_granted ? "granted" : "refused");
     }
 

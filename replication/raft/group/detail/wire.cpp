@@ -20,7 +20,7 @@ using codec::raft_step;
 constexpr std::uint8_t is_last = 1;
 constexpr std::uint8_t is_refused = 1;
 constexpr std::uint8_t is_unfit = 2;
-constexpr std::uint8_t is_trial = 1;
+constexpr std::uint8_t is_pre_vote = 1;
 constexpr std::uint8_t is_transfer = 2;
 constexpr std::uint8_t is_granted = 2;
 
@@ -66,12 +66,12 @@ struct step_writer {
         to.kind = raft_kind::vote_request;
         to.index = from.last.value;
         to.index_term = from.last_term.value;
-        to.flags = flag(from.is_trial, is_trial) | flag(from.is_transfer, is_transfer);
+        to.flags = flag(from.is_pre_vote, is_pre_vote) | flag(from.is_transfer, is_transfer);
     }
 
     void operator()(const vote_reply& from) {
         to.kind = raft_kind::vote_reply;
-        to.flags = flag(from.is_trial, is_trial) | flag(from.is_granted, is_granted);
+        to.flags = flag(from.is_pre_vote, is_pre_vote) | flag(from.is_granted, is_granted);
     }
 
     void operator()(const campaign_request& from) {
@@ -226,11 +226,11 @@ message step_reader::next(std::uint64_t sender, std::uint64_t receiver) {
         made.body = append_reply_of(from);
         break;
     case raft_kind::vote_request:
-        made.body = vote_request{log_index(from.index), term(from.index_term), (from.flags & is_trial) != 0,
-                                 (from.flags & is_transfer) != 0};
+        made.body = vote_request{log_index(from.index), term(from.index_term),
+                                 (from.flags & is_pre_vote) != 0, (from.flags & is_transfer) != 0};
         break;
     case raft_kind::vote_reply:
-        made.body = vote_reply{(from.flags & is_trial) != 0, (from.flags & is_granted) != 0};
+        made.body = vote_reply{(from.flags & is_pre_vote) != 0, (from.flags & is_granted) != 0};
         break;
     case raft_kind::campaign_request:
         made.body = campaign_request{static_cast<election_cause>(from.flags)};

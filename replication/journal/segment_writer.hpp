@@ -1,0 +1,70 @@
+// Appends bytes to a segment file, whose space is allocated already.
+//
+//   segment_writer out = co_await segment_writer::open(path, bytes);
+//   co_await out.append(first);
+//   co_await out.synchronize();
+//   co_await out.append_durably(second);
+//
+// Where the file system supports it, append_durably() bypasses the page cache. With io_uring, the write then needs no
+// worker thread of the kernel, which saves about a third of its time on a fast disk. Such a write covers whole blocks:
+// it repeats the earlier bytes of the first block, and fills the last one with zeros.
+//
+// Errors are those of net::file. Await one call at a time. After an error, do not use the writer again.
+#pragma once
+
+#include <phoenix/net/file.hpp>
+#include <phoenix/net/task.hpp>
+
+#include <array>
+#include <cstddef>
+#include <cstdint>
+#include <memory>
+#include <optional>
+#include <span>
+#include <string>
+
+namespace phoenix::replication {
+
+class segment_writer {
+public:
+    /// Opens a file of at least `capacity` bytes, which is then written from its beginning.
+    [[nodiscard]] static net::task<segment_writer> open(std::string path, std::uint64_t capacity);
+
+    /// Number of bytes that were appended.
+    [[nodiscard]] std::uint64_t size() const noexcept { return size_; }
+
+    [[nodiscard]] std::uint64_t capacity() const noexcept { return capacity_; }
+
+    /// `bytes` must fit into the capacity, and live until the await returns.
+    [[nodiscard]] net::task<> append(std::span<const std::byte> bytes);
+
+    /// Like append(), followed by synchronize(). Precondition: all earlier bytes are durable.
+    [[nodiscard]] net::task<> append_durably(std::span<const std::byte> bytes);
+
+    /// Makes all appended bytes durable.
+    [[nodiscard]] net::task<> synchronize() { return file_.sync_data(); }
+
+private:
+    static constexpr std::size_t block_bytes = 4096;
+
+    /// Memory for a direct write. Larger writes use the page cache.
+    struct alignas(block_bytes) blocks {
+        std::array<std::byte, 128 * block_bytes> bytes;
+    };
+
+    segment_writer(net::file opened, std::uint64_t capacity) noexcept
+        : file_(std::move(opened)), capacity_(capacity) {}
+
+    /// Records that these bytes were appended.
+    void advance(std::span<const std::byte> written) noexcept;
+
+    net::file file_;
+    /// The same file, for direct writes; nothing if they are not supported.
+    std::optional<net::file> direct_;
+    /// Exists together with direct_. Begins with the bytes of the last, incomplete block.
+    std::unique_ptr<blocks> buffer_;
+    std::uint64_t capacity_;
+    std::uint64_t size_ = 0;
+};
+
+} // namespace phoenix::replication
