@@ -73,8 +73,9 @@ struct range_sketches {
     std::vector<std::uint64_t> names = {};
     /// The hash of each listed object's content.
     std::vector<std::uint64_t> states = {};
-    /// True if `power_sums` has no sketch for the last range. The receiver derives it from the previous question, whose
-    /// single range has no differences outside of these ranges.
+    /// True if `power_sums` has no sketch for the last range. Allowed only if the previous question had a single range,
+    /// and `prefixes` covers all differences in that range. The receiver then derives the missing sketch by subtracting
+    /// the other sketches from that of the previous question.
     bool omits_last = false;
 
     /// The number of sketches that `power_sums` contains, unless it is empty.

@@ -3,10 +3,10 @@
 // An operation has a fixed address: in the frame of the awaiting coroutine, or, if it must outlive that coroutine, in
 // the object that owns the socket. The driver completes each submitted operation exactly once, with a `result`.
 //
-// States: idle -> in_flight -> completed (in the loop's ready queue) -> done. A file operation that may not have begun
-// is `queued` instead of in_flight. A cancelled operation may be `cancelling` before it completes. If submit() returns
-// true, the operation has gone directly from idle to done. Buffers belong to the driver until the operation has
-// completed.
+// States: idle -> in_flight -> completed (in the loop's ready queue) -> done. A file operation that is passed to a
+// worker thread or a simulated disk is `queued` instead of in_flight, even after it has begun. A cancelled operation
+// may be `cancelling` before it completes. If submit() returns true, the operation has gone directly from idle to done.
+// Buffers belong to the driver until the operation has completed.
 #pragma once
 
 #include <phoenix/config.hpp>

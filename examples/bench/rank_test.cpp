@@ -103,7 +103,8 @@ ratio_range rank_test::estimate(std::span<const double> a, std::span<const doubl
         return *std::ranges::partition_point(ratios, is_lower);
     };
 
-    // The estimate is the ratio that gives B its expected sum. If a range of ratios does so, the estimate is the
+    // If A and B were equally fast, B's expected sum of scores would be proportional to its number of runs. The
+    // estimate is the ratio for which sum_beyond() returns that sum. If a range of ratios does so, the estimate is the
     // geometric mean of its ends.
     const std::size_t expected_times_places = static_cast<std::size_t>(sum_of(scores_)) * b.size();
     const std::size_t places = scores_.size();

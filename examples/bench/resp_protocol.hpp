@@ -1,5 +1,5 @@
-// The client's side of RESP, the protocol of Redis, in version 2: requests with numbers that change, and a parser that
-// finds the ends of replies without storing them.
+// The client's side of RESP2, the protocol of Redis. A request is encoded once, and the numbers in it are overwritten
+// for each use. The parser counts replies without storing them.
 //
 //   request_text request("GET __key__", 0);
 //   request.write(request.keys.front(), 17);             // GET phoenix-bench:000000000017

@@ -9,9 +9,10 @@
 // The first question contains a sketch of all objects. If there are too many differences for this sketch, the peer
 // divides its objects into ranges, and answers with the sum of the objects' hashes in each range. The number of
 // differing sums gives an estimate of the number of differences. The following questions contain sketches of ranges
-// with about ten differences each. If one question covers all of them, it omits the last sketch, which follows from the
-// others and the first one. Ranges that turn out to have too many are halved. If a large part of the objects
-// differs, a list of all names and states takes fewer bytes than sketches.
+// with about ten differences each. A range that turns out to have too many differences is halved. If all ranges fit
+// into the second question, the last range's sketch is omitted: the peer derives it by subtracting the other sketches
+// from the sketch of all objects. If a large part of the objects differs, a list of all names and states takes fewer
+// bytes than sketches.
 //
 // The index may change between two questions, which at most hides some differences until the next search. Not thread-safe.
 #pragma once

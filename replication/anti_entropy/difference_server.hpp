@@ -62,8 +62,9 @@ private:
     std::size_t listed_ = 0;
     std::vector<difference> found_;
     std::vector<std::uint64_t> overflowed_;
-    /// Set by a question with a single range. The ranges of the next question are subtracted from it, which leaves the
-    /// sketch of an omitted range (codec::range_sketches::omits_last).
+    /// Set by a question with a single range. If the next question omits its last sketch
+    /// (codec::range_sketches::omits_last), the differences in its other ranges are subtracted from this value. The
+    /// result is the difference in the last range.
     std::optional<remainder> remainder_;
 };
 

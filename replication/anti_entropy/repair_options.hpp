@@ -16,8 +16,8 @@ struct repair_options {
     /// Duration of one check of the memory of all objects, which runs in the background; 0 turns these checks off.
     net::nanoseconds scrub_interval = std::chrono::hours(24);
 
-    /// If a larger part of the objects differs, a node sends the hashes of all its objects, instead of sketches that show only
-    /// the differences. With the default value, the messages are shortest.
+    /// If more than this fraction of the objects differs, a node sends the hashes of all its objects, instead of
+    /// sketches that show only the differences. With the default value, the messages are shortest.
     double divergence_threshold = 0.4;
 
     /// Maximum rate at which this node requests objects for repairs, in bytes per second.

@@ -307,7 +307,8 @@ void delta_machine::restore_leftovers(net::monotonic_time now, const std::vector
 }
 
 void delta_machine::end_restore(std::uint64_t changes, const crdt::version_vector& has) {
-    // Skip the history if objects are uncovered or a batch is open: some changes are then in none of these batches.
+    // An entry in the history states that certain batches contain all changes so far. That is not true while a batch is
+    // open, or while some changes have arrived without their batches (`uncovered_`).
     if (uncovered_.is_empty() && !own_.is_open() && changes > 0) {
         reports_.history().add(changes, has);
         if (objects_.changes() > changes) {

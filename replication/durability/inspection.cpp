@@ -118,8 +118,8 @@ void append(std::vector<std::byte>& to, const codec::frame& added) {
     co_await net::rename_file(path, renamed);
 }
 
-/// Writes a snapshot with the objects that can be read. The version vector in its `transfer_begin` frame is empty, so
-/// the node treats the objects as changes that arrived without their batches.
+/// Writes a snapshot with the objects that can be read. Some objects may be missing, so the snapshot must not claim to
+/// contain any batch: the version vector in its `transfer_begin` frame is empty.
 [[nodiscard]] net::task<> write_readable_part(std::string directory, snapshot_head head,
                                               snapshot_frames found) {
     const codec::limits limits = any_limits();

@@ -16,8 +16,9 @@ void change_history::add(std::uint64_t changes, const crdt::version_vector& batc
 }
 
 void change_history::thin_out() {
-    // The cost of removing the mark at `at`: a peer whose vector lies between the two neighbouring marks would get up
-    // to `gap` redundant changes, in addition to the `lacking` or more changes that it needs.
+    // Removing a mark affects only peers whose vectors lie between its two neighbours. Such a peer needs at least
+    // `lacking` changes, and would get up to `gap` redundant ones. The cost is the ratio of redundant to needed
+    // changes.
     const auto cost_of = [this](std::size_t at) {
         const double gap = static_cast<double>(marks_[at + 1].changes - marks_[at - 1].changes);
         const double lacking = static_cast<double>(marks_.back().changes - marks_[at + 1].changes);

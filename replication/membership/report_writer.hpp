@@ -4,8 +4,8 @@
 //   writer.add(std::move(row));
 //   writer.finish(has_more);
 //
-// Add the sender's own row first. The receiver applies the times in the report only once it has joined all batches that
-// the sender has, and it learns of these batches from this row.
+// Add the sender's own row first. That row tells the receiver which batches the sender has. The receiver must join
+// these batches before it can use the `joined_us` of any row.
 #pragma once
 
 #include <phoenix/codec/delta_messages.hpp>

@@ -1,5 +1,5 @@
 #!/usr/bin/env python3
-"""phoenix-raft shows a group, and brings it back after its data directories were damaged, copied or lost.
+"""Tests phoenix-raft: the status of a Raft group, and its recovery after data directories were damaged, copied or lost.
 
   recovery.py PHOENIX_PEER [--seed N] [--short]
 

@@ -14,8 +14,8 @@ constexpr std::size_t unsynced_max = 10'000;
 
 } // namespace
 
-/// The directories that a set of changes affects. any(by) returns true if, by the rules in disk_names.hpp, the change
-/// `by` cannot be reordered with one of these changes.
+/// The directories that a set of changes affects. any() returns true if the given change must stay in order with at
+/// least one change of the set. See disk_names.hpp for the rules.
 class disk_names::concerned {
 public:
     [[nodiscard]] bool any(const name_change& by) const {

@@ -103,9 +103,10 @@ public:
     /// errors of net::file.
     [[nodiscard]] net::task<> backup(std::string to);
 
-    /// Lets this node continue alone after a majority of the voters has been lost for good. Commands that only lost
-    /// members had are gone, so do this on the survivor with the highest group_status::last_term and `last`. Refused
-    /// while this node can reach a majority. Add other nodes afterwards; former members first need empty directories.
+    /// Lets this node continue alone after a majority of the voters has been lost for good. Any command that is missing
+    /// from this node's log is discarded, so do this on the survivor with the highest group_status::last_term and
+    /// `last`. Refused while this node can reach a majority. Add other nodes afterwards; former members first need
+    /// empty directories.
     void recover();
 
     // --- Inspection.

@@ -20,8 +20,8 @@ namespace phoenix::replication::raft {
 struct log_record {
     std::uint64_t group;
     std::optional<vote_record> vote = {};
-    /// Set in a checkpoint, which makes all earlier records of the group unnecessary. It relies on this snapshot, and
-    /// on segments with the entries from there to `previous`.
+    /// Set if the record is a checkpoint, which makes all earlier records of the group unnecessary. Replaying a
+    /// checkpoint requires this snapshot. The entries after the snapshot, up to `previous`, must be in segment files.
     std::optional<snapshot_point> snapshot = {};
     log_index previous = {};
     raft::term previous_term = {};

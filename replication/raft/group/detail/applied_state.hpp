@@ -35,7 +35,7 @@ inline constexpr entry_kind time_entry{20};
 inline constexpr entry_kind save_entry{21};
 /// A state_report.
 inline constexpr entry_kind state_report_entry{22};
-/// New kinds get the next number. A new kind is used only if all members support them.
+/// New kinds get the next number. A new kind is used only if all members support it.
 inline constexpr entry_kind entry_kind_max = state_report_entry;
 
 /// The data of an entry that belongs to a session.

@@ -150,7 +150,8 @@ net::monotonic_time hosted_group::time_due() const {
     if (!deadline) {
         return net::no_deadline;
     }
-    // If the last entry's time has already reached the deadline, applying that entry is enough.
+    // A time entry is due at the deadline, and at the latest 1 s after the last entry. A deadline that the last entry
+    // has already reached needs no time entry of its own: it expires when that entry is applied.
     const std::chrono::microseconds last = core_->log().last_time();
     const std::chrono::microseconds wanted = *deadline > last ? std::min(*deadline, last + 1s) : last + 1s;
     const net::monotonic_time now = with_.loop.now();

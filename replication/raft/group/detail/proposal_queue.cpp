@@ -94,8 +94,8 @@ void proposal_queue::propose(waiting_operation& which, std::uint64_t settled, co
     }
     const std::vector<std::byte> data = operation{which.id, settled, which.data}.encode();
     to.propose(now, {proposal_base_ + which.id.number, which.kind, shared_bytes::copy_of(data)});
-    // A lost connection or a new leader triggers an immediate retry. Otherwise, only an overloaded link drops messages,
-    // so back off exponentially from a long delay: needless copies would keep the group from recovering.
+    // A lost connection or a new leader triggers an immediate retry. The only other cause of a lost message is an
+    // overloaded link, and early retries would add to its load. So the delay starts long, and doubles with each copy.
     const unsigned doublings = std::min(which.copies + 2, 8U);
     which.due = to.leading() != nullptr ? net::no_deadline
                                         : net::later(now, (1U << doublings) * 2 * options_.election_timeout);
