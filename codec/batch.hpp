@@ -70,6 +70,8 @@ public:
     /// Returns an upper bound of the payload's size.
     [[nodiscard]] std::size_t bytes() const noexcept;
 
+    [[nodiscard]] const limits& bounds() const noexcept { return bounds_; }
+
     void clear() noexcept;
 
     /// Returns a batch frame and clears the writer. Throws errc::malformed_message for an invalid head.

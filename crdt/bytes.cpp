@@ -6,6 +6,8 @@ namespace phoenix::crdt {
 
 namespace {
 
+constexpr std::size_t varint_bytes_max = 10;
+
 template <class Number>
 void write_fixed(byte_writer& out, Number value) {
     std::array<std::byte, sizeof value> bytes;
@@ -29,6 +31,35 @@ template <class Number>
 
 } // namespace
 
+void byte_writer::append(std::span<const std::byte> data) {
+    constexpr std::size_t capacity_min = 32;
+    // Room is filled with zeros, so a large buffer gets only a little of it at a time.
+    constexpr std::size_t room_max = 4096;
+    buffer_.resize(size_);
+    if (buffer_.capacity() == 0) {
+        buffer_.reserve(std::max(data.size(), capacity_min));
+    }
+    buffer_.insert(buffer_.end(), data.begin(), data.end());
+    size_ = buffer_.size();
+    buffer_.resize(std::min(buffer_.capacity(), size_ + room_max));
+}
+
+void byte_writer::write_long_varint(std::uint64_t value) {
+    std::array<std::byte, varint_bytes_max> spare;
+    const bool has_room = room() >= varint_bytes_max;
+    std::byte* const begin = has_room ? buffer_.data() + size_ : spare.data();
+    std::byte* end = begin;
+    for (; value >= 0x80; value >>= 7) {
+        *end++ = static_cast<std::byte>(value | 0x80);
+    }
+    *end++ = static_cast<std::byte>(value);
+    if (has_room) [[likely]] {
+        size_ += static_cast<std::size_t>(end - begin);
+    } else {
+        write_raw({begin, end});
+    }
+}
+
 void byte_writer::write_fixed64(std::uint64_t value) {
     write_fixed(*this, value);
 }
@@ -46,21 +77,28 @@ std::uint32_t byte_reader::read_fixed32() {
 }
 
 std::uint64_t byte_reader::read_long_varint() {
-    const std::size_t at = position_;
+    const std::span<const std::byte> bytes =
+        data_.subspan(position_, std::min(remaining(), varint_bytes_max));
     std::uint64_t value = 0;
-    for (int shift = 0;; shift += 7) {
-        const std::uint64_t part = read_byte();
-        if (shift == 63 && part > 1) {
-            fail_at(at, "a number of at most 64 bits");
+    for (std::size_t at = 0; at < bytes.size(); ++at) {
+        const auto part = static_cast<std::uint64_t>(bytes[at]);
+        value |= (part & 0x7f) << (7 * at);
+        if (part >= 0x80) {
+            continue;
         }
-        value |= (part & 0x7f) << shift;
-        if (part < 0x80) {
-            if (part == 0 && shift > 0) {
-                fail_at(at, "the shortest encoding of a number");
-            }
-            return value;
+        if (part == 0 && at > 0) {
+            fail("the shortest encoding of a number");
         }
+        if (part > 1 && at + 1 == varint_bytes_max) {
+            break;
+        }
+        position_ += at + 1;
+        return value;
     }
+    if (bytes.size() == varint_bytes_max) {
+        fail("a number of at most 64 bits");
+    }
+    fail_at(data_.size(), "one more byte, found the end");
 }
 
 void byte_reader::fail_at(std::size_t offset, const std::string& expected) {

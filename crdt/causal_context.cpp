@@ -122,7 +122,9 @@ detail::slot_array causal_context::sorted_slots() const {
             *next++ = static_cast<replica_slot>(slot);
         }
     }
-    std::ranges::sort(slots, {}, [this](replica_slot slot) { return entries_[slot].replica; });
+    if (slots.size() > 1) {
+        std::ranges::sort(slots, {}, [this](replica_slot slot) { return entries_[slot].replica; });
+    }
     return slots;
 }
 

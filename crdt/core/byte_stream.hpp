@@ -3,6 +3,7 @@
 
 #include <phoenix/crdt/error.hpp>
 
+#include <algorithm>
 #include <array>
 #include <cstddef>
 #include <cstdint>
@@ -16,22 +17,36 @@ namespace phoenix::crdt {
 
 class byte_writer {
 public:
-    void write_byte(std::uint8_t value) { bytes_.push_back(static_cast<std::byte>(value)); }
+    byte_writer() = default;
+    byte_writer(const byte_writer&) = default;
+    byte_writer& operator=(const byte_writer&) = default;
+
+    byte_writer(byte_writer&& other) noexcept
+        : buffer_(std::move(other.buffer_)), size_(std::exchange(other.size_, 0)) {}
+
+    byte_writer& operator=(byte_writer&& other) noexcept {
+        buffer_ = std::exchange(other.buffer_, {});
+        size_ = std::exchange(other.size_, 0);
+        return *this;
+    }
+
+    ~byte_writer() = default;
+
+    void write_byte(std::uint8_t value) {
+        if (room() == 0) [[unlikely]] {
+            append(std::array{std::byte{value}});
+            return;
+        }
+        buffer_[size_++] = std::byte{value};
+    }
 
     /// LEB128, 1 to 10 bytes.
     void write_varint(std::uint64_t value) {
         if (value < 0x80) [[likely]] {
             write_byte(static_cast<std::uint8_t>(value));
-            return;
+        } else {
+            write_long_varint(value);
         }
-        std::array<std::byte, 10> out;
-        std::size_t size = 0;
-        while (value >= 0x80) {
-            out[size++] = static_cast<std::byte>(value | 0x80);
-            value >>= 7;
-        }
-        out[size++] = static_cast<std::byte>(value);
-        bytes_.insert(bytes_.end(), out.begin(), out.begin() + static_cast<std::ptrdiff_t>(size));
     }
 
     /// Eight bytes, little-endian.
@@ -40,31 +55,49 @@ public:
     /// Four bytes, little-endian.
     void write_fixed32(std::uint32_t value);
 
-    void write_raw(std::span<const std::byte> data) { bytes_.insert(bytes_.end(), data.begin(), data.end()); }
+    void write_raw(std::span<const std::byte> data) {
+        if (data.size() > room()) [[unlikely]] {
+            append(data);
+            return;
+        }
+        std::copy(data.begin(), data.end(), buffer_.data() + size_);
+        size_ += data.size();
+    }
 
     void write_string(std::string_view text) {
         write_varint(text.size());
         write_raw(std::as_bytes(std::span(text.data(), text.size())));
     }
 
-    [[nodiscard]] std::size_t size() const noexcept { return bytes_.size(); }
+    [[nodiscard]] std::size_t size() const noexcept { return size_; }
 
     /// Valid until the writer changes.
-    [[nodiscard]] std::span<const std::byte> bytes() const noexcept { return bytes_; }
+    [[nodiscard]] std::span<const std::byte> bytes() const noexcept { return {buffer_.data(), size_}; }
 
-    [[nodiscard]] std::vector<std::byte> take() noexcept { return std::exchange(bytes_, {}); }
+    [[nodiscard]] std::vector<std::byte> take() noexcept {
+        buffer_.resize(std::exchange(size_, 0));
+        return std::exchange(buffer_, {});
+    }
 
-    void reserve(std::size_t size) { bytes_.reserve(size); }
+    void reserve(std::size_t size) { buffer_.reserve(size); }
 
-    [[nodiscard]] std::size_t capacity() const noexcept { return bytes_.capacity(); }
+    [[nodiscard]] std::size_t capacity() const noexcept { return buffer_.capacity(); }
 
-    void clear() noexcept { bytes_.clear(); }
+    void clear() noexcept { size_ = 0; }
 
     /// Discards everything after the first `size` bytes.
-    void truncate(std::size_t size) { bytes_.resize(size); }
+    void truncate(std::size_t size) noexcept { size_ = std::min(size_, size); }
 
 private:
-    std::vector<std::byte> bytes_;
+    [[nodiscard]] std::size_t room() const noexcept { return buffer_.size() - size_; }
+
+    void write_long_varint(std::uint64_t value);
+    /// Writes data for which there is no room, and makes room for later writes.
+    void append(std::span<const std::byte> data);
+
+    /// The first size_ bytes were written. The others are room, which is much faster to fill than spare capacity.
+    std::vector<std::byte> buffer_;
+    std::size_t size_ = 0;
 };
 
 /// Reads bytes from front to back. The bytes must outlive the reader and all views that it returns.

@@ -228,6 +228,9 @@ public:
 
     void write(byte_writer& out, const slot_ranks& ranks) const {
         out.write_varint(size());
+        if (empty()) {
+            return;
+        }
         for (const entry* each : sorted()) {
             write_value(out, each->key);
             each->store.write(out, ranks);

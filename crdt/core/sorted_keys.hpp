@@ -5,9 +5,11 @@
 #include <phoenix/crdt/bytes.hpp>
 
 #include <algorithm>
+#include <bit>
 #include <concepts>
 #include <cstddef>
 #include <cstdint>
+#include <cstring>
 #include <optional>
 #include <string>
 #include <string_view>
@@ -69,9 +71,15 @@ struct string_rank {
 
 /// Packs the eight bytes that begin at `at` into a big-endian integer. Bytes after the end of the text are zero.
 [[nodiscard]] inline std::uint64_t rank_bytes(std::string_view text, std::size_t at) noexcept {
+    const std::string_view rest = text.substr(std::min(at, text.size()));
     std::uint64_t head = 0;
-    for (std::size_t i = 0; i < sizeof head; ++i) {
-        head = head << 8 | (at + i < text.size() ? static_cast<unsigned char>(text[at + i]) : 0U);
+    if (rest.size() >= sizeof head) {
+        std::memcpy(&head, rest.data(), sizeof head);
+        return std::endian::native == std::endian::little ? __builtin_bswap64(head) : head;
+    }
+    int shift = 64;
+    for (const char each : rest) {
+        head |= std::uint64_t{static_cast<unsigned char>(each)} << (shift -= 8);
     }
     return head;
 }

@@ -65,8 +65,9 @@ void add_options(CLI::App& app, given_options& given, command& made) {
         ->transform(CLI::AsSizeValue(false));
     app.add_option(
            "-b,--rate", given.rate,
-           "Messages per second that are due over all connections, or for stream bits per second; may end in "
-           "K, M or G. By default, each connection sends its next message after the last one is done")
+           "Total rate of all connections in messages per second (for the workload stream: bits per second); "
+           "may end in K, M or G. By default, each connection sends its next message after the last one is "
+           "done")
         ->transform(CLI::AsNumberWithUnit(thousands, CLI::AsNumberWithUnit::CASE_INSENSITIVE));
     app.add_option("-n,--objects", made.wanted.objects,
                    "Number of objects (join, converge, repair), or of different keys (resp)")

@@ -22,8 +22,8 @@ constexpr std::size_t bytes_a_turn = 64UL * 1024;
 constexpr std::uint64_t bytes_per_second = 5'000'000;
 /// Time until a repair is verified by another comparison.
 constexpr net::nanoseconds until_verification = std::chrono::seconds(1);
-/// One in so many regular rounds is thorough: one per hour with the default interval.
-constexpr std::uint64_t rounds_per_thorough_round = 120;
+/// The first round in each period of this many intervals is thorough: one per hour with the default interval.
+constexpr std::uint64_t intervals_per_period = 120;
 /// Rounds of a peer whose clock is further ahead are ignored.
 constexpr std::uint64_t clock_ahead_max_us = 60'000'000;
 
@@ -55,6 +55,7 @@ void anti_entropy::link_up(net::monotonic_time now, link_id link, const link_pee
     has_news_ = true;
     if (regular_due_ == net::no_deadline && options_.interval > net::nanoseconds(0)) {
         regular_due_ = next_interval(now);
+        thorough_period_ = period_of(objects_.wall_time());
     }
 }
 
@@ -67,7 +68,7 @@ void anti_entropy::link_down(net::monotonic_time /*now*/, link_id link) noexcept
     }
 }
 
-void anti_entropy::receive(net::monotonic_time /*now*/, link_id link, const codec::received_frame& frame) {
+void anti_entropy::receive(net::monotonic_time now, link_id link, const codec::received_frame& frame) {
     has_news_ = true;
     if (const auto visitor = visitors_.find(link); visitor != visitors_.end()) {
         return visitor->second.receive(frame);
@@ -91,6 +92,9 @@ void anti_entropy::receive(net::monotonic_time /*now*/, link_id link, const code
         begin_round(digest.round, plan);
     } else if (is_hashing_) {
         plan_.include({plan.partner});
+    } else if (plan_.partner && plan_.partner != found->second.peer().node) {
+        // A round with another peer has replaced the one that this peer waits for.
+        schedule_round(now, {.is_thorough = digest.is_thorough});
     } else if (digest_) {
         found->second.compare(*digest_);
     }
@@ -101,6 +105,10 @@ void anti_entropy::receive(net::monotonic_time /*now*/, link_id link, const code
 std::uint64_t anti_entropy::interval_us() const noexcept {
     const auto us = std::chrono::duration_cast<std::chrono::microseconds>(options_.interval).count();
     return static_cast<std::uint64_t>(std::max<std::int64_t>(us, 1));
+}
+
+std::uint64_t anti_entropy::period_of(std::uint64_t round) const noexcept {
+    return round / interval_us() / intervals_per_period;
 }
 
 net::monotonic_time anti_entropy::next_interval(net::monotonic_time now) const {
@@ -143,12 +151,12 @@ void anti_entropy::begin_due_rounds(net::monotonic_time now) {
     if (regular_due_ <= now) {
         regular_due_ = next_interval(now);
         // All nodes begin this round at about the same time, with the same number.
-        const std::uint64_t number = objects_.wall_time() / interval_us();
-        begin_round(number * interval_us(), {.is_thorough = number % rounds_per_thorough_round == 0});
+        const std::uint64_t round = objects_.wall_time() / interval_us() * interval_us();
+        begin_round(round, {.is_thorough = period_of(round) != thorough_period_});
     }
     if (extra_due_ <= now) {
         extra_due_ = net::no_deadline;
-        begin_round(objects_.wall_time(), extra_plan_);
+        begin_round(std::max(objects_.wall_time(), round_ + 1), extra_plan_);
     }
     wake_at(std::min(regular_due_, extra_due_));
 }
@@ -158,6 +166,9 @@ void anti_entropy::begin_round(std::uint64_t round, const round_plan& plan) {
         // This round replaces an unfinished one.
         plan_.include(plan);
         plan_ = is_hashing_ ? plan_ : plan;
+        if (plan_.is_thorough && !plan_.partner) {
+            thorough_period_ = period_of(round);
+        }
         round_ = round;
         round_changes_ = objects_.changes();
         round_work_ = index_.work();
@@ -178,7 +189,8 @@ bool anti_entropy::hash(net::monotonic_time now, protocol_output& out) {
             const std::chrono::milliseconds rest((index_.work() - round_work_) * 1000 / bytes_per_second);
             regular_due_ = std::max(regular_due_, next_interval(net::later(now, rest)));
         }
-        if (!plan_.partner) {
+        // A vote needs the results of all links from the same round, which is the previous one.
+        if (!plan_.partner && digest_ && !digest_->is_pairwise) {
             replace_damaged_copies(out);
         }
         const state_index::totals all = index_.summary();

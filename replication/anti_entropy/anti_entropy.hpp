@@ -83,6 +83,8 @@ private:
     /// Number of objects that were changed by repairs.
     [[nodiscard]] std::uint64_t repaired() const noexcept;
     [[nodiscard]] std::uint64_t interval_us() const noexcept;
+    /// Returns the number of the period that contains a round. Each period has one thorough round.
+    [[nodiscard]] std::uint64_t period_of(std::uint64_t round) const noexcept;
     /// Returns the first regular round after `now`.
     [[nodiscard]] net::monotonic_time next_interval(net::monotonic_time now) const;
     void begin_due_rounds(net::monotonic_time now);
@@ -116,6 +118,8 @@ private:
     /// The value of state_index::work() when this round began.
     std::uint64_t round_work_ = 0;
     round_plan plan_;
+    /// The last period with a thorough round in which all peers took part.
+    std::uint64_t thorough_period_ = 0;
     bool is_hashing_ = false;
     /// This node's digest in the last completed round.
     std::optional<codec::state_digest> digest_;

@@ -80,17 +80,19 @@ void own_batches::add(net::monotonic_time now, closing& run, std::size_t place) 
     const std::string_view key = object.key();
     delta_.clear();
     const std::uint64_t type = with_.objects.write_pending(object, delta_);
-    if (!is_accepted(key.size(), delta_.size(), with_.options.filled(with_.lowest))) {
+    if (!is_accepted(key.size(), delta_.size(), writer_.bounds())) {
         // Another node would refuse the change. It is not sent, so that it does not block other changes.
         with_.out.log(net::log_level::error, "too large",
                       "a change is not sent: " + describe_too_large(object, delta_.size(), with_.lowest));
         run.too_large.push_back(place);
         return;
     }
-    if (!writer_.fits(key.size(), delta_.size()) && !writer_.empty()) {
+    bool fits = writer_.fits(key.size(), delta_.size());
+    if (!fits && !writer_.empty()) {
         end_batch(now, run, place);
+        fits = writer_.fits(key.size(), delta_.size());
     }
-    if (writer_.fits(key.size(), delta_.size())) {
+    if (fits) {
         writer_.add(type, key_bytes_of(key), delta_.bytes());
     } else {
         add_large(now, run, type, place);

@@ -228,6 +228,15 @@ namespace {
     found.is_marked = co_await exists(damage_mark(directory));
     const std::uint64_t from = found.snapshot ? found.snapshot->next_record : 1;
     found.journal = co_await read_journal(directory, from, std::move(visit));
+    if (!found.journal.damaged.empty()) {
+        // A running node may have written a record after its place was read, and then declared it durable in a later one.
+        const std::function<void(const record&)> ignore = [](const record&) {
+        };
+        journal_content again = co_await read_journal(directory, from, ignore);
+        if (again.damaged.empty()) {
+            found.journal = std::move(again);
+        }
+    }
     if (found.snapshot) {
         const snapshot_frames frames =
             co_await read_frames(snapshot_path(directory, found.snapshot->id), *found.snapshot, false);

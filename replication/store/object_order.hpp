@@ -16,14 +16,6 @@ struct object_order {
     std::uint64_t bytes;
     stored_object* object;
 
-    [[nodiscard]] static std::uint64_t bytes_of(std::string_view key, std::size_t from) noexcept {
-        std::uint64_t taken = 0;
-        for (std::size_t at = 0; at < sizeof taken; ++at) {
-            taken = taken << 8 | (from + at < key.size() ? static_cast<unsigned char>(key[from + at]) : 0U);
-        }
-        return taken;
-    }
-
     friend bool operator<(const object_order& a, const object_order& b) noexcept {
         if (a.type != b.type) {
             return a.type < b.type;

@@ -3,6 +3,7 @@
 #include <phoenix/config.hpp>
 #include <phoenix/crdt/core/key_hash.hpp>
 #include <phoenix/crdt/core/prefetch.hpp>
+#include <phoenix/crdt/core/sorted_keys.hpp>
 #include <phoenix/replication/core/error.hpp>
 
 #include <algorithm>
@@ -355,7 +356,8 @@ std::span<stored_object* const> object_store::sorted_pending() {
     }
     order_.clear();
     for (stored_object* const each : pending_) {
-        order_.push_back({versions_.id_of(each->type()), object_order::bytes_of(each->key(), common), each});
+        order_.push_back(
+            {versions_.id_of(each->type()), crdt::detail::rank_bytes(each->key(), common), each});
     }
     std::ranges::sort(order_, std::less<>());
     std::ranges::transform(order_, pending_.begin(), &object_order::object);

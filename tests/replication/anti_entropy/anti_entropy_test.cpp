@@ -14,6 +14,7 @@
 #include <cstddef>
 #include <cstdint>
 #include <set>
+#include <span>
 #include <string>
 #include <string_view>
 #include <vector>
@@ -167,6 +168,42 @@ BOOST_AUTO_TEST_CASE(a_comparison_with_one_peer_does_not_involve_the_others) {
     here.pass(500ms);
     BOOST_TEST(repair_lab::contains(here[2], "basket", "tea"));
     BOOST_TEST(here.converges(5s));
+}
+
+BOOST_AUTO_TEST_CASE(a_comparison_with_one_peer_does_not_cancel_that_with_another) {
+    repair_lab here(3, {.interval = 0s});
+    here.pass(3s);
+    BOOST_TEST(here[0]->repair_now(2));
+    here.pass(10us);
+    BOOST_TEST(here[0]->repair_now(3));
+    here.pass(3s);
+    BOOST_TEST(repair_lab::agrees(here[0]));
+}
+
+BOOST_AUTO_TEST_CASE(a_peer_that_took_no_part_in_a_comparison_gives_no_vote) {
+    repair_lab here(3, {.interval = 20s, .scrub_interval = 0s});
+    for (int i = 0; i < 10'000; ++i) {
+        repair_lab::add(here[0], "large", "element " + std::to_string(i));
+    }
+    here.pass(61s - std::chrono::microseconds(here[0]->cluster_time() % 20'000'000));
+    repair_lab::add(here[0], "large", "tea");
+    here.pass(1s);
+    // A bit flips before the element is hashed. The next round leaves out the set, since it has changed recently.
+    const text_set& set = here[0]->objects().read<text_set>("large");
+    std::vector<std::byte> bytes = crdt::encode(set);
+    const auto tea = std::ranges::search(bytes, std::as_bytes(std::span(std::string_view("tea"))));
+    tea.back() = std::byte{'e'};
+    const_cast<text_set&>(set) = crdt::decode<text_set>(bytes);
+    here.pass(20s);
+    for (int round = 0; round < 2; ++round) {
+        BOOST_TEST(here[0]->repair_now(2));
+        here.pass(2s);
+    }
+    for (int second = 0; second < 120; ++second) {
+        here.pass(1s);
+        BOOST_TEST_REQUIRE(repair_lab::contains(here[1], "large", "tea"));
+    }
+    BOOST_TEST(repair_lab::contains(here[0], "large", "tea"));
 }
 
 BOOST_AUTO_TEST_CASE(rounds_are_skipped_after_a_slow_one) {
