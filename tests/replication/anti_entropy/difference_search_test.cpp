@@ -119,22 +119,24 @@ BOOST_AUTO_TEST_CASE(the_second_question_omits_the_sketch_that_follows_from_the_
     BOOST_TEST(answer(second) == 30U);
 }
 
-BOOST_AUTO_TEST_CASE(objects_that_become_equal_after_the_first_question_are_not_reported) {
-    for (const bool do_ours_change : {false, true}) {
+BOOST_AUTO_TEST_CASE(an_object_that_becomes_equal_after_the_first_question_is_not_reported) {
+    const auto write = [](side& to, std::size_t key) {
+        to.write(key, "honey");
+        BOOST_TEST_REQUIRE(to.index.update());
+    };
+    for (const bool are_ours_behind : {false, true}) {
         two_sides both(0);
-        side& behind = do_ours_change ? both.ours : both.theirs;
-        side& ahead = do_ours_change ? both.theirs : both.ours;
-        const auto write = [](side& to, std::size_t first, std::size_t end) {
-            for (std::size_t key = first; key < end; ++key) {
-                to.write(key, "honey");
-            }
-            BOOST_TEST_REQUIRE(to.index.update());
-        };
-        write(ahead, 5000, 5060);
-        difference_search search(both.ours.index);
-        const search_result found =
-            run(search, both.ours, both.theirs, {}, [&] { write(behind, 5000, 5012); });
-        BOOST_TEST(found.keys.size() == 48U);
+        side& behind = are_ours_behind ? both.ours : both.theirs;
+        side& ahead = are_ours_behind ? both.theirs : both.ours;
+        constexpr std::size_t differing = 40;
+        for (std::size_t key = 0; key < differing; ++key) {
+            write(ahead, key);
+        }
+        for (std::size_t key = 0; key < 12; ++key) {
+            difference_search search(both.ours.index);
+            const search_result found = run(search, both.ours, both.theirs, {}, [&] { write(behind, key); });
+            BOOST_TEST(found.keys.size() == differing - key - 1);
+        }
     }
 }
 

@@ -89,6 +89,7 @@ BOOST_AUTO_TEST_CASE(a_change_too_large_for_a_member_is_held_back_while_others_a
     BOOST_TEST(node.out.records[0].text.find("\"large\"") != std::string::npos);
     // With the larger limit, the next change of the object is sent, and the earlier change with it.
     node.lowest.object_bytes_max = node.options.frames.object_bytes_max;
+    own.update_limits();
     node.add("large", "x");
     BOOST_TEST(own.close(node.now) == 2U);
     BOOST_TEST(node.joined.log.find(node.objects.self(), 2)->bytes > 5000U);

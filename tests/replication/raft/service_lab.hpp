@@ -8,6 +8,7 @@
 
 #include <phoenix/net/sim/world.hpp>
 #include <phoenix/replication/node.hpp>
+#include <phoenix/replication/raft/core/consensus.hpp>
 #include <phoenix/replication/raft/group/lease_table.hpp>
 #include <phoenix/replication/raft/group/raft_service.hpp>
 #include <phoenix/replication/raft/group/snapshot_map.hpp>

@@ -1,7 +1,6 @@
 // How the members of a Raft group get snapshots, on whole nodes with simulated networks and disks.
 #include <phoenix/net/sim/random.hpp>
 #include <phoenix/replication/core/error.hpp>
-#include <phoenix/replication/raft/core/consensus.hpp>
 
 #include "../from_environment.hpp"
 #include "service_lab.hpp"
