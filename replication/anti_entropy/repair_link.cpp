@@ -78,7 +78,7 @@ void repair_link::compare(const codec::state_digest& ours) {
 }
 
 name_range repair_link::next_part() {
-    const std::uint64_t unsettled = with_.objects.changes() - with_.others.last_change_at(peer());
+    const std::uint64_t unsettled = with_.objects.changes() - last_settled();
     const auto needed = static_cast<unsigned>(std::bit_width(unsettled / unsettled_max));
     const unsigned bits = std::min(needed, part_bits_max);
     return {bits, parts_++ & ((std::uint64_t{1} << bits) - 1)};
@@ -129,14 +129,19 @@ repair_link::differences repair_link::contradictions() const {
     return found;
 }
 
+std::uint64_t repair_link::last_settled() const noexcept {
+    return PHOENIX_PLANTED(change_on_its_way_repaired) ? with_.objects.changes()
+                                                       : with_.others.last_change_at(peer());
+}
+
 bool repair_link::is_settled(field_element name) const {
     const std::optional<std::size_t> place = with_.index.find(name);
-    if (!place || PHOENIX_PLANTED(change_on_its_way_repaired)) {
+    if (!place) {
         // This node lacks the object, so only the peer can tell whether a change of it is still on its way.
         return true;
     }
     const std::uint64_t changed = with_.index.changed(*place);
-    return changed <= with_.others.last_change_at(peer()) && with_.objects.at(*place).changed() == changed;
+    return changed <= last_settled() && with_.objects.at(*place).changed() == changed;
 }
 
 void repair_link::record(const difference& found) {
@@ -174,7 +179,7 @@ net::monotonic_time repair_link::serve(net::monotonic_time now, protocol_output&
     }
     if (next_request_ > now) {
         due = std::min(due, next_request_);
-    } else if (const auto request = fetcher_.ask(bounds_, with_.others.last_change_at(peer()))) {
+    } else if (const auto request = fetcher_.ask(bounds_, last_settled())) {
         out.send(id_, codec::encode(*request, bounds_));
     }
     return answers_.is_busy() ? now : due;
@@ -240,7 +245,7 @@ void repair_link::handle(net::monotonic_time now, const codec::frame& frame, pro
         break;
     case codec::frame_kind::object_request:
         out.send(id_, server_.answer(codec::decode<codec::object_request>(payload, with_.frames), bounds_,
-                                     with_.others.last_change_at(peer())));
+                                     last_settled()));
         break;
     case codec::frame_kind::object_copies:
         take_copies(now, frame, out);

@@ -107,6 +107,8 @@ private:
     /// Returns the objects to compare in this round: all of them, unless many changes are on their way.
     [[nodiscard]] name_range next_part();
     void end_comparison(const name_range& part);
+    /// Returns the number of the last change (object_store::changes) up to which the peer has all changes.
+    [[nodiscard]] std::uint64_t last_settled() const noexcept;
     /// False if changes of the object are still on their way between this node and the peer.
     [[nodiscard]] bool is_settled(field_element name) const;
     void finish_answer(protocol_output& out);
