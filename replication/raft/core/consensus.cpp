@@ -148,10 +148,10 @@ void consensus::append_missing(const append_request& request) {
     log_index index = request.previous;
     for (const entry& each : request.entries) {
         index = index.next();
-        if (index <= log_.committed() || log_.term_at(index) == each.term) {
-            continue;
-        }
         if (index <= log_.last()) {
+            if (index <= log_.committed() || log_.term_at(index) == each.term) {
+                continue;
+            }
             log_.truncate(index);
         }
         log_.append(each);

@@ -14,6 +14,8 @@
 #include <phoenix/replication/raft/core/entry.hpp>
 #include <phoenix/replication/raft/core/ids.hpp>
 
+#include <boost/container/deque.hpp>
+
 #include <cstddef>
 #include <cstdint>
 #include <deque>
@@ -158,7 +160,9 @@ private:
 
     log_index base_;
     term base_term_;
-    std::deque<entry> entries_;
+    /// A std::deque would allocate a block for every nine entries.
+    boost::container::deque<entry, void, boost::container::deque_options_t<boost::container::block_size<64>>>
+        entries_;
     snapshot_point snapshot_;
     /// The configuration of the snapshot, followed by those of later entries in ascending order.
     std::vector<placed_configuration> configurations_;

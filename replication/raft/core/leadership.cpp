@@ -270,8 +270,11 @@ bool leadership::send_entries(replica_progress& to, std::uint64_t round, net::mo
         log_index last = to.next().previous();
         while (last < log_.last() && (bytes == 0 || bytes < bytes_wanted)) {
             last = last.next();
-            request.entries.push_back(log_.at(last));
-            bytes += request.entries.back().cost();
+            bytes += log_.at(last).cost();
+        }
+        request.entries.reserve(last.value - request.previous.value);
+        for (log_index at = to.next(); at <= last; at = at.next()) {
+            request.entries.push_back(log_.at(at));
         }
         to.told_commit = std::max(to.told_commit, std::min(log_.committed(), last));
         to.sent(last, bytes);
