@@ -155,7 +155,7 @@ frame encode(const state_digest& message, const limits& bounds) {
     const auto has = message.has.empty() ? 0 : out.rows<wire::JoinedBatches>(std::span(message.has));
     return out.finish(wire::CreateStateDigest(out.flat(), message.round, message.scope, message.objects,
                                               message.states, message.products, has, message.is_thorough,
-                                              message.is_pairwise));
+                                              message.is_pairwise, message.checks_memory));
 }
 
 template <>
@@ -168,7 +168,8 @@ state_digest decode<state_digest>(std::span<const std::byte> payload, const limi
                          .products = flat.products(),
                          .has = copy_of(rows<vector_entry>("state_digest.has", flat.has())),
                          .is_thorough = flat.is_thorough(),
-                         .is_pairwise = flat.is_pairwise()};
+                         .is_pairwise = flat.is_pairwise(),
+                         .checks_memory = flat.checks_memory()};
     check_digest(message, bounds);
     return message;
 }

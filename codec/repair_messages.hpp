@@ -45,6 +45,8 @@ struct state_digest {
     bool is_thorough = false;
     /// True if only the sender and the receiver take part in the round.
     bool is_pairwise = false;
+    /// True if each node checks the memory of all its objects before it sends its digest.
+    bool checks_memory = false;
 
     friend bool operator==(const state_digest&, const state_digest&) = default;
 };

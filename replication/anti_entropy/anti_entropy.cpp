@@ -87,14 +87,14 @@ void anti_entropy::receive(net::monotonic_time now, link_id link, const codec::r
     }
     found->second.set_digest(digest);
     const round_plan plan{digest.is_pairwise ? std::optional(found->second.peer().node) : std::nullopt,
-                          digest.is_thorough};
+                          digest.is_thorough, digest.checks_memory};
     if (digest.round > round_) {
         begin_round(digest.round, plan);
     } else if (is_hashing_) {
         plan_.include({plan.partner});
     } else if (plan_.partner && plan_.partner != found->second.peer().node) {
         // A round with another peer has replaced the one that this peer waits for.
-        schedule_round(now, {.is_thorough = digest.is_thorough});
+        schedule_round(now, {.is_thorough = plan.is_thorough, .checks_memory = plan.checks_memory});
     } else if (digest_) {
         found->second.compare(*digest_);
     }
@@ -116,17 +116,22 @@ net::monotonic_time anti_entropy::next_interval(net::monotonic_time now) const {
 }
 
 void anti_entropy::repair_now() {
-    schedule_round({}, {.is_thorough = true});
-    request_tick();
+    request_round(std::nullopt);
 }
 
 bool anti_entropy::repair_now(std::uint64_t peer) {
     if (std::ranges::none_of(links_, [&](const auto& each) { return each.second.peer().node == peer; })) {
         return false;
     }
-    schedule_round({}, {.partner = peer, .is_thorough = true});
-    request_tick();
+    request_round(peer);
     return true;
+}
+
+void anti_entropy::request_round(std::optional<std::uint64_t> partner) {
+    schedule_round({}, {.partner = partner, .is_thorough = true, .checks_memory = true});
+    // Contradictory copies are exchanged in this round, recognized in the next one, and voted on in the third.
+    follow_ups_ = 2;
+    request_tick();
 }
 
 void anti_entropy::schedule_round(net::monotonic_time due, const round_plan& plan) {
@@ -166,6 +171,7 @@ void anti_entropy::begin_round(std::uint64_t round, const round_plan& plan) {
         // This round replaces an unfinished one.
         plan_.include(plan);
         plan_ = is_hashing_ ? plan_ : plan;
+        checked_ = is_hashing_ ? checked_ : 0;
         if (plan_.is_thorough && !plan_.partner) {
             thorough_period_ = period_of(round);
         }
@@ -183,7 +189,7 @@ bool anti_entropy::hash(net::monotonic_time now, protocol_output& out) {
             return false;
         }
     }
-    if (is_hashing_ && index_.update(bytes_a_turn, round_changes_)) {
+    if (is_hashing_ && index_.update(bytes_a_turn, round_changes_) && check_memory()) {
         is_hashing_ = false;
         if (regular_due_ != net::no_deadline) {
             const std::chrono::milliseconds rest((index_.work() - round_work_) * 1000 / bytes_per_second);
@@ -197,6 +203,7 @@ bool anti_entropy::hash(net::monotonic_time now, protocol_output& out) {
         digest_ = {round_, all.scope, all.objects, all.states.value(), all.products.value()};
         digest_->is_thorough = plan_.is_thorough;
         digest_->is_pairwise = plan_.partner.has_value();
+        digest_->checks_memory = plan_.checks_memory;
         for (auto& [id, link] : links_) {
             if (!plan_.partner || plan_.partner == link.peer().node) {
                 link.begin_round(*digest_, out);
@@ -206,7 +213,35 @@ bool anti_entropy::hash(net::monotonic_time now, protocol_output& out) {
     return !is_hashing_;
 }
 
-net::monotonic_time anti_entropy::scrub(net::monotonic_time now, protocol_output& out) {
+bool anti_entropy::is_corrupt(std::size_t place) {
+    if (!index_.is_known(place)) {
+        return false;
+    }
+    const bool had_content = index_.state(place) != field_element();
+    if (!index_.is_corrupt(place)) {
+        return false;
+    }
+    if (had_content) {
+        corrupt_.push_back(place);
+        has_news_ = true;
+        request_tick();
+    }
+    return true;
+}
+
+bool anti_entropy::check_memory() {
+    constexpr std::size_t bytes_an_object = 256;
+    for (std::size_t bytes = 0; plan_.checks_memory && index_.is_known(checked_); ++checked_) {
+        if (bytes >= bytes_a_turn) {
+            return false;
+        }
+        bytes += bytes_an_object + index_.bytes(checked_);
+        static_cast<void>(is_corrupt(checked_));
+    }
+    return true;
+}
+
+net::monotonic_time anti_entropy::scrub(net::monotonic_time now) {
     const std::uint64_t objects = digest_ ? digest_->objects : 0;
     if (objects == 0 || options_.scrub_interval == net::nanoseconds(0)) {
         return net::no_deadline;
@@ -221,11 +256,8 @@ net::monotonic_time anti_entropy::scrub(net::monotonic_time now, protocol_output
     }
     if (scrubbed_ >= objects_.places() || !index_.is_known(scrubbed_)) {
         scrubbed_ = 0;
-    } else if (const std::size_t place = scrubbed_++; index_.is_corrupt(place)) {
-        out.log(net::log_level::error, "corrupt object",
-                "the memory of an object has changed by itself: '" + std::string(objects_.at(place).key()) +
-                    "'. It is replaced by the copy of a peer. Check the memory of this machine");
-        schedule_round(now, {});
+    } else {
+        static_cast<void>(is_corrupt(scrubbed_++));
     }
     scrub_due_ = net::later(now, options_.scrub_interval / static_cast<std::int64_t>(objects));
     return scrub_due_;
@@ -278,24 +310,43 @@ void anti_entropy::tick(net::monotonic_time now, protocol_output& out) {
     }
     has_news_ = false;
     next_tick_ = net::no_deadline;
-    wake_at(scrub(now, out));
+    wake_at(scrub(now));
+    for (const std::size_t place : std::exchange(corrupt_, {})) {
+        out.log(net::log_level::error, "corrupt object",
+                "the memory of an object has changed by itself: '" + std::string(objects_.at(place).key()) +
+                    "'. It is replaced by the copy of a peer. Check the memory of this machine");
+        if (!is_hashing_) {
+            schedule_round(now, {});
+        }
+    }
     begin_due_rounds(now);
     if (!hash(now, out)) {
         wake_at(now);
         return;
     }
     serve_links(now, out);
-    const bool is_busy = std::ranges::any_of(links_, [](const auto& each) { return each.second.is_busy(); });
-    if (!is_busy && repaired() > verified_) {
+    follow_up(now, out);
+}
+
+void anti_entropy::follow_up(net::monotonic_time now, protocol_output& out) {
+    if (links_.empty() ||
+        std::ranges::any_of(links_, [](const auto& each) { return each.second.is_busy(); })) {
+        return;
+    }
+    const bool differs = std::ranges::any_of(
+        links_, [](const auto& each) { return each.second.status().state == agreement::different; });
+    if (repaired() > verified_) {
         out.log(net::log_level::info, "repaired",
                 "repaired " + std::to_string(repaired() - verified_) +
                     " objects that differed from those of peers");
         verified_ = repaired();
-        schedule_round(net::later(now, until_verification), {.is_thorough = plan_.is_thorough});
-        if (!links_.empty()) {
-            wake_at(extra_due_);
-        }
+    } else if (differs && follow_ups_ > 0 && extra_due_ == net::no_deadline) {
+        --follow_ups_;
+    } else {
+        return;
     }
+    schedule_round(net::later(now, until_verification), {.is_thorough = plan_.is_thorough});
+    wake_at(extra_due_);
 }
 
 void anti_entropy::serve_links(net::monotonic_time now, protocol_output& out) {

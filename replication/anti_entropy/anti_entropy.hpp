@@ -34,6 +34,7 @@
 #include <optional>
 #include <span>
 #include <string>
+#include <vector>
 
 namespace phoenix::replication {
 
@@ -55,12 +56,16 @@ public:
     [[nodiscard]] bool serves_visitors() const noexcept override { return true; }
 
     /// Starts a comparison with all peers as soon as this node is open, without waiting for the next interval.
-    /// The comparison includes large objects that have changed recently.
+    /// Each node first checks the memory of all its objects, and includes large objects that have changed recently.
     void repair_now();
 
     /// Like repair_now(), but with a single peer. Returns false, without any effect, if this node has no link to the
     /// peer, or if the peer does not support repairs.
     bool repair_now(std::uint64_t peer);
+
+    /// Checks the memory of the object at this place of the store. If it is damaged, logs an error, schedules a repair,
+    /// and returns true. Objects that have changed since the last round cannot be checked.
+    [[nodiscard]] bool is_corrupt(std::size_t place);
 
     [[nodiscard]] convergence_status status() const;
 
@@ -70,11 +75,13 @@ private:
         std::optional<std::uint64_t> partner = {};
         /// True if large objects are hashed even if they have changed recently.
         bool is_thorough = false;
+        bool checks_memory = false;
 
         /// Widens this plan, so that it includes another one.
         void include(const round_plan& other) noexcept {
             partner = partner == other.partner ? partner : std::nullopt;
             is_thorough = is_thorough || other.is_thorough;
+            checks_memory = checks_memory || other.checks_memory;
         }
     };
 
@@ -88,15 +95,20 @@ private:
     /// Returns the first regular round after `now`.
     [[nodiscard]] net::monotonic_time next_interval(net::monotonic_time now) const;
     void begin_due_rounds(net::monotonic_time now);
+    void request_round(std::optional<std::uint64_t> partner);
     /// Schedules a round in addition to the regular ones.
     void schedule_round(net::monotonic_time due, const round_plan& plan);
     void begin_round(std::uint64_t round, const round_plan& plan);
     /// Hashes changed objects. Returns true if the index is up to date.
     bool hash(net::monotonic_time now, protocol_output& out);
+    /// Checks the memory of the next objects, if the round requires it. Returns true when all were checked.
+    bool check_memory();
+    /// Schedules further rounds after repairs, and while a requested round leaves differences.
+    void follow_up(net::monotonic_time now, protocol_output& out);
     /// Answers the requests of peers, and sends those of this node.
     void serve_links(net::monotonic_time now, protocol_output& out);
     /// Checks the memory of some objects. Returns when to continue.
-    net::monotonic_time scrub(net::monotonic_time now, protocol_output& out);
+    net::monotonic_time scrub(net::monotonic_time now);
     /// Finds out which of the contradictory copies are damaged, and has them replaced.
     void replace_damaged_copies(protocol_output& out);
     [[nodiscard]] std::string describe(field_element name) const;
@@ -121,6 +133,12 @@ private:
     /// The last period with a thorough round in which all peers took part.
     std::uint64_t thorough_period_ = 0;
     bool is_hashing_ = false;
+    /// The place of the next object for check_memory().
+    std::size_t checked_ = 0;
+    /// Number of rounds that may still follow the last requested one.
+    int follow_ups_ = 0;
+    /// The places of corrupt objects that the next tick() reports.
+    std::vector<std::size_t> corrupt_;
     /// This node's digest in the last completed round.
     std::optional<codec::state_digest> digest_;
     net::monotonic_time regular_due_ = net::no_deadline;

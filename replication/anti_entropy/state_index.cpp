@@ -160,6 +160,9 @@ void state_index::hash_object(std::size_t place, budget& left) {
     row& known = rows_[place];
     if (known.name == field_element()) {
         known.name = find_name(object);
+        if (objects_.find_object(object.type(), object.key()) != &object) {
+            abandon(place);
+        }
     }
     const auto [state, bytes] = hash_content(object, known.name);
     constexpr std::size_t bytes_an_object = 256;
@@ -186,6 +189,9 @@ void state_index::set_state(std::size_t place, field_element state) noexcept {
 bool state_index::is_corrupt(std::size_t place) {
     const stored_object& object = objects_.at(place);
     row& known = rows_[place];
+    if (!known.is_corrupt && known.name != field_element() && find_name(object) != known.name) {
+        abandon(place);
+    }
     const bool is_changed =
         !known.is_corrupt && object.changed() == known.changed && hash(object) != known.state;
     // If the scope has changed, the index covers other types, so a different hash does not mean damage.
@@ -194,6 +200,13 @@ bool state_index::is_corrupt(std::size_t place) {
         set_state(place, {});
     }
     return known.is_corrupt;
+}
+
+void state_index::abandon(std::size_t place) noexcept {
+    set_state(place, {});
+    rows_[place].is_corrupt = true;
+    // Any other name will do: names are hashes, so no other object is likely to have it.
+    rows_[place].name = rows_[place].name * rows_[place].name;
 }
 
 void state_index::add_state(field_element name, field_element state) noexcept {

@@ -111,7 +111,8 @@ public:
     [[nodiscard]] field_element hash(const stored_object& object);
 
     /// Checks the memory of an object. Returns true if the hash of its content has changed, although the object was not
-    /// written. A corrupt object counts as one without content until set_replaced().
+    /// written. A corrupt object counts as one without content until set_replaced(). If the key has changed, the
+    /// object stays corrupt and find() no longer returns it, so a repair creates a new object with the original key.
     [[nodiscard]] bool is_corrupt(std::size_t place);
 
     /// Records that a corrupt object was replaced by a correct copy.
@@ -154,6 +155,8 @@ private:
     /// Hashes the large objects that have stopped changing. Returns false if the budget is spent.
     bool hash_deferred(budget& left);
     [[nodiscard]] bool is_busy(std::size_t place) const noexcept;
+    /// Excludes an object whose key is damaged from all comparisons, for good.
+    void abandon(std::size_t place) noexcept;
     void hash_object(std::size_t place, budget& left);
     [[nodiscard]] hashed_content hash_content(const stored_object& object, field_element name);
     [[nodiscard]] field_element find_name(const stored_object& object);

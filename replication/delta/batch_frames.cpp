@@ -1,5 +1,6 @@
 #include <phoenix/replication/delta/batch_frames.hpp>
 
+#include <phoenix/codec/frame_reader.hpp>
 #include <phoenix/codec/messages.hpp>
 #include <phoenix/replication/core/identity.hpp>
 #include <phoenix/replication/delta/part_assembly.hpp>
@@ -7,9 +8,27 @@
 #include <algorithm>
 #include <array>
 #include <string_view>
+#include <system_error>
 #include <utility>
 
 namespace phoenix::replication {
+
+bool are_intact(std::span<const codec::frame> frames, std::size_t bytes, const codec::limits& limits) {
+    // The lengths are checked first, since a damaged one would make the reader leave the frame's memory.
+    std::size_t found = 0;
+    for (const codec::frame& each : frames) {
+        found += each.bytes().size();
+    }
+    codec::frame_reader reader(limits);
+    try {
+        return found == bytes && std::ranges::all_of(frames, [&](const codec::frame& each) {
+                   std::span<const std::byte> rest = each.bytes();
+                   return reader.next(rest).has_value();
+               });
+    } catch (const std::system_error&) {
+        return false;
+    }
+}
 
 codec::entries_view::iterator prefetch(const object_store& objects, codec::entries_view::iterator next,
                                        const codec::entries_view::iterator& end) {

@@ -22,6 +22,10 @@ namespace phoenix::replication {
 /// group, `last` is the number of its last batch. Throws std::system_error if the frame is invalid.
 [[nodiscard]] codec::batch_head head_of(const codec::frame& first, const codec::limits& limits);
 
+/// Returns true if the frames have `bytes` bytes in total, and their checksums are correct.
+[[nodiscard]] bool are_intact(std::span<const codec::frame> frames, std::size_t bytes,
+                              const codec::limits& limits);
+
 /// Prefetches the objects of the next entries. Returns an iterator to the first entry that was not prefetched.
 [[nodiscard]] codec::entries_view::iterator prefetch(const object_store& objects,
                                                      codec::entries_view::iterator next,

@@ -3,8 +3,10 @@
 #include <phoenix/codec/messages.hpp>
 #include <phoenix/config.hpp>
 #include <phoenix/replication/core/error.hpp>
+#include <phoenix/replication/delta/batch_frames.hpp>
 
 #include <algorithm>
+#include <chrono>
 #include <string>
 
 namespace phoenix::replication {
@@ -73,7 +75,7 @@ bool batch_sender::send_batches_of(net::monotonic_time now, const crdt::replica_
         if (!window_.empty() && window_.bytes() + batch->bytes > window_bytes_max_) {
             return false;
         }
-        if (!is_accepted(*batch)) {
+        if (is_damaged(now, *batch) || !is_accepted(*batch)) {
             is_peer_behind_ = true;
             return true;
         }
@@ -107,6 +109,18 @@ net::monotonic_time batch_sender::earliest(const crdt::replica_id& origin, const
     const bool comes_anyway =
         peer != nullptr && (peer->is_neighbour(origin.node) || peer->is_neighbour(batch.from_node));
     return comes_anyway ? net::later(batch.arrived, with_.options.forward_delay) : batch.arrived;
+}
+
+bool batch_sender::is_damaged(net::monotonic_time now, const logged_batch& batch) const {
+    // New batches are not checked, to save time. If a peer refuses one, it is old by the time of a later attempt.
+    constexpr net::nanoseconds unchecked_max = std::chrono::seconds(1);
+    if (now - batch.arrived <= unchecked_max || are_intact(batch.frames, batch.bytes, with_.options.frames)) {
+        return false;
+    }
+    with_.out.log(net::log_level::error, "damaged batch",
+                  "the memory of a batch has changed by itself, so node " + std::to_string(to_.peer.node) +
+                      " gets a state transfer instead. Check the memory of this machine");
+    return true;
 }
 
 bool batch_sender::is_accepted(const logged_batch& batch) const {

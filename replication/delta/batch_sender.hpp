@@ -64,6 +64,8 @@ private:
     void send(net::monotonic_time now, const crdt::replica_id& origin, const logged_batch& batch);
     [[nodiscard]] net::monotonic_time earliest(const crdt::replica_id& origin,
                                                const logged_batch& batch) const;
+    /// True if the frames no longer match their checksums. The peer would refuse them again and again.
+    [[nodiscard]] bool is_damaged(net::monotonic_time now, const logged_batch& batch) const;
     [[nodiscard]] bool is_accepted(const logged_batch& batch) const;
     [[nodiscard]] bool is_accepted(const codec::frame& frame) const;
     void check() const noexcept;

@@ -8,6 +8,8 @@
 #include <phoenix/replication/membership/report_exchange.hpp>
 #include <phoenix/replication/store/object_store.hpp>
 
+#include <functional>
+
 namespace phoenix::replication {
 
 /// Each part keeps a reference to the context. The delta machine owns everything in it except the store.
@@ -21,6 +23,8 @@ struct delta_context {
     report_exchange& reports;
     protocol_output& out;
     delta_counters& counters;
+    /// Returns true if the memory of an object is damaged. May be empty.
+    std::function<bool(const stored_object&)> is_corrupt = {};
 };
 
 } // namespace phoenix::replication

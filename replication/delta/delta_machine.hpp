@@ -39,6 +39,7 @@
 #include <phoenix/replication/store/object_store.hpp>
 
 #include <cstdint>
+#include <functional>
 #include <map>
 #include <span>
 #include <utility>
@@ -129,6 +130,11 @@ public:
     /// Returns a vector of batches that contain all changes of the store's objects. It exceeds joined() if some of the changes
     /// arrived without their batches.
     [[nodiscard]] crdt::version_vector covered() const;
+
+    /// Makes state transfers leave out the objects for which `is_corrupt` returns true.
+    void set_corruption_check(std::function<bool(const stored_object&)> is_corrupt) {
+        context_.is_corrupt = std::move(is_corrupt);
+    }
 
     /// Replaces the observer, and returns the former one. `added` is called for each batch from now on, and must
     /// outlive the machine. Null removes the observer.

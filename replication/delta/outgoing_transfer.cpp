@@ -98,7 +98,7 @@ bool outgoing_transfer::serve() {
     const codec::limits accepted =
         with_.options.filled(with_.reports.members().limits_for(to_.peer.node, with_.options.frames));
     while (has_room()) {
-        with_.out.send(to_.id, source_->next(with_.objects, accepted, with_.out));
+        with_.out.send(to_.id, source_->next(with_.objects, accepted, with_.out, with_.is_corrupt));
     }
     check();
     if (!source_->is_over() || !brings_.leq(to_.has)) {

@@ -32,7 +32,8 @@ bool transfer_source::find_next(const object_store& objects) {
 }
 
 codec::frame transfer_source::next(const object_store& objects, const codec::limits& limits,
-                                   protocol_output& out) {
+                                   protocol_output& out,
+                                   const std::function<bool(const stored_object&)>& is_corrupt) {
     if (large_ != nullptr) {
         return next_part(limits);
     }
@@ -42,6 +43,10 @@ codec::frame transfer_source::next(const object_store& objects, const codec::lim
     std::size_t key_bytes = 0;
     while (find_next(objects)) {
         const stored_object& object = objects.at(place_);
+        if (is_corrupt && is_corrupt(object)) {
+            ++place_;
+            continue;
+        }
         const std::size_t begin = states.size();
         const std::uint64_t type = readable_.version_of(object.type());
         object_store::write_state(object, type, states);

@@ -13,6 +13,7 @@
 #include <cstddef>
 #include <cstdint>
 #include <deque>
+#include <functional>
 #include <set>
 #include <span>
 #include <string_view>
@@ -44,9 +45,10 @@ public:
     /// Returns the next frame: objects, a part of one, or finally the end. Must not be called after the end. Objects
     /// that exceed `limits` would make the peer refuse the whole transfer. They are left out, and an error is logged.
     /// The last frame lists their types, and the types of objects whose state does not fully fit into the version that
-    /// the peer reads.
+    /// the peer reads. Objects for which `is_corrupt` returns true are left out, too: the peer gets them by a repair.
     [[nodiscard]] codec::frame next(const object_store& objects, const codec::limits& limits,
-                                    protocol_output& out);
+                                    protocol_output& out,
+                                    const std::function<bool(const stored_object&)>& is_corrupt = {});
 
     /// Returns the progress that the peer has acknowledged, in this transfer or in the one that it resumes.
     [[nodiscard]] transfer_mark reached() const;

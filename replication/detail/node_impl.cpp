@@ -74,6 +74,8 @@ node_impl::node_impl(net::loop& owner, type_registry types, const node_options& 
                [this] { members_changed(); }),
       protocols_(owner), subscribers_(owner, objects_, protocols_), next_tick_(owner, work_) {
     objects_.set_wall_clock([this] { return cluster_time(); });
+    delta_.set_corruption_check(
+        [this](const stored_object& object) { return repair_.is_corrupt(object.place()); });
     add(members_);
     add(delta_);
     add(repair_);

@@ -265,8 +265,8 @@ inline members some(random_frames& from) {
 
 template <>
 inline state_digest some(random_frames& from) {
-    return {from.number(),    from.number(),      from.number(), from.some_hash(),
-            from.some_hash(), from.some_vector(), from.coin(),   from.coin()};
+    return {from.number(),      from.number(), from.number(), from.some_hash(), from.some_hash(),
+            from.some_vector(), from.coin(),   from.coin(),   from.coin()};
 }
 
 template <>

@@ -30,7 +30,8 @@ using namespace std::chrono_literals;
 /// Nodes that are all linked to each other.
 class repair_lab {
 public:
-    explicit repair_lab(std::size_t nodes, const repair_options& how = {}) {
+    explicit repair_lab(std::size_t nodes, const repair_options& how = {},
+                        std::size_t batches_kept = delta_options().buffer_batches_max) {
         std::vector<std::string> addresses;
         for (std::size_t id = 1; id <= nodes; ++id) {
             addresses.push_back("10.0.0." + std::to_string(id) + ":7000");
@@ -38,6 +39,7 @@ public:
         for (std::size_t id = 1; id <= nodes; ++id) {
             node_options options = sim_lab::options(id, addresses);
             options.repair = how;
+            options.delta.buffer_batches_max = batches_kept;
             peers_.push_back(&here_.add(options));
         }
         BOOST_TEST_REQUIRE(here_.all.run_until([&] { return std::ranges::all_of(peers_, is_open); }, 20s));
@@ -46,6 +48,19 @@ public:
     [[nodiscard]] sim_peer& operator[](std::size_t index) { return *peers_[index]; }
 
     void pass(net::nanoseconds time) { here_.all.run_for(time); }
+
+    /// Starts another node, which dials only the first one.
+    sim_peer& add_node() {
+        return *peers_.emplace_back(&here_.add(sim_lab::options(peers_.size() + 1, {"10.0.0.1:7000"})));
+    }
+
+    /// Changes "tea" to "tee" in a set without the knowledge of the store, as a flipped bit in memory does.
+    static void flip_bit(sim_peer& at, const std::string& key) {
+        const text_set& set = at->objects().read<text_set>(key);
+        std::vector<std::byte> bytes = crdt::encode(set);
+        std::ranges::search(bytes, std::as_bytes(std::span(std::string_view("tea")))).back() = std::byte{'e'};
+        const_cast<text_set&>(set) = crdt::decode<text_set>(bytes);
+    }
 
     /// Replaces a set by one with only this element, as if the other elements had never arrived.
     static void damage(sim_peer& at, const std::string& key, const std::string& element) {
@@ -189,11 +204,7 @@ BOOST_AUTO_TEST_CASE(a_peer_that_took_no_part_in_a_comparison_gives_no_vote) {
     repair_lab::add(here[0], "large", "tea");
     here.pass(1s);
     // A bit flips before the element is hashed. The next round leaves out the set, since it has changed recently.
-    const text_set& set = here[0]->objects().read<text_set>("large");
-    std::vector<std::byte> bytes = crdt::encode(set);
-    const auto tea = std::ranges::search(bytes, std::as_bytes(std::span(std::string_view("tea"))));
-    tea.back() = std::byte{'e'};
-    const_cast<text_set&>(set) = crdt::decode<text_set>(bytes);
+    repair_lab::flip_bit(here[0], "large");
     here.pass(20s);
     for (int round = 0; round < 2; ++round) {
         BOOST_TEST(here[0]->repair_now(2));
@@ -342,6 +353,60 @@ BOOST_AUTO_TEST_CASE(a_corrupt_copy_is_replaced_and_does_not_spread) {
     for (const std::size_t each : {0U, 1U, 2U}) {
         BOOST_TEST(!repair_lab::contains(here[each], "basket", "poison"));
         BOOST_TEST(repair_lab::contains(here[each], "basket", "tea"));
+    }
+}
+
+BOOST_AUTO_TEST_CASE(a_new_node_does_not_get_a_corrupt_copy) {
+    repair_lab here(2, {}, 1);
+    for (const char* const key : {"basket", "shelf"}) {
+        repair_lab::add(here[0], key, "tea");
+        here.pass(31s);
+    }
+    repair_lab::flip_bit(here[0], "basket");
+    sim_peer& added = here.add_node();
+    here.pass(70s);
+    BOOST_TEST(here[0].has_said("has changed by itself: 'basket'"));
+    for (sim_peer* const each : {&here[0], &here[1], &added}) {
+        BOOST_TEST(repair_lab::contains(*each, "basket", "tea"));
+    }
+}
+
+BOOST_AUTO_TEST_CASE(one_requested_comparison_repairs_a_flipped_bit) {
+    for (const bool was_hashed : {false, true}) {
+        for (const bool is_pairwise : {false, true}) {
+            repair_lab here(3, {.interval = 0s, .scrub_interval = 0s});
+            repair_lab::add(here[0], "basket", "tea");
+            if (was_hashed) {
+                here[0]->repair_now();
+            }
+            here.pass(3s);
+            repair_lab::flip_bit(here[1], "basket");
+            if (is_pairwise) {
+                BOOST_TEST(here[0]->repair_now(2));
+            } else {
+                here[0]->repair_now();
+            }
+            here.pass(6s);
+            BOOST_TEST(repair_lab::contains(here[1], "basket", "tea"), was_hashed << is_pairwise);
+        }
+    }
+}
+
+BOOST_AUTO_TEST_CASE(a_damaged_key_does_not_spread_and_the_original_is_restored) {
+    for (const bool was_hashed : {false, true}) {
+        repair_lab here(3, {.interval = 0s});
+        repair_lab::add(here[0], "basket", "tea");
+        repair_lab::add(here[0], "shelf", "tea");
+        if (was_hashed) {
+            here[0]->repair_now();
+        }
+        here.pass(3s);
+        const_cast<char&>(here[1]->objects().at(0).key().front()) = 'c';
+        here[0]->repair_now();
+        here.pass(6s);
+        BOOST_TEST(here.converges(1s));
+        BOOST_TEST(repair_lab::contains(here[1], "basket", "tea"));
+        BOOST_TEST(!repair_lab::contains(here[0], "casket", "tea"));
     }
 }
 

@@ -234,6 +234,18 @@ BOOST_AUTO_TEST_CASE(an_object_is_not_published_while_a_linked_peer_has_its_batc
     BOOST_TEST(!node.uncovered.is_elsewhere());
 }
 
+BOOST_AUTO_TEST_CASE(a_peer_gets_a_state_transfer_instead_of_a_damaged_batch) {
+    lab bench(2);
+    bench.set(0, "basket", [](auto set) { set.add("tea"); });
+    bench.settle();
+    const logged_batch& batch = *bench.machine(0).log().find(bench.objects(0).self(), 1);
+    const_cast<std::byte&>(batch.frames.front().payload().back()) ^= std::byte{1};
+    bench.connect(0, 1);
+    bench.settle();
+    BOOST_TEST(bench.set(1, "basket").contains("tea"));
+    BOOST_TEST(bench.machine(0).counters().batches_sent == 0U);
+}
+
 BOOST_AUTO_TEST_SUITE_END()
 
 } // namespace phoenix::replication::testing
