@@ -1,5 +1,6 @@
 #include <phoenix/codec/detail/lengths.hpp>
 
+#include <phoenix/codec/crc32c.hpp>
 #include <phoenix/codec/detail/flat.hpp>
 
 #include <array>
@@ -27,7 +28,7 @@ using end_columns = std::array<column_place, 2>;
 
 template <class Table>
 [[nodiscard]] std::optional<end_columns> find_ends(frame_kind kind, std::span<const std::byte> payload) {
-    // The frame's reader has checked its size already.
+    // The size of the payload was checked when the frame was built or received.
     const limits bounds{.frame_bytes_max = static_cast<std::uint32_t>(payload.size())};
     if (!make_verifier(kind, payload, bounds).VerifyBuffer<Table>(nullptr)) {
         return std::nullopt;
@@ -49,6 +50,12 @@ template <class Table>
                     : find_ends<wire::TransferObjects>(of.kind(), of.payload());
 }
 
+[[nodiscard]] bool has_correct_checksum(const frame& which) noexcept {
+    const frame_header header = which.header();
+    return crc32c(which.bytes().first(frame_header::size + header.length).subspan(sizeof header.crc)) ==
+           header.crc;
+}
+
 /// Returns a copy of a frame with another kind, after calling change(column) for each of the columns.
 template <class Change>
 [[nodiscard]] frame changed(const received_frame& original, frame_kind kind, const end_columns& columns,
@@ -67,7 +74,8 @@ template <class Change>
 
 frame with_lengths(const frame& original) {
     const std::optional<end_columns> columns = find_ends(original);
-    if (!columns) {
+    // The converted frame gets a new checksum, which would hide damage to the original.
+    if (!columns || !has_correct_checksum(original)) {
         return {};
     }
     const bool is_batch = original.kind() == frame_kind::batch;

@@ -168,10 +168,12 @@ void anti_entropy::begin_due_rounds(net::monotonic_time now) {
 
 void anti_entropy::begin_round(std::uint64_t round, const round_plan& plan) {
     if (round > round_ && is_open()) {
-        // This round replaces an unfinished one.
-        plan_.include(plan);
-        plan_ = is_hashing_ ? plan_ : plan;
-        checked_ = is_hashing_ ? checked_ : 0;
+        if (is_hashing_) {
+            plan_.include(plan); // this round takes over the work of the unfinished one
+        } else {
+            plan_ = plan;
+            checked_ = 0;
+        }
         if (plan_.is_thorough && !plan_.partner) {
             thorough_period_ = period_of(round);
         }

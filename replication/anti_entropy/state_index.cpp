@@ -205,7 +205,7 @@ bool state_index::is_corrupt(std::size_t place) {
 void state_index::abandon(std::size_t place) noexcept {
     set_state(place, {});
     rows_[place].is_corrupt = true;
-    // Any other name will do: names are hashes, so no other object is likely to have it.
+    // Frees the name for the repaired object. Squaring gives an arbitrary name that is very unlikely to be in use.
     rows_[place].name = rows_[place].name * rows_[place].name;
 }
 

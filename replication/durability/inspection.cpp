@@ -229,7 +229,7 @@ namespace {
     const std::uint64_t from = found.snapshot ? found.snapshot->next_record : 1;
     found.journal = co_await read_journal(directory, from, std::move(visit));
     if (!found.journal.damaged.empty()) {
-        // A running node may have written a record after its place was read, and then declared it durable in a later one.
+        // Records that a running node appends during the scan can look like damage. Real damage shows in both scans.
         const std::function<void(const record&)> ignore = [](const record&) {
         };
         journal_content again = co_await read_journal(directory, from, ignore);

@@ -223,6 +223,17 @@ BOOST_AUTO_TEST_CASE(a_damaged_batch_is_unpacked_as_it_was_sent) {
     }
 }
 
+BOOST_AUTO_TEST_CASE(packing_does_not_hide_a_bit_that_flipped_in_the_memory_of_a_batch) {
+    entries_writer entries(limits{});
+    entries.add(7, bytes_of("basket"), bytes_of(std::string(1000, 'x')));
+    const frame sent = entries.finish({.origin = {1, 1}, .first = 1, .last = 1});
+    const_cast<std::byte&>(sent.payload()[500]) ^= std::byte{1};
+    unpacker inner(limits{}, window);
+    inner.unpack(
+        pack(*make_compressor(compression::zlib, window), compression::zlib, compressible(sent).bytes()));
+    (void)refusal(errc::bad_checksum, [&] { (void)inner.next(); });
+}
+
 BOOST_AUTO_TEST_CASE(a_change_of_method_begins_a_new_stream) {
     unpacker inner(limits{}, window);
     std::uint64_t token = 0;
