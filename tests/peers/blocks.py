@@ -7,6 +7,8 @@ Three peers are linked in a line. A client of the first peer and a client of the
 again, both set all of their keys to a new value, in one MULTI block that is too large for one message between peers.
 Meanwhile, links are cut and healed. Whenever the 300 keys of one client are read from any peer, they must all have the
 same value.
+
+A state transfer can show a part of a block. So the writers never get far enough ahead for a peer to need one.
 """
 
 import threading
@@ -19,6 +21,7 @@ from peers.processes import Cluster, free_ports, within
 DRIVERS = ("uring", "asio", "auto")
 KEYS = 300
 VALUE_BYTES = 2000
+BLOCKS_AHEAD = 20  # 12 MB for each writer
 
 
 def write(peer, name, until, written):
@@ -29,13 +32,16 @@ def write(peer, name, until, written):
             replies = client.pipeline(commands)
             expect(replies[-1] == ["OK"] * KEYS, f"expected EXEC to set {KEYS} keys, found {str(replies[-1])[:200]}")
             written[name] += 1
+            if written[name] % BLOCKS_AHEAD == 0:
+                expect(client("WAIT", 2, 20_000) == 2, f"expected both other peers to receive the blocks of writer {name}")
 
 
 def judge_blocks(given, random):
     with Cluster(given.program) as cluster:
         ports = free_ports(3)
         for place, driver in enumerate(DRIVERS):
-            cluster.add(place + 1, ports[place], ports[max(place - 1, 0):place], driver)
+            cluster.add(place + 1, ports[place], ports[max(place - 1, 0):place], driver,
+                        options=("--delta-buffer-bytes", str(1024**3)))
         first, middle, last = cluster.start()
         readers = [peer.client() for peer in cluster.peers]
         written = {"a": 0, "b": 0}
@@ -46,11 +52,14 @@ def judge_blocks(given, random):
             writer.start()
         reads, seen = 0, set()
 
+        def transfers():
+            return [int(peer.status()["transfers_sent"]) for peer in cluster.peers]
+
         def read(client, name):
             values = client("MGET", *(f"{name}:{i}" for i in range(KEYS)))
             found = {value and value.split(":")[0] for value in values}
             expect(len(found) == 1, f"expected all keys of writer {name} to have the same value, found {found} "
-                   f"after {reads} reads")
+                   f"after {reads} reads; state transfers so far: {transfers()}")
             return found.pop()
 
         cut_again = time.monotonic() + 1
