@@ -1,6 +1,7 @@
 #include <phoenix/replication/raft/core/entry_log.hpp>
 
 #include <algorithm>
+#include <functional>
 #include <iterator>
 #include <utility>
 
@@ -34,23 +35,54 @@ log_index entry_log::last_within(log_index from, term limit) const noexcept {
     return found == base_ && base_term_ > limit ? log_index() : found;
 }
 
+std::vector<entry> entry_log::copy(const index_range& range) const {
+    PHOENIX_ASSERT(base_ < range.first && range.last <= last(), "the entries are in memory", base_.value,
+                   range.first.value, range.last.value, last().value);
+    const auto place_after = [this](log_index index) {
+        return entries_.begin() + static_cast<std::ptrdiff_t>(index.value - base_.value);
+    };
+    std::vector<entry> copies;
+    if (!range.empty()) {
+        copies.reserve(range.last.value - range.first.value + 1);
+        std::transform(place_after(range.first.previous()), place_after(range.last),
+                       std::back_inserter(copies), std::mem_fn(&stored_entry::value));
+    }
+    return copies;
+}
+
+index_range entry_log::prefix(index_range range, std::size_t bytes) const noexcept {
+    // A binary search. Prefixes that end before `low` cost too little.
+    for (log_index low = range.first.previous(); low < range.last && cost(range) > bytes;) {
+        const log_index middle(low.value + (range.last.value - low.value) / 2);
+        if (cost({range.first, middle}) >= bytes) {
+            range.last = middle;
+        } else {
+            low = middle.next();
+        }
+    }
+    return range;
+}
+
 log_index entry_log::append(entry added) {
     PHOENIX_ASSERT(added.term >= last_term(), "terms in a log never decrease", added.term.value,
                    last_term().value);
-    uncommitted_bytes_ += added.cost();
-    entries_.push_back(std::move(added));
-    if (entries_.back().kind == entry_kind::configuration) {
-        configurations_.push_back({last(), configuration::decode(entries_.back().data)});
+    const std::size_t cost = added.cost();
+    const entry& stored = entries_.emplace_back(stored_entry{std::move(added), last_cost_ + cost}).value;
+    last_cost_ += cost;
+    uncommitted_bytes_ += cost;
+    if (stored.kind == entry_kind::configuration) {
+        configurations_.push_back({last(), configuration::decode(stored.data)});
     }
     return last();
 }
 
 void entry_log::truncate(log_index from) {
     PHOENIX_ASSERT(from > committed_, "a committed entry is never removed", from.value, committed_.value);
+    uncommitted_bytes_ -= cost({from, last()});
     while (last() >= from) {
-        uncommitted_bytes_ -= entries_.back().cost();
         entries_.pop_back();
     }
+    last_cost_ = cost_until(last());
     while (configurations_.back().index >= from) {
         configurations_.pop_back();
     }
@@ -79,10 +111,8 @@ void entry_log::note_durable(std::uint64_t write) noexcept {
 
 void entry_log::commit(log_index index) {
     PHOENIX_ASSERT(index <= last(), "only entries in the log are committed", index.value, last().value);
-    while (committed_ < index) {
-        committed_ = committed_.next();
-        uncommitted_bytes_ -= at(committed_).cost();
-    }
+    uncommitted_bytes_ -= cost({committed_.next(), index});
+    committed_ = std::max(committed_, index);
 }
 
 snapshot_point entry_log::point_at(log_index index) const {
@@ -93,12 +123,9 @@ snapshot_point entry_log::point_at(log_index index) const {
 index_range entry_log::take_applicable(std::size_t bytes_max) noexcept {
     const log_index end =
         PHOENIX_PLANTED(applied_before_durable) ? committed_ : std::min(committed_, durable_);
-    const log_index first = applied_.next();
-    for (std::size_t bytes = 0; applied_ < end && bytes < bytes_max;) {
-        applied_ = applied_.next();
-        bytes += at(applied_).cost();
-    }
-    return {first, applied_};
+    const index_range taken = prefix({applied_.next(), std::max(applied_, end)}, bytes_max);
+    applied_ = taken.last;
+    return taken;
 }
 
 void entry_log::compact(snapshot_point point, log_index keep_after) {
@@ -110,6 +137,7 @@ void entry_log::compact(snapshot_point point, log_index keep_after) {
     const log_index base =
         std::max(base_, spans_recovery() ? point.index : std::min(point.index, keep_after));
     base_term_ = *term_at(base);
+    base_cost_ = cost_until(base);
     entries_.erase(entries_.begin(),
                    entries_.begin() + static_cast<std::ptrdiff_t>(base.value - base_.value));
     base_ = base;
@@ -129,6 +157,7 @@ void entry_log::install(snapshot_point point) {
     const bool continues = term_at(point.index) == point.term;
     const auto gone = continues ? static_cast<std::ptrdiff_t>(point.index.value - base_.value)
                                 : static_cast<std::ptrdiff_t>(entries_.size());
+    base_cost_ = continues ? cost_until(point.index) : last_cost_;
     entries_.erase(entries_.begin(), entries_.begin() + gone);
     std::erase_if(configurations_,
                   [&](const placed_configuration& each) { return !continues || each.index <= point.index; });
@@ -141,10 +170,7 @@ void entry_log::install(snapshot_point point) {
     written_ = std::max(written_, base_);
     durable_ = std::max(durable_, base_);
     snapshot_ = std::move(point);
-    uncommitted_bytes_ = 0;
-    for (const entry& each : entries_) {
-        uncommitted_bytes_ += each.cost();
-    }
+    uncommitted_bytes_ = cost({base_.next(), last()});
     check();
 }
 
@@ -166,6 +192,8 @@ void entry_log::check() const noexcept {
                    applied_.value, committed_.value, last().value);
     PHOENIX_ASSERT(durable_ <= written_ && written_ <= last(), "durable <= written <= last", durable_.value,
                    written_.value, last().value);
+    PHOENIX_ASSERT(uncommitted_bytes_ == last_cost_ - cost_until(committed_), "the costs add up",
+                   uncommitted_bytes_, last_cost_, cost_until(committed_));
     PHOENIX_ASSERT(!configurations_.empty() && configurations_.front().index <= snapshot_.index,
                    "the members at the snapshot are known", snapshot_.index.value);
 }

@@ -54,19 +54,30 @@ public:
     [[nodiscard]] log_index last() const noexcept { return log_index(base_.value + entries_.size()); }
 
     [[nodiscard]] term last_term() const noexcept {
-        return entries_.empty() ? base_term_ : entries_.back().term;
+        return entries_.empty() ? base_term_ : entries_.back().value.term;
     }
 
     [[nodiscard]] std::chrono::microseconds last_time() const noexcept {
-        return entries_.empty() ? snapshot_.time : entries_.back().time;
+        return entries_.empty() ? snapshot_.time : entries_.back().value.time;
     }
 
     /// Precondition: base() < index <= last().
     [[nodiscard]] const entry& at(log_index index) const noexcept {
         PHOENIX_ASSERT(base_ < index && index <= last(), "the entry is in memory", base_.value, index.value,
                        last().value);
-        return entries_[index.value - base_.value - 1];
+        return entries_[index.value - base_.value - 1].value;
     }
+
+    /// Returns copies of entries that are in memory.
+    [[nodiscard]] std::vector<entry> copy(const index_range& range) const;
+
+    /// Returns the sum of entry::cost() for entries that are in memory.
+    [[nodiscard]] std::size_t cost(const index_range& range) const noexcept {
+        return range.empty() ? 0 : cost_until(range.last) - cost_until(range.first.previous());
+    }
+
+    /// Returns the shortest prefix of a range that costs at least `bytes`, or the whole range if it costs less.
+    [[nodiscard]] index_range prefix(index_range range, std::size_t bytes) const noexcept;
 
     /// Returns the term of the entry at `index`; nullopt if the log does not know it.
     [[nodiscard]] std::optional<term> term_at(log_index index) const noexcept;
@@ -143,6 +154,12 @@ public:
     [[nodiscard]] const configuration& members_at(log_index index) const noexcept;
 
 private:
+    struct stored_entry {
+        entry value;
+        /// The cost of this entry and of all earlier ones, so that the cost of a range is a difference.
+        std::uint64_t cost_until;
+    };
+
     struct placed_configuration {
         log_index index;
         configuration members;
@@ -154,14 +171,21 @@ private:
         log_index last;
     };
 
+    [[nodiscard]] std::uint64_t cost_until(log_index index) const noexcept {
+        return index == base_ ? base_cost_ : entries_[index.value - base_.value - 1].cost_until;
+    }
+
     /// Forgets that entries after `end` were written.
     void limit_written(log_index end) noexcept;
     void check() const noexcept;
 
     log_index base_;
     term base_term_;
+    std::uint64_t base_cost_ = 0;
+    std::uint64_t last_cost_ = 0;
     /// A std::deque would allocate a block for every nine entries.
-    boost::container::deque<entry, void, boost::container::deque_options_t<boost::container::block_size<64>>>
+    boost::container::deque<stored_entry, void,
+                            boost::container::deque_options_t<boost::container::block_size<64>>>
         entries_;
     snapshot_point snapshot_;
     /// The configuration of the snapshot, followed by those of later entries in ascending order.

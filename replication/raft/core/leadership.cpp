@@ -266,18 +266,10 @@ bool leadership::send_entries(replica_progress& to, std::uint64_t round, net::mo
         const std::size_t bytes_wanted = to.state() == replication_state::probing
                                              ? std::min<std::size_t>(options_.append_bytes_max, 4096)
                                              : options_.append_bytes_max;
-        std::size_t bytes = 0;
-        log_index last = to.next().previous();
-        while (last < log_.last() && (bytes == 0 || bytes < bytes_wanted)) {
-            last = last.next();
-            bytes += log_.at(last).cost();
-        }
-        request.entries.reserve(last.value - request.previous.value);
-        for (log_index at = to.next(); at <= last; at = at.next()) {
-            request.entries.push_back(log_.at(at));
-        }
-        to.told_commit = std::max(to.told_commit, std::min(log_.committed(), last));
-        to.sent(last, bytes);
+        const index_range sent = log_.prefix({to.next(), log_.last()}, bytes_wanted);
+        request.entries = log_.copy(sent);
+        to.told_commit = std::max(to.told_commit, std::min(log_.committed(), sent.last));
+        to.sent(sent.last, log_.cost(sent));
         out_.send(to.id, std::move(request));
         has_sent = true;
     }
