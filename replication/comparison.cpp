@@ -266,6 +266,10 @@ private:
 } // namespace
 
 net::task<comparison> compare_nodes(visitor* first, visitor* second, const type_registry* types) {
+    if (first->node() == second->node()) {
+        throw_error(errc::invalid_options, "comparing two nodes: expected two different nodes, found node " +
+                                               std::to_string(first->node().node) + " at both addresses");
+    }
     comparer both(*first, *second, *types);
     comparison found = co_await both.run();
     found.first.node = first->node();

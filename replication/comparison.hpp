@@ -55,8 +55,8 @@ struct comparison {
 };
 
 /// The arguments must live until the await returns. For objects whose type is not in `types`, the result does not tell
-/// which node is behind. Throws the errors of visitor::ask(), and errc::unsupported_type if the nodes have different
-/// types or secrets.
+/// which node is behind. Throws the errors of visitor::ask(), errc::unsupported_type if the nodes have different types
+/// or secrets, and errc::invalid_options if both visitors are connected to the same node.
 [[nodiscard]] net::task<comparison> compare_nodes(visitor* first, visitor* second,
                                                   const type_registry* types);
 

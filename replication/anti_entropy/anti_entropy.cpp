@@ -91,7 +91,7 @@ void anti_entropy::receive(net::monotonic_time now, link_id link, const codec::r
     if (digest.round > round_) {
         begin_round(digest.round, plan);
     } else if (is_hashing_) {
-        plan_.include({plan.partner});
+        plan_.include({.partner = plan.partner, .checks_memory = plan.checks_memory});
     } else if (plan_.partner && plan_.partner != found->second.peer().node) {
         // A round with another peer has replaced the one that this peer waits for.
         schedule_round(now, {.is_thorough = plan.is_thorough, .checks_memory = plan.checks_memory});
@@ -322,7 +322,12 @@ void anti_entropy::tick(net::monotonic_time now, protocol_output& out) {
         }
     }
     begin_due_rounds(now);
-    if (!hash(now, out)) {
+    const bool has_hashed = hash(now, out);
+    for (const std::size_t place : index_.take_damaged_keys()) {
+        corrupt_.push_back(place);
+        wake_at(now);
+    }
+    if (!has_hashed) {
         wake_at(now);
         return;
     }

@@ -32,7 +32,7 @@ struct convergence_status {
     std::uint64_t objects = 0;
     /// The cluster time of the last comparison; 0 before the first.
     std::uint64_t compared_us = 0;
-    /// Number of objects that were changed by repairs since the start.
+    /// Number of repairs since the start. An object counts once for each peer whose copy changed it.
     std::uint64_t repaired = 0;
 };
 

@@ -32,4 +32,19 @@ struct name_range {
     friend constexpr auto operator<=>(const name_range&, const name_range&) noexcept = default;
 };
 
+/// Visits all names in turn, in ranges whose sizes may vary.
+class range_cursor {
+public:
+    /// Returns the range with `bits` bits that contains the first name after the previous range.
+    [[nodiscard]] constexpr name_range next(unsigned bits) noexcept {
+        const unsigned rest = field_element::bits - bits;
+        const name_range found{bits, first_ >> rest};
+        first_ = ((found.prefix + 1) << rest) % (std::uint64_t{1} << field_element::bits);
+        return found;
+    }
+
+private:
+    std::uint64_t first_ = 0;
+};
+
 } // namespace phoenix::replication

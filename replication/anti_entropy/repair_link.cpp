@@ -80,8 +80,7 @@ void repair_link::compare(const codec::state_digest& ours) {
 name_range repair_link::next_part() {
     const std::uint64_t unsettled = with_.objects.changes() - last_settled();
     const auto needed = static_cast<unsigned>(std::bit_width(unsettled / unsettled_max));
-    const unsigned bits = std::min(needed, part_bits_max);
-    return {bits, parts_++ & ((std::uint64_t{1} << bits) - 1)};
+    return parts_.next(std::min(needed, part_bits_max));
 }
 
 void repair_link::end_comparison(const name_range& part) {

@@ -140,8 +140,8 @@ private:
     std::uint64_t covered_ = 0;
     /// The objects that were compared in the present round; nothing before the end of the comparison.
     std::optional<name_range> compared_;
-    /// Number of searches so far. If a search covers only a part of the objects, this number selects the part.
-    std::uint64_t parts_ = 0;
+    /// Selects the objects of a search that covers only a part of them.
+    range_cursor parts_;
     /// Number of differing objects in the present round.
     std::uint64_t found_ = 0;
     differences differing_;

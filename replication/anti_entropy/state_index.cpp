@@ -162,6 +162,7 @@ void state_index::hash_object(std::size_t place, budget& left) {
         known.name = find_name(object);
         if (objects_.find_object(object.type(), object.key()) != &object) {
             abandon(place);
+            damaged_keys_.push_back(place);
         }
     }
     const auto [state, bytes] = hash_content(object, known.name);

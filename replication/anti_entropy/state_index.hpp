@@ -115,6 +115,11 @@ public:
     /// object stays corrupt and find() no longer returns it, so a repair creates a new object with the original key.
     [[nodiscard]] bool is_corrupt(std::size_t place);
 
+    /// Returns the places of the objects whose keys update() has found damaged since the last call.
+    [[nodiscard]] std::vector<std::size_t> take_damaged_keys() noexcept {
+        return std::exchange(damaged_keys_, {});
+    }
+
     /// Records that a corrupt object was replaced by a correct copy.
     void set_replaced(std::size_t place) noexcept { rows_[place].is_corrupt = false; }
 
@@ -197,6 +202,7 @@ private:
     std::size_t place_ = 0;
     /// Large objects that were not hashed since their last change.
     std::vector<std::size_t> deferred_;
+    std::vector<std::size_t> damaged_keys_;
     /// The number of the last change before the present round.
     std::uint64_t round_began_ = std::numeric_limits<std::uint64_t>::max();
     /// Large objects are deferred if they have changed after the change with this number.

@@ -49,6 +49,8 @@ def run(given, random):
                 expect(part in said, f"expected {part} in the output of phoenix-diff, found:\n{said}")
             set_link(peers, "UP")
             within(10, lambda: compare(given, cluster, peers)[0] == 0, "no differences with a link")
+            status, said = compare(given, cluster, [peers[0], peers[0]])
+            expect(status == 2 and "at both addresses" in said, f"expected an error about one node, found {status}: {said}")
             cluster.secret_file.write_text("another secret of the same length")
             status, said = compare(given, cluster, peers)
             expect(status == 2 and "secret" in said, f"expected an error about the secret, found {status}: {said}")

@@ -1,4 +1,5 @@
 // Nodes find out which of their objects differ, and repair the differences.
+#include <phoenix/codec/messages.hpp>
 #include <phoenix/crdt/grow_counter.hpp>
 #include <phoenix/crdt/lattice.hpp>
 #include <phoenix/crdt/or_set.hpp>
@@ -250,7 +251,8 @@ BOOST_AUTO_TEST_CASE(under_heavy_load_parts_of_the_objects_are_repaired_in_turn)
     here.pass(3s);
     std::size_t rounds = 0;
     std::uint64_t repaired = 0;
-    while (repaired < 100 && rounds < 20) {
+    // There are up to 16 parts. Each may have to be compared twice, once for each direction.
+    while (repaired < 100 && rounds < 40) {
         for (int i = 0; i < 100'000; ++i) {
             here[0]->objects().edit<crdt::grow_counter>("hits", [](auto hits) { hits.increment(); });
         }
@@ -407,7 +409,24 @@ BOOST_AUTO_TEST_CASE(a_damaged_key_does_not_spread_and_the_original_is_restored)
         BOOST_TEST(here.converges(1s));
         BOOST_TEST(repair_lab::contains(here[1], "basket", "tea"));
         BOOST_TEST(!repair_lab::contains(here[0], "casket", "tea"));
+        BOOST_TEST(std::ranges::any_of(here[1].said, [](const std::string& line) {
+            return line.find("has changed by itself: 'casket'") != std::string::npos;
+        }));
     }
+}
+
+BOOST_AUTO_TEST_CASE(a_node_that_is_hashing_already_checks_its_memory_if_a_peer_asks) {
+    lab bench(2);
+    anti_entropy repair(bench.objects(0), bench.machine(0).reports(), {}, {}, {});
+    repair.link_up(bench.now(), link_id{1},
+                   {.replica = bench.replica(1), .features = codec::feature::repair});
+    repair.receive(bench.now(), link_id{1}, codec::encode(codec::state_digest{.round = 1}));
+    repair.receive(bench.now(), link_id{1},
+                   codec::encode(codec::state_digest{.round = 1, .checks_memory = true}));
+    protocol_output out;
+    repair.tick(bench.now(), out);
+    BOOST_TEST_REQUIRE(!out.frames.empty());
+    BOOST_TEST(codec::decode<codec::state_digest>(out.frames[0].frame.payload(), {}).checks_memory);
 }
 
 BOOST_AUTO_TEST_CASE(changes_in_flight_do_not_count_as_differences) {

@@ -162,6 +162,18 @@ BOOST_AUTO_TEST_CASE(if_most_objects_differ_a_list_is_shorter_than_sketches) {
     BOOST_TEST(by_list.bytes < 0.9 * static_cast<double>(by_sketches.bytes));
 }
 
+BOOST_AUTO_TEST_CASE(partial_searches_of_alternating_sizes_skip_no_name) {
+    range_cursor parts;
+    std::vector<bool> is_covered(16);
+    for (unsigned search = 0; search < 16; ++search) {
+        const name_range part = parts.next(search % 2 == 0 ? 4 : 3);
+        for (std::uint64_t sixteenth = 0; sixteenth < 16; ++sixteenth) {
+            is_covered[sixteenth] = is_covered[sixteenth] || sixteenth >> (4 - part.bits) == part.prefix;
+        }
+    }
+    BOOST_TEST(std::ranges::count(is_covered, false) == 0);
+}
+
 BOOST_AUTO_TEST_SUITE_END()
 
 } // namespace phoenix::replication
