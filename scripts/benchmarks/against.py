@@ -1,9 +1,11 @@
 """Compares two builds of Phoenix, for `scripts/bench SUITE --against BUILD_DIR`.
 
 A suite consists of steps: short runs of one program. In each round, both builds run each step, one directly after the other, and take turns in
-running first. Each ratio compares the two results of one round."""
+running first. Steps that measure only the CPU time of one thread run side by side on one core instead, so that both builds see the same
+speed of the machine. Each ratio compares the two results of one round."""
 
 import sys
+from concurrent.futures import ThreadPoolExecutor
 from dataclasses import dataclass
 from pathlib import Path
 from typing import Callable
@@ -19,6 +21,7 @@ class Step:
     name: str
     program: str  # relative to BENCHMARKS
     run: Callable # called with a build's BENCHMARKS folder and the number of the round; returns {(scene, label, unit): value}
+    is_side_by_side: bool = False
 
 
 def find_programs(option, build_dir, programs):
@@ -44,7 +47,10 @@ def measure(steps, given, ours, theirs):
                 continue
             progress(f"{step.name}: round {number + 1} of {given.repeat}")
             try:
-                if (number + place) % 2 == 0:
+                if step.is_side_by_side:
+                    with ThreadPoolExecutor(2) as both:
+                        mine, other = both.map(step.run, (ours, theirs), (number, number))
+                elif (number + place) % 2 == 0:
                     mine, other = step.run(ours, number), step.run(theirs, number)
                 else:
                     other, mine = step.run(theirs, number), step.run(ours, number)

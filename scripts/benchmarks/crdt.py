@@ -7,6 +7,11 @@ from benchmarks.result import Measured, of_ratios, of_values
 PROGRAM = "phoenix_bench_crdt"
 QUICK_MOST = 10_000  # maximum number of elements with --quick
 
+# The scenes for --against: a type, the name of its elements, and their numbers.
+SIZES = (1_000, 10_000, 100_000, 1_000_000)
+COMPARED = (("or_set", "elements", SIZES), ("or_set's flatness", "elements", SIZES), ("lww_map", "keys", SIZES),
+            ("or_map", "keys", SIZES), ("sequence", "edits", SIZES[1:3]))
+
 # The target of each result, by name. It applies to the ratio, or to the value if there is no rival.
 AIMS = {
     "or_set, 100,000 elements: join of two sets half shared, an element": "<= 50",
@@ -38,8 +43,13 @@ def options(given, number):
 
 
 def steps(given):
-    return [Step(PROGRAM, PROGRAM,
-                 lambda folder, number: by_measure(Programs(folder, 300).lines(PROGRAM, *options(given, number))))]
+    """Returns a step for each scene. Steps are short, so that the two builds do the same work at about the same time."""
+    def play(folder, number, scene):
+        return by_measure(Programs(folder, 300).lines(PROGRAM, "--seed", str(number + 1), "--only", scene))
+
+    scenes = [f"{kind}, {size:,} {of}" for kind, of, sizes in COMPARED for size in sizes if size <= QUICK_MOST or not given.quick]
+    return [Step(scene, PROGRAM, lambda folder, number, scene=scene: play(folder, number, scene), is_side_by_side=True)
+            for scene in scenes if not given.only or given.only in scene]
 
 
 def measure(_, given, find_programs):
