@@ -196,6 +196,17 @@ batch_ack decode<batch_ack>(std::span<const std::byte> payload, const limits& bo
     return {.parts = verified<wire::BatchAck>(batch_ack::kind, payload, bounds).parts()};
 }
 
+frame encode(const report_request& /*message*/, const limits& bounds) {
+    message_builder out(report_request::kind, bounds, 0);
+    return out.finish(wire::CreateReportRequest(out.flat()));
+}
+
+template <>
+report_request decode<report_request>(std::span<const std::byte> payload, const limits& bounds) {
+    static_cast<void>(verified<wire::ReportRequest>(report_request::kind, payload, bounds));
+    return {};
+}
+
 frame encode(const behind& message, const limits& bounds) {
     check_has("behind.has", message.has, bounds);
     message_builder out(behind::kind, bounds, 24 * message.has.size());

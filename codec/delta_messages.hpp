@@ -66,6 +66,14 @@ struct batch_ack {
     friend bool operator==(const batch_ack&, const batch_ack&) = default;
 };
 
+/// Asks for an immediate report of the batches that were sent before this message. Only for peers that support
+/// feature::delayed_reports.
+struct report_request {
+    static constexpr frame_kind kind = frame_kind::report_request;
+
+    friend bool operator==(const report_request&, const report_request&) = default;
+};
+
 /// Advice to request a transfer. The receiver lacks batches that the sender no longer keeps, or that the receiver
 /// cannot accept.
 struct behind {
@@ -154,6 +162,7 @@ struct transfer_cancel {
 
 [[nodiscard]] frame encode(const report& message, const limits& bounds = {});
 [[nodiscard]] frame encode(const batch_ack& message, const limits& bounds = {});
+[[nodiscard]] frame encode(const report_request& message, const limits& bounds = {});
 [[nodiscard]] frame encode(const behind& message, const limits& bounds = {});
 [[nodiscard]] frame encode(const durable_batches& message, const limits& bounds = {});
 [[nodiscard]] frame encode(const transfer_request& message, const limits& bounds = {});
@@ -166,6 +175,8 @@ template <>
 report decode<report>(std::span<const std::byte> payload, const limits& bounds);
 template <>
 batch_ack decode<batch_ack>(std::span<const std::byte> payload, const limits& bounds);
+template <>
+report_request decode<report_request>(std::span<const std::byte> payload, const limits& bounds);
 template <>
 behind decode<behind>(std::span<const std::byte> payload, const limits& bounds);
 template <>

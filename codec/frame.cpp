@@ -9,6 +9,15 @@
 
 namespace phoenix::codec {
 
+namespace {
+
+/// Returns the checksum of the frame at `data`, whose payload has `length` bytes.
+[[nodiscard]] std::uint32_t checksum_of(const std::byte* data, std::uint32_t length) noexcept {
+    return crc32c(std::span(data, frame_header::size + length).subspan(sizeof(frame_header::crc)));
+}
+
+} // namespace
+
 std::string_view to_text(frame_kind kind) noexcept {
     switch (kind) {
     case frame_kind::hello:
@@ -77,6 +86,8 @@ std::string_view to_text(frame_kind kind) noexcept {
         return "packed_batch";
     case frame_kind::packed_objects:
         return "packed_objects";
+    case frame_kind::report_request:
+        return "report_request";
     }
     return {};
 }
@@ -156,12 +167,16 @@ frame frame::seal_packed(std::shared_ptr<std::uint64_t[]> words, compression met
                                      .raw_length = raw_length});
 }
 
+bool frame::has_correct_checksum() const noexcept {
+    return checksum_of(data(), header().length) == header().crc;
+}
+
 frame frame::finish(std::shared_ptr<std::uint64_t[]> words, frame_header header) {
     auto* const data = reinterpret_cast<std::byte*>(words.get());
     const std::size_t end = frame_header::size + header.length;
     std::memset(data + end, 0, frame_bytes(header.length) - end);
     header.write(data);
-    header.crc = crc32c({data + sizeof header.crc, end - sizeof header.crc});
+    header.crc = checksum_of(data, header.length);
     header.write(data);
     return frame(std::move(words));
 }

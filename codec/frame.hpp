@@ -61,6 +61,7 @@ enum class frame_kind : std::uint8_t {
     raft_snapshot_ack = 140,
     packed_batch = 141,
     packed_objects = 142,
+    report_request = 143,
 };
 
 inline constexpr frame_kind first_optional_kind{128};
@@ -97,6 +98,7 @@ enum class compression : std::uint8_t { none = 0, zlib = 1, lz4 = 2, snappy = 3,
     case frame_kind::raft_snapshot:
     case frame_kind::packed_batch:
     case frame_kind::packed_objects:
+    case frame_kind::report_request:
         return lane::bulk;
     default:
         return lane::control;
@@ -164,6 +166,9 @@ public:
     [[nodiscard]] frame_kind kind() const noexcept { return header().kind; }
 
     [[nodiscard]] lane on() const noexcept { return header().lane; }
+
+    /// False if the memory of the frame has changed since it was made. Reads the whole payload, and trusts its length.
+    [[nodiscard]] bool has_correct_checksum() const noexcept;
 
     [[nodiscard]] frame_header header() const noexcept {
         PHOENIX_ASSERT(!empty(), "an empty frame has neither kind nor payload");

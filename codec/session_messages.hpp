@@ -55,11 +55,16 @@ inline constexpr std::uint64_t visitor_node = ~std::uint64_t{0};
 /// Bits of welcome::features: optional parts of the protocol that the sender supports.
 namespace feature {
 
-inline constexpr std::uint64_t members = 1; ///< frames of kind `members`
-inline constexpr std::uint64_t repair = 2;  ///< the messages in repair_messages.hpp
-inline constexpr std::uint64_t visitor =
-    4; ///< the sender is not a node: it only asks about the receiver's objects
-inline constexpr std::uint64_t durability = 8; ///< frames of kind `durable_batches`
+/// Frames of kind `members`.
+inline constexpr std::uint64_t members = 1;
+/// The messages in repair_messages.hpp.
+inline constexpr std::uint64_t repair = 2;
+/// The sender is not a node: it only asks about the receiver's objects.
+inline constexpr std::uint64_t visitor = 4;
+/// Frames of kind `durable_batches`.
+inline constexpr std::uint64_t durability = 8;
+/// The sender's batches may be acknowledged with a delay, unless a `report_request` follows them.
+inline constexpr std::uint64_t delayed_reports = 16;
 
 } // namespace feature
 

@@ -15,6 +15,8 @@
 #include <phoenix/replication/change_feed.hpp>
 #include <phoenix/replication/store/object_store.hpp>
 
+#include <cstddef>
+#include <limits>
 #include <string>
 #include <type_traits>
 #include <utility>
@@ -31,22 +33,22 @@ public:
     [[nodiscard]] const std::string& key() const noexcept { return key_; }
 
     /// Returns the object's state, which is valid until the object changes.
-    [[nodiscard]] const T& operator*() const { return store_->read<T>(key_); }
+    [[nodiscard]] const T& operator*() const { return store().template read<T>(key_); }
 
-    [[nodiscard]] const T* operator->() const { return &store_->read<T>(key_); }
+    [[nodiscard]] const T* operator->() const { return &**this; }
 
     /// Calls edit(editor). The methods of the editor change the object. Throws errc::stopping, overtaken, storage_full,
     /// unsupported_type or limit_exceeded if the node cannot accept a change of this object.
     template <class Edit>
     void edit(Edit&& edit) {
-        store_->edit<T>(key_, std::forward<Edit>(edit));
+        store().template edit<T>(key_, std::forward<Edit>(edit));
     }
 
     /// Calls change(state, self), which changes the state and returns the delta. Meant for types without an editor.
     /// Throws like edit().
     template <class Change>
     void change(Change&& change) {
-        store_->change<T>(key_, std::forward<Change>(change));
+        store().template change<T>(key_, std::forward<Change>(change));
     }
 
     /// Calls told(state) or told(state, news) after local and remote changes. Changes in quick succession share one
@@ -71,10 +73,24 @@ public:
     }
 
 private:
+    static constexpr std::size_t unknown = std::numeric_limits<std::size_t>::max();
+
+    /// Returns the store, prepared for a quick lookup of this object.
+    [[nodiscard]] object_store& store() const {
+        if (place_ == unknown) {
+            const stored_object* const found = store_->find_object(*type_, key_);
+            place_ = found != nullptr ? found->place() : unknown;
+        }
+        store_->suggest(place_);
+        return *store_;
+    }
+
     object_store* store_;
     change_feed* changes_;
     const object_type* type_;
     std::string key_;
+    /// The object's place in the store; unknown until the object exists.
+    mutable std::size_t place_ = unknown;
 };
 
 } // namespace phoenix::replication

@@ -1,6 +1,5 @@
 #include <phoenix/codec/detail/lengths.hpp>
 
-#include <phoenix/codec/crc32c.hpp>
 #include <phoenix/codec/detail/flat.hpp>
 
 #include <array>
@@ -50,12 +49,6 @@ template <class Table>
                     : find_ends<wire::TransferObjects>(of.kind(), of.payload());
 }
 
-[[nodiscard]] bool has_correct_checksum(const frame& which) noexcept {
-    const frame_header header = which.header();
-    return crc32c(which.bytes().first(frame_header::size + header.length).subspan(sizeof header.crc)) ==
-           header.crc;
-}
-
 /// Returns a copy of a frame with another kind, after calling change(column) for each of the columns.
 template <class Change>
 [[nodiscard]] frame changed(const received_frame& original, frame_kind kind, const end_columns& columns,
@@ -75,7 +68,7 @@ template <class Change>
 frame with_lengths(const frame& original) {
     const std::optional<end_columns> columns = find_ends(original);
     // The converted frame gets a new checksum, which would hide damage to the original.
-    if (!columns || !has_correct_checksum(original)) {
+    if (!columns || !original.has_correct_checksum()) {
         return {};
     }
     const bool is_batch = original.kind() == frame_kind::batch;

@@ -205,7 +205,12 @@ public:
     }
 
     [[nodiscard]] net::task<> answer(server_run* run) override {
-        replication::node self(run->here, node_types(), server_node(*run));
+        replication::node_options how = server_node(*run);
+        if (!run->wanted.is_open_loop()) {
+            // Each writer waits for its last write, so paced batches would only measure their interval.
+            how.delta.batch_interval_min = {};
+        }
+        replication::node self(run->here, node_types(), how);
         const link_bytes counted(run->seen, self);
         co_await net::with_scope(&write_values, run, &self);
     }

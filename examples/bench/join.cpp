@@ -74,7 +74,10 @@ public:
     }
 
     [[nodiscard]] net::task<> answer(server_run* run) override {
-        replication::node self(run->here, node_types(), server_node(*run));
+        replication::node_options how = server_node(*run);
+        // With a large buffer, only the first new node would get batches, and later ones a state transfer.
+        how.delta.buffer_bytes_max = how.delta.frames.frame_bytes_max;
+        replication::node self(run->here, node_types(), how);
         const link_bytes counted(run->seen, self);
         co_await net::with_scope(&offer_objects, run, &self);
     }

@@ -1,6 +1,5 @@
 #include <phoenix/replication/delta/batch_frames.hpp>
 
-#include <phoenix/codec/frame_reader.hpp>
 #include <phoenix/codec/messages.hpp>
 #include <phoenix/replication/core/identity.hpp>
 #include <phoenix/replication/delta/part_assembly.hpp>
@@ -8,26 +7,17 @@
 #include <algorithm>
 #include <array>
 #include <string_view>
-#include <system_error>
 #include <utility>
 
 namespace phoenix::replication {
 
-bool are_intact(std::span<const codec::frame> frames, std::size_t bytes, const codec::limits& limits) {
+bool are_intact(std::span<const codec::frame> frames, std::size_t bytes) noexcept {
     // The lengths are checked first, since a damaged one could cause a read past the end of its frame.
     std::size_t found = 0;
     for (const codec::frame& each : frames) {
         found += each.bytes().size();
     }
-    codec::frame_reader reader(limits);
-    try {
-        return found == bytes && std::ranges::all_of(frames, [&](const codec::frame& each) {
-                   std::span<const std::byte> rest = each.bytes();
-                   return reader.next(rest).has_value();
-               });
-    } catch (const std::system_error&) {
-        return false;
-    }
+    return found == bytes && std::ranges::all_of(frames, &codec::frame::has_correct_checksum);
 }
 
 codec::entries_view::iterator prefetch(const object_store& objects, codec::entries_view::iterator next,

@@ -23,8 +23,7 @@ namespace phoenix::replication {
 [[nodiscard]] codec::batch_head head_of(const codec::frame& first, const codec::limits& limits);
 
 /// Returns true if the frames have `bytes` bytes in total, and their checksums are correct.
-[[nodiscard]] bool are_intact(std::span<const codec::frame> frames, std::size_t bytes,
-                              const codec::limits& limits);
+[[nodiscard]] bool are_intact(std::span<const codec::frame> frames, std::size_t bytes) noexcept;
 
 /// Prefetches the objects of the next entries. Returns an iterator to the first entry that was not prefetched.
 [[nodiscard]] codec::entries_view::iterator prefetch(const object_store& objects,

@@ -1,6 +1,7 @@
 // A bounded log of the latest batches of all nodes, for peers that lack them.
 // Batches are kept as encoded frames, which are forwarded unchanged. When the log exceeds a limit, it evicts
-// the oldest batches, even if a peer still needs them. The newest one always stays. Not thread-safe.
+// the oldest batches, even if a peer still needs them. The newest one always stays. trim() evicts batches
+// earlier if no peer needs them. Not thread-safe.
 #pragma once
 
 #include <phoenix/codec/frame.hpp>
@@ -35,8 +36,18 @@ public:
     void append(const crdt::replica_id& origin, logged_batch batch);
 
     /// Returns the entry that contains the batch with this number; null if there is none. An entry is a
-    /// batch, or a group of batches (own_batches.hpp). The result is valid until the next append().
+    /// batch, or a group of batches (own_batches.hpp). The result is valid until the next append() or trim().
     [[nodiscard]] const logged_batch* find(const crdt::replica_id& origin, std::uint64_t number) const;
+
+    /// Evicts the oldest batches while the log is larger than `bytes_kept` and `is_unneeded(origin, last number)`
+    /// returns true for them.
+    template <class Predicate>
+    void trim(std::size_t bytes_kept, Predicate is_unneeded) {
+        while (bytes_ > bytes_kept && arrivals_.size() > 1 &&
+               is_unneeded(arrivals_.front(), by_origin_.at(arrivals_.front()).front().last)) {
+            evict_oldest();
+        }
+    }
 
     [[nodiscard]] std::size_t bytes() const noexcept { return bytes_; }
 

@@ -81,8 +81,10 @@ void batch_receiver::log(net::monotonic_time now, const codec::batch_head& head,
     with_.joined.append(origin, {head.first, head.last, std::move(frames), 0, now, from_.peer.node});
     ++with_.counters.batches_joined;
     with_.reports.schedule(net::later(now, with_.options.reports.interval));
-    // The origin gets a report immediately, since its writers may be waiting for an acknowledgement.
-    with_.reports.schedule(now, origin);
+    if (origin != from_.peer) {
+        // The origin cannot request a report for a forwarded batch, and its writers may be waiting.
+        with_.reports.schedule(now, origin);
+    }
 }
 
 // --- Batches in parts.

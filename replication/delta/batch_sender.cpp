@@ -11,7 +11,15 @@
 
 namespace phoenix::replication {
 
-batch_sender::batch_sender(delta_context& with, const peer_link& to, std::uint64_t window_bytes,
+namespace {
+
+/// Size of the unacknowledged batches at which a report is requested.
+/// A report costs little compared with joining this many bytes.
+constexpr std::uint64_t unrequested_bytes_max = 16UL * 1024;
+
+} // namespace
+
+batch_sender::batch_sender(delta_context& with, peer_link& to, std::uint64_t window_bytes,
                            const codec::member& abilities)
     : with_(with), to_(to),
       window_bytes_max_(std::min<std::uint64_t>(window_bytes, with.options.window_bytes)),
@@ -50,6 +58,7 @@ net::monotonic_time batch_sender::serve(net::monotonic_time now) {
             }
         }
     }
+    request_report_if_due(has_room);
     std::erase_if(unsent_, [&](const crdt::replica_id& origin) {
         return with_.joined.vector.at(origin) <= sent_.at(origin);
     });
@@ -96,9 +105,25 @@ void batch_sender::send(net::monotonic_time now, const crdt::replica_id& origin,
         with_.out.send(to_.id, each);
     }
     window_.sent(origin, batch.last, batch.bytes);
+    // A peer without feature::delayed_reports reports at once, and is never asked.
+    unrequested_bytes_ += to_.requests_reports ? batch.bytes : 0;
     sent_.advance(origin, batch.last);
     served_last_ = origin;
+    if (to_.awaits_report) {
+        // Sending the report with this batch lets the peer send its next batch without pacing.
+        to_.report_due = now;
+    }
     ++with_.counters.batches_sent;
+}
+
+void batch_sender::request_report_if_due(bool has_room) {
+    const bool is_due = is_report_wanted_ || !has_room ||
+                        unrequested_bytes_ >= std::min(unrequested_bytes_max, window_bytes_max_ / 2);
+    if (is_due && unrequested_bytes_ > 0) {
+        with_.out.send(to_.id, codec::encode(codec::report_request{}, with_.lowest));
+        unrequested_bytes_ = 0;
+    }
+    is_report_wanted_ = is_report_wanted_ && (!has_room || is_peer_behind_);
 }
 
 net::monotonic_time batch_sender::earliest(const crdt::replica_id& origin, const logged_batch& batch) const {
@@ -114,7 +139,7 @@ net::monotonic_time batch_sender::earliest(const crdt::replica_id& origin, const
 bool batch_sender::is_damaged(net::monotonic_time now, const logged_batch& batch) const {
     // New batches are not checked, to save time. If a peer refuses one, it is old by the time of a later attempt.
     constexpr net::nanoseconds unchecked_max = std::chrono::seconds(1);
-    if (now - batch.arrived <= unchecked_max || are_intact(batch.frames, batch.bytes, with_.options.frames)) {
+    if (now - batch.arrived <= unchecked_max || are_intact(batch.frames, batch.bytes)) {
         return false;
     }
     with_.out.log(net::log_level::error, "damaged batch",
@@ -156,6 +181,7 @@ void batch_sender::apply_peer_vector(net::monotonic_time now, const crdt::versio
     }
     if (window_.confirm(reported)) {
         progress_ = now;
+        unrequested_bytes_ = std::min(unrequested_bytes_, window_.bytes());
     }
     recheck();
     check();
@@ -178,6 +204,8 @@ void batch_sender::check() const noexcept {
     PHOENIX_ASSERT(window_.bytes() <= window_bytes_max_ || window_.batches() == 1,
                    "the batches in flight exceed the window only if there is just one", window_.bytes(),
                    window_bytes_max_, window_.batches());
+    PHOENIX_ASSERT(unrequested_bytes_ <= window_.bytes(),
+                   "only batches in flight lack a request for a report", unrequested_bytes_, window_.bytes());
     PHOENIX_ASSERT(parts_acknowledged_ <= parts_sent_, "only parts that were sent are acknowledged",
                    parts_acknowledged_, parts_sent_);
 }

@@ -6,7 +6,11 @@
 //
 // Each batch is sent at most once on a link, and never to its origin or to the node that it came from. If the peer is
 // linked to one of these two nodes, it probably gets the batch from there. The batch is then sent only after a delay,
-// and only if the peer has not reported it by then. Not thread-safe.
+// and only if the peer has not reported it by then.
+//
+// An acknowledgement costs about as much as a small batch, so the peer delays its reports. The sender requests an
+// immediate report if a caller waits for it, or if many bytes are unacknowledged, as with the ACK frequency extension
+// of QUIC. Not thread-safe.
 #pragma once
 
 #include <phoenix/crdt/replica.hpp>
@@ -27,7 +31,7 @@ class batch_sender {
 public:
     /// Limits the total size of the batches in flight to the lower of `window_bytes` and
     /// delta_options::window_bytes. `abilities` has the peer's limits and types.
-    batch_sender(delta_context& with, const peer_link& to, std::uint64_t window_bytes,
+    batch_sender(delta_context& with, peer_link& to, std::uint64_t window_bytes,
                  const codec::member& abilities = {});
 
     /// Sends batches that the peer lacks, within the send window. Returns when to call again if no event comes earlier.
@@ -35,6 +39,15 @@ public:
 
     /// Records that the peer has joined these batches. They are not sent any more, and leave the send window.
     void apply_peer_vector(net::monotonic_time now, const crdt::version_vector& reported);
+
+    /// Makes serve() request a report as soon as it has sent all batches that are due.
+    void request_report() noexcept {
+        is_report_wanted_ = true;
+        recheck();
+    }
+
+    /// True if some of the batches in flight are to be reported without delay.
+    [[nodiscard]] bool awaits_report() const noexcept { return window_.bytes() > unrequested_bytes_; }
 
     /// Makes the next serve() check all batches again.
     void recheck() noexcept { next_due_ = {}; }
@@ -62,6 +75,7 @@ private:
     [[nodiscard]] bool send_batches_of(net::monotonic_time now, const crdt::replica_id& origin,
                                        net::monotonic_time& due);
     void send(net::monotonic_time now, const crdt::replica_id& origin, const logged_batch& batch);
+    void request_report_if_due(bool has_room);
     [[nodiscard]] net::monotonic_time earliest(const crdt::replica_id& origin,
                                                const logged_batch& batch) const;
     /// True if the frames no longer match their checksums. The peer would refuse them again and again.
@@ -71,7 +85,7 @@ private:
     void check() const noexcept;
 
     delta_context& with_;
-    const peer_link& to_;
+    peer_link& to_;
     std::uint64_t window_bytes_max_;
     /// The limits of this node, lowered to those of the peer.
     codec::limits accepted_;
@@ -85,6 +99,10 @@ private:
     /// When the next delayed batch may be sent. Until then, only recheck() and new batches cause another check.
     net::monotonic_time next_due_{};
     send_window window_;
+    /// The size of the batches in `window_` that were sent after the last request for a report.
+    std::size_t unrequested_bytes_ = 0;
+    /// True at first, since a caller may have been waiting before the link came up.
+    bool is_report_wanted_ = true;
     net::monotonic_time progress_{};
     bool is_peer_behind_ = false;
     /// Number of frames sent for batches in parts and for groups, and how many of them the peer has acknowledged.

@@ -48,6 +48,7 @@ std::span<const frame_kind> delta_machine::kinds() const noexcept {
         frame_kind::batch_ack,      frame_kind::behind,        frame_kind::transfer_request,
         frame_kind::transfer_begin, frame_kind::transfer_part, frame_kind::transfer_objects,
         frame_kind::transfer_ack,   frame_kind::transfer_end,  frame_kind::transfer_cancel,
+        frame_kind::report_request,
     };
     return all;
 }
@@ -63,6 +64,7 @@ void delta_machine::link_up(net::monotonic_time now, link_id link, const link_pe
         "there is one link to each process: take the old one down first", peer.replica.node,
         peer.replica.incarnation);
     peer_link& reported = reports_.link_up(now, link, peer.replica);
+    reported.requests_reports = (peer.features & codec::feature::delayed_reports) != 0;
     links_.emplace(std::piecewise_construct, std::tuple(link),
                    std::forward_as_tuple(context_, reported, peer, uncovered_, interrupted_));
     check();
@@ -102,6 +104,9 @@ void delta_machine::receive_on(net::monotonic_time now, link_state& link,
                                              codec::decode<codec::batch_ack>(frame.payload(), frames).parts);
     case frame_kind::report:
         return receive_report(now, link, frame);
+    case frame_kind::report_request:
+        static_cast<void>(codec::decode<codec::report_request>(frame.payload(), frames));
+        return receive_report_request(now, link);
     case frame_kind::transfer_request:
         return link.transfer.receive(now, codec::decode<codec::transfer_request>(frame.payload(), frames));
     case frame_kind::transfer_ack:
@@ -128,16 +133,32 @@ void delta_machine::receive_report(net::monotonic_time now, link_state& link,
     link.sender.apply_peer_vector(now, link.peer.reported);
 }
 
+void delta_machine::receive_report_request(net::monotonic_time now, link_state& from) {
+    from.peer.report_due = now;
+    // The peer may also be waiting for the nodes that it reaches only through this one.
+    const known_peer* const asking = reports_.peers().find(from.peer.peer);
+    for (auto& [id, link] : links_) {
+        if (&link != &from && asking != nullptr && !asking->is_neighbour(link.peer.peer.node)) {
+            link.sender.request_report();
+        }
+    }
+}
+
 // --- Ticks.
 
 void delta_machine::tick(net::monotonic_time now, protocol_output& out) {
     next_tick_ = net::no_deadline;
     update_limits();
     wake_at(uncovered_.serve(now, incoming_.is_active(), is_under_way(uncovered_.last_batch())));
-    wake_at(own_.close_if_due(now, is_own_under_way()));
+    const bool is_publishing = !uncovered_.last_batch().empty() && is_under_way(uncovered_.last_batch());
+    wake_at(own_.close_if_due(now, own_in_flight()));
     wake_at(incoming_.serve(now));
     if (own_.is_open() && reports_.needs_closed_batch(now)) {
         own_.close(now);
+    }
+    if (is_publishing) {
+        // The next objects are published when the peers have reported these.
+        request_reports();
     }
     for (auto& [id, link] : links_) {
         try {
@@ -154,6 +175,10 @@ void delta_machine::tick(net::monotonic_time now, protocol_output& out) {
         }
     }
     wake_at(note_changes(now));
+    joined_.log.trim(options_.buffer_bytes_kept, [&](const crdt::replica_id& origin, std::uint64_t number) {
+        // Skipped changes exist only in the log of this node, and it may be the last one that has them.
+        return objects_.skipped_types().empty() && reports_.is_held_by_all(origin, number);
+    });
     for (const protocol_output::outgoing& each : out_.frames) {
         counters_.bytes_sent += each.frame.bytes().size();
     }
@@ -250,14 +275,24 @@ bool delta_machine::is_under_way(const crdt::version_vector& batches) const {
            });
 }
 
-bool delta_machine::is_own_under_way() const {
+in_flight delta_machine::own_in_flight() const {
     // Without links, no peer waits for the changes, so they can be collected for longer.
-    return links_.empty() || std::ranges::any_of(links_, [&](const auto& each) {
-               return each.second.sender.window().has_any_of(objects_.self());
-           });
+    in_flight most = links_.empty() ? in_flight::backlog : in_flight::nothing;
+    for (const auto& [id, link] : links_) {
+        if (link.sender.window().has_any_of(objects_.self())) {
+            most = std::max(most, link.sender.awaits_report() ? in_flight::backlog : in_flight::little);
+        }
+    }
+    return most;
 }
 
 // --- Local changes.
+
+void delta_machine::request_reports() noexcept {
+    for (auto& [id, link] : links_) {
+        link.sender.request_report();
+    }
+}
 
 void delta_machine::publish_leftovers(net::monotonic_time now) {
     while (!uncovered_.is_elsewhere()) {

@@ -94,6 +94,9 @@ public:
 
     std::uint64_t close_batch(net::monotonic_time now) { return own_.close(now); }
 
+    /// Asks all peers to report the batches made so far without delay, because a caller waits for them.
+    void request_reports() noexcept;
+
     /// True if some changes are not sent because they are larger than a member accepts.
     [[nodiscard]] bool has_unsendable_changes() const noexcept { return own_.has_set_aside(); }
 
@@ -170,12 +173,13 @@ private:
     void update_limits();
     void serve(net::monotonic_time now, link_state& link);
     void serve_transfer(net::monotonic_time now, link_state& link);
-    [[nodiscard]] bool is_own_under_way() const;
+    [[nodiscard]] in_flight own_in_flight() const;
     /// True if there are no links, or if a linked peer lacks some of these batches. Peers that need a state transfer do
     /// not count.
     [[nodiscard]] bool is_under_way(const crdt::version_vector& batches) const;
     void receive_on(net::monotonic_time now, link_state& link, const codec::received_frame& frame);
     void receive_report(net::monotonic_time now, link_state& link, const codec::received_frame& frame);
+    void receive_report_request(net::monotonic_time now, link_state& from);
     void check() const noexcept;
 
     void wake_at(net::monotonic_time when) noexcept { next_tick_ = std::min(next_tick_, when); }

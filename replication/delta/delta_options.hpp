@@ -14,14 +14,22 @@ struct delta_options {
     std::size_t buffer_bytes_max = 64UL * 1024 * 1024;
     std::size_t buffer_batches_max = 64UL * 1024;
 
+    /// Above this size, the log evicts the batches that all members have joined. Only a new or restarted node could still
+    /// need them. A small log is faster, since its memory stays in the processor's caches. A node with data on disk
+    /// ignores this size: its peers probably have disks too, and need their last batches again after a crash.
+    std::size_t buffer_bytes_kept = 4UL * 1024 * 1024;
+
     /// Maximum number of unacknowledged batch bytes on one link. A larger batch is sent alone.
     std::size_t window_bytes = 4UL * 1024 * 1024;
 
     /// A state transfer pauses while this many of its bytes are in flight.
     std::size_t transfer_window_bytes = 1024UL * 1024;
 
-    /// Maximum time for which changes are collected in a batch while earlier batches of this node are in
-    /// flight. If none are in flight, changes are sent at the end of the event loop's turn.
+    /// Minimum time between two batches of this node while the earlier one is unacknowledged. node::mark bypasses it.
+    /// Zero gives the lowest latency, but costs more processor time above about 4,000 changes per second.
+    net::nanoseconds batch_interval_min = std::chrono::microseconds(250);
+
+    /// Maximum time for which changes are collected in a batch while a peer has a backlog of earlier batches.
     net::nanoseconds batch_interval_max = std::chrono::milliseconds(5);
 
     /// Number of changes after which a batch is always closed. More would not fit into the processor's inner caches.

@@ -31,7 +31,7 @@ void own_batches::update_limits() {
     }
 }
 
-net::monotonic_time own_batches::close_if_due(net::monotonic_time now, bool is_under_way) {
+net::monotonic_time own_batches::close_if_due(net::monotonic_time now, in_flight earlier) {
     if (!is_open()) {
         open_since_ = net::no_deadline;
         return net::no_deadline;
@@ -39,8 +39,12 @@ net::monotonic_time own_batches::close_if_due(net::monotonic_time now, bool is_u
     if (open_since_ == net::no_deadline) {
         open_since_ = now;
     }
-    const net::monotonic_time due = net::later(open_since_, with_.options.batch_interval_max);
-    if (due <= now || with_.objects.pending_changes() >= with_.options.batch_changes_max || !is_under_way) {
+    net::monotonic_time due = net::later(open_since_, with_.options.batch_interval_max);
+    if (earlier == in_flight::little) {
+        due = std::min(due, net::later(last_made_, with_.options.batch_interval_min));
+    }
+    if (due <= now || earlier == in_flight::nothing ||
+        with_.objects.pending_changes() >= with_.options.batch_changes_max) {
         close(now);
         return net::no_deadline;
     }
@@ -205,6 +209,7 @@ void own_batches::log(net::monotonic_time now, std::uint64_t first, std::uint64_
                       std::vector<codec::frame> frames) {
     const crdt::replica_id& self = with_.objects.self();
     with_.joined.append(self, {first, last, std::move(frames), 0, now, self.node});
+    last_made_ = now;
     ++with_.counters.batches_made;
     // The next report tells peers that this node has the batch. They also learn that from the batch itself,
     // so the report is not urgent.

@@ -1,12 +1,12 @@
 // Makes batches of a node's local changes.
 //
 //   own_batches own(context);
-//   own.close_if_due(now, is_under_way);            // at the end of each turn
+//   own.close_if_due(now, in_flight::nothing);      // at the end of each turn
 //   const std::uint64_t number = own.close(now);    // every change made until now is in this batch or an earlier one
 //
 // The changes of each object are joined into one delta until the batch is closed. It is closed at the end of the event
-// loop's turn if no earlier batch of this node is in flight. Otherwise, it grows until the earlier ones are
-// acknowledged, or until it reaches a limit in delta_options.
+// loop's turn if no earlier batch of this node is in flight. Otherwise, batches are paced: they are at least
+// delta_options::batch_interval_min apart, and farther apart if a peer has a backlog.
 //
 // Changes kept together (object_store::keep_together) form a group if they fill several batches. Each batch of a group
 // has a number of its own, but the batch log stores the whole group as one entry. A group is therefore sent, forwarded
@@ -29,15 +29,24 @@
 
 namespace phoenix::replication {
 
+/// The amount of this node's own batches that some peer has not acknowledged.
+enum class in_flight : std::uint8_t {
+    nothing,
+    /// The peers may have joined the batches already, since they delay their reports.
+    little,
+    /// A peer has not sent a report that it was asked for, or there is no peer.
+    backlog,
+};
+
 class own_batches {
 public:
     explicit own_batches(delta_context& with);
 
     [[nodiscard]] bool is_open() const noexcept { return with_.objects.pending() > 0; }
 
-    /// Closes the open batch if it is due. `is_under_way` is true if an earlier batch is in flight. Returns the time at
-    /// which the batch must be closed at the latest, or net::no_deadline if none is open.
-    net::monotonic_time close_if_due(net::monotonic_time now, bool is_under_way);
+    /// Closes the open batch if it is due. Returns the time at which the batch must be closed at the latest, or
+    /// net::no_deadline if none is open.
+    net::monotonic_time close_if_due(net::monotonic_time now, in_flight earlier);
 
     /// Closes the open batch, if there is one, and returns the number of the last batch. A node that has joined that
     /// batch has all local changes made until now. Changes that a member would refuse as too large are an exception:
@@ -105,6 +114,7 @@ private:
     std::set<std::size_t> set_aside_;
     /// When the first of the pending changes was seen.
     net::monotonic_time open_since_ = net::no_deadline;
+    net::monotonic_time last_made_{};
 };
 
 } // namespace phoenix::replication

@@ -37,6 +37,14 @@ namespace {
     return {how.id, how.incarnation != 0 ? how.incarnation : wall_us(owner)};
 }
 
+[[nodiscard]] delta_options delta_options_of(const node_options& how) {
+    delta_options chosen = how.delta;
+    if (!how.directory.empty()) {
+        chosen.buffer_bytes_kept = chosen.buffer_bytes_max;
+    }
+    return chosen;
+}
+
 /// A guard that keeps a flag set during its lifetime. Its destructor makes the store refuse changes, since they would
 /// never be sent.
 class running_mark {
@@ -64,7 +72,8 @@ private:
 
 node_impl::node_impl(net::loop& owner, type_registry types, const node_options& how)
     : loop_(owner), cluster_(how.cluster), types_(std::move(types)),
-      objects_(types_, begin_life(owner, how), how.store), delta_(objects_, how.delta, how.members),
+      objects_(types_, begin_life(owner, how), how.store),
+      delta_(objects_, delta_options_of(how), how.members),
       repair_(objects_, delta_.reports(), how.repair, how.delta.frames,
               hmac_sha256(how.secret, "state index", std::as_bytes(std::span(how.cluster)))),
       durable_(how.delta.frames), writes_(owner, delta_, durable_),
@@ -210,6 +219,7 @@ void node_impl::begin_stop() {
     if (!disk_) {
         delta_.publish_leftovers(loop_.now());
     }
+    delta_.request_reports();
     life_.stop(loop_.now());
     has_loaded_.set();
     work_.set();

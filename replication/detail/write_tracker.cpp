@@ -10,6 +10,7 @@ namespace phoenix::replication::detail {
 
 write_mark write_tracker::mark() {
     const std::uint64_t number = delta_.close_batch(loop_.now());
+    delta_.request_reports();
     written_.advance(delta_.self(), number);
     // If some changes cannot be sent, the mark gets the highest possible number, so that no node counts as a holder.
     return {delta_.self(),

@@ -25,8 +25,8 @@ public:
     write_tracker(net::loop& owner, delta_machine& sync, const durable_vectors& on_disk) noexcept
         : loop_(owner), delta_(sync), on_disk_(on_disk) {}
 
-    /// Puts all local writes into batches, and returns a mark for them. Call it also right before this
-    /// process changes its incarnation, so that later marks cover the earlier writes, too.
+    /// Puts all local writes into batches, asks the peers to report them at once, and returns a mark for them. Call it
+    /// also right before this process changes its incarnation, so that later marks cover the earlier writes, too.
     [[nodiscard]] write_mark mark();
 
     [[nodiscard]] std::size_t holders(const write_mark& mark, copy_kind kind) const;

@@ -56,6 +56,10 @@ struct peer_link {
     relay others;
     /// True once the peer was told of every node that was known when its link came up.
     bool has_told_all = false;
+    /// True if the peer asks for a report when it needs one at once (codec::feature::delayed_reports).
+    bool requests_reports = false;
+    /// True if the peer has sent a batch since the last report to it.
+    bool awaits_report = false;
     /// When the next report is due; no_deadline if there is nothing to report.
     net::monotonic_time report_due = net::no_deadline;
     /// When to repeat the next part of this node's version vector.

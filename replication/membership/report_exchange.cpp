@@ -2,6 +2,7 @@
 
 #include <phoenix/config.hpp>
 #include <phoenix/replication/core/identity.hpp>
+#include <phoenix/replication/membership/holders.hpp>
 #include <phoenix/replication/membership/report_writer.hpp>
 
 #include <algorithm>
@@ -140,6 +141,7 @@ void report_exchange::send(net::monotonic_time now, peer_link& to) {
     const bool has_page = to.page_due <= now;
     const bool has_time = is_timed(to, now);
     to.report_due = net::no_deadline;
+    to.awaits_report = false;
     all_due_ = net::no_deadline;
     codec::peer_report own;
     own.about = to_wire(objects_.self());
@@ -321,7 +323,9 @@ void report_exchange::correct_incarnation(const peer_link& to, const crdt::repli
 void report_exchange::receive_batch(net::monotonic_time now, peer_link& from, const crdt::replica_id& origin,
                                     std::uint64_t number) {
     from.has.advance(origin, number);
-    from.report_due = now;
+    from.awaits_report = true;
+    from.report_due =
+        std::min(from.report_due, from.requests_reports ? net::later(now, options_.interval) : now);
     if (peers_.raise_vector(from.peer, origin, number)) {
         schedule(net::later(now, options_.interval));
     }
@@ -339,19 +343,15 @@ void report_exchange::receive_timestamp(const crdt::timestamp& latest) {
 }
 
 std::size_t report_exchange::holders(const crdt::version_vector& batches) const noexcept {
-    return static_cast<std::size_t>(std::ranges::count_if(peers_.all(), [&](const auto& each) {
-        return batches.leq(each.second.has.entries()) && knows_types(each.first);
-    }));
+    return count_holders(peers_, members_, objects_.types(), batches);
 }
 
-bool report_exchange::knows_types(std::uint64_t node) const noexcept {
-    const auto found = members_.rows().find(node);
-    return found == members_.rows().end() ||
-           std::ranges::none_of(found->second.skipped, [&](std::uint64_t skipped) {
-               const object_type* const type = objects_.types().find(skipped);
-               return type != nullptr && !std::ranges::binary_search(found->second.types, type->id()) &&
-                      !std::ranges::binary_search(found->second.types, type->previous_id());
-           });
+bool report_exchange::is_held_by_all(const crdt::replica_id& origin, std::uint64_t number) const noexcept {
+    const auto holds = [&](const auto& each) {
+        return each.second.has.at(origin) >= number;
+    };
+    return !links_.empty() && std::ranges::all_of(links_, holds) &&
+           is_held_by_members(peers_, members_, objects_.self().node, origin, number);
 }
 
 // --- Settled time.

@@ -64,8 +64,8 @@ public:
     /// std::system_error if the peer violated the protocol.
     bool receive(net::monotonic_time now, peer_link& from, const codec::report& message);
 
-    /// Records that a peer has a batch that it sent. The peer also has all earlier batches of the same origin, since
-    /// nodes join batches in order.
+    /// Records that a peer has a batch that it sent, and schedules the report that acknowledges it. The peer also has
+    /// all earlier batches of the same origin, since nodes join batches in order.
     void receive_batch(net::monotonic_time now, peer_link& from, const crdt::replica_id& origin,
                        std::uint64_t number);
 
@@ -133,6 +133,9 @@ public:
 
     [[nodiscard]] std::size_t holders(const crdt::version_vector& batches) const noexcept override;
 
+    /// True if this node has links, and all members and linked processes have reported this batch.
+    [[nodiscard]] bool is_held_by_all(const crdt::replica_id& origin, std::uint64_t number) const noexcept;
+
     [[nodiscard]] std::uint64_t settled_until() const noexcept override;
 
     [[nodiscard]] std::uint64_t last_change_at(const crdt::replica_id& peer) const noexcept override {
@@ -143,8 +146,6 @@ public:
     [[nodiscard]] change_history& history() noexcept { return history_; }
 
 private:
-    /// False if `node` has skipped changes of a type that is known here, and cannot read any version of that type.
-    [[nodiscard]] bool knows_types(std::uint64_t node) const noexcept;
     void update_neighbourhood();
     void retire_absent(net::monotonic_time now);
     void check_report(const peer_link& from, const codec::report& message);

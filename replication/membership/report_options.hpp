@@ -9,7 +9,8 @@
 namespace phoenix::replication {
 
 struct report_options {
-    /// Delay until a joined batch is reported to peers other than its sender and its origin.
+    /// Delay until a joined batch is reported to peers. Its sender gets the report earlier if it asks for one, or if
+    /// this node sends it a batch.
     net::nanoseconds interval = std::chrono::milliseconds(20);
 
     /// A node repeats its whole version vector in pages of 1024 entries. This is the interval between two pages.

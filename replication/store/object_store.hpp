@@ -18,6 +18,7 @@
 #include <phoenix/replication/store/change_observer.hpp>
 #include <phoenix/replication/store/object_order.hpp>
 #include <phoenix/replication/store/object_watch.hpp>
+#include <phoenix/replication/store/store_options.hpp>
 #include <phoenix/replication/store/stored_object.hpp>
 #include <phoenix/replication/store/type_registry.hpp>
 #include <phoenix/replication/store/typed_object.hpp>
@@ -36,13 +37,6 @@
 #include <vector>
 
 namespace phoenix::replication {
-
-struct store_options {
-    /// Local changes of objects with longer keys are refused.
-    std::size_t key_bytes_max = 64UL * 1024;
-
-    crdt::hybrid_clock_options clock;
-};
 
 class object_store {
 public:
@@ -72,6 +66,12 @@ public:
         static const T bottom;
         const T* const found = find<T>(key);
         return found != nullptr ? *found : bottom;
+    }
+
+    /// Makes the next lookup try the object at this place first, which saves the search in the hash table.
+    /// Any number is allowed.
+    void suggest(std::size_t place) const noexcept {
+        recent_ = place < objects_.size() ? objects_[place].get() : recent_;
     }
 
     /// Prefetches the objects of the first `prefetched` keys, so that their cache misses overlap.

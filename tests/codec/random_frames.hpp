@@ -242,6 +242,11 @@ inline batch_ack some(random_frames& from) {
 }
 
 template <>
+inline report_request some(random_frames& /*from*/) {
+    return {};
+}
+
+template <>
 inline members some(random_frames& from) {
     std::map<std::uint64_t, member> rows;
     for (std::size_t left = from.below(5); left > 0; --left) {
@@ -400,7 +405,7 @@ inline raft_snapshot_ack some(random_frames& from) {
 }
 
 [[nodiscard]] inline frame some_frame(random_frames& from) {
-    switch (from.below(28)) {
+    switch (from.below(29)) {
     case 0:
         return encode(some<hello>(from));
     case 1:
@@ -455,6 +460,8 @@ inline raft_snapshot_ack some(random_frames& from) {
         return encode(some<raft_snapshot>(from));
     case 26:
         return encode(some<raft_snapshot_ack>(from));
+    case 27:
+        return encode(some<report_request>(from));
     default:
         return some_batch(from, 20);
     }

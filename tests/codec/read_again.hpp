@@ -63,6 +63,8 @@ inline void copy_entries(entries_writer& to, const entries_view& from) {
         return encode(decode<transfer_end>(payload, reading), writing);
     case frame_kind::transfer_cancel:
         return encode(decode<transfer_cancel>(payload, reading), writing);
+    case frame_kind::report_request:
+        return encode(decode<report_request>(payload, reading), writing);
     case frame_kind::batch_ack:
         return encode(decode<batch_ack>(payload, reading), writing);
     case frame_kind::members:

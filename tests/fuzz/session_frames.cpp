@@ -333,8 +333,10 @@ struct cluster {
     void link_honest() {
         if (!is_linked) {
             honest_link = link_id{++links};
-            victim.machine.link_up(now, honest_link, {honest_id});
-            honest.machine.link_up(now, to_victim, {victim_id});
+            victim.machine.link_up(now, honest_link,
+                                   {.replica = honest_id, .features = codec::feature::delayed_reports});
+            honest.machine.link_up(now, to_victim,
+                                   {.replica = victim_id, .features = codec::feature::delayed_reports});
             is_linked = true;
         }
     }
@@ -342,7 +344,8 @@ struct cluster {
     void link_stranger() {
         if (!stranger) {
             stranger = link_id{++links};
-            victim.machine.link_up(now, *stranger, {stranger_id});
+            victim.machine.link_up(now, *stranger,
+                                   {.replica = stranger_id, .features = codec::feature::delayed_reports});
         }
     }
 

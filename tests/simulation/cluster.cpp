@@ -82,6 +82,9 @@ cluster_shape cluster_shape::drawn_from(net::sim::random_source& random) {
     if (random.below(4) == 0) {
         drawn.delta.batch_interval_max = 0ns;
     }
+    if (random.below(3) == 0) {
+        drawn.delta.buffer_bytes_kept = random.below(2'000);
+    }
     return drawn;
 }
 

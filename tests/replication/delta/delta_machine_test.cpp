@@ -37,24 +37,6 @@ BOOST_AUTO_TEST_CASE(changes_reach_the_peer_and_are_acknowledged) {
     BOOST_TEST(bench.holders(0, number) == 1U);
 }
 
-BOOST_AUTO_TEST_CASE(the_first_change_is_sent_at_once_and_later_ones_are_collected) {
-    lab bench(2);
-    bench.connect(0, 1);
-    bench.settle();
-    bench.hold(0, 1);
-    bench.hold(1, 0);
-    for (int i = 0; i < 100; ++i) {
-        bench.count(0, "hits", 1);
-        bench.pass(10us);
-    }
-    BOOST_TEST(bench.machine(0).counters().batches_made == 1U);
-    bench.hold(0, 1, false);
-    bench.hold(1, 0, false);
-    bench.settle();
-    BOOST_TEST(bench.count(1, "hits") == 100);
-    BOOST_TEST(bench.machine(0).counters().batches_made == 2U);
-}
-
 BOOST_AUTO_TEST_CASE(no_node_of_a_full_mesh_receives_a_batch_twice) {
     lab bench(5);
     bench.connect_all();
@@ -243,8 +225,9 @@ BOOST_AUTO_TEST_CASE(trap_remote_merge_keeps_own_delta) {
     bench.settle();
     bench.hold(1, 2);
     add(bench, 1, "shelf", "salt");
+    bench.machine(1).request_reports();
     bench.pass(1ms);
-    // The milk is not in a batch yet, since the batch with the salt is still in flight to node 2.
+    // The milk is not in a batch yet, since node 1 still waits for the report of the salt from node 2.
     add(bench, 1, "basket", "milk");
     add(bench, 0, "basket", "tea");
     bench.pass(1ms);
@@ -841,6 +824,7 @@ BOOST_AUTO_TEST_CASE(the_error_for_an_invalid_option_names_the_option) {
     BOOST_TEST(refuses([](auto& how) { how.buffer_batches_max = 0; }, "buffer_batches_max"));
     BOOST_TEST(refuses([](auto& how) { how.window_bytes = 1; }, "window_bytes"));
     BOOST_TEST(refuses([](auto& how) { how.transfer_window_bytes = 0; }, "transfer_window_bytes"));
+    BOOST_TEST(refuses([](auto& how) { how.batch_interval_min = -1ns; }, "batch_interval_min"));
     BOOST_TEST(refuses([](auto& how) { how.batch_interval_max = -1ns; }, "batch_interval_max"));
     BOOST_TEST(refuses([](auto& how) { how.batch_changes_max = 0; }, "batch_changes_max"));
     BOOST_TEST(refuses([](auto& how) { how.frames.key_bytes_max = how.frames.frame_bytes_max; },

@@ -124,7 +124,7 @@ BOOST_AUTO_TEST_CASE(a_group_may_contain_objects_larger_than_a_frame) {
     change_together(bench, 0, "tea");
     bench.pass(1ms);
     BOOST_TEST(bench.sent(0, 1, frame_kind::batch_part).size() > 6U);
-    const std::size_t frames = bench.held(0, 1);
+    const std::size_t frames = bench.held(0, 1) - bench.sent(0, 1, frame_kind::report_request).size();
     BOOST_TEST(bench.let_through(0, 1, frames - 1) == frames - 1);
     BOOST_TEST(shown(bench, 1, "tea") == 0);
     BOOST_TEST(bench.set(1, "a").empty());

@@ -74,6 +74,7 @@ struct open_transfer {
 BOOST_AUTO_TEST_CASE(a_full_batch_is_closed_although_another_is_in_flight) {
     delta_options how;
     how.batch_changes_max = 10;
+    how.batch_interval_min = 1s;
     how.batch_interval_max = 1s;
     lab bench(2, how);
     bench.connect(0, 1);

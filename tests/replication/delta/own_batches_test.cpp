@@ -24,26 +24,26 @@ delta_options small_frames() {
 BOOST_AUTO_TEST_CASE(a_change_is_sent_at_once_if_no_batch_is_in_flight) {
     part_lab node;
     own_batches own(node.context);
-    BOOST_TEST((own.close_if_due(node.now, false) == net::no_deadline));
+    BOOST_TEST((own.close_if_due(node.now, in_flight::nothing) == net::no_deadline));
     BOOST_TEST(node.counters.batches_made == 0U);
     node.add("basket", "tea");
     BOOST_TEST(own.is_open());
-    BOOST_TEST((own.close_if_due(node.now, false) == net::no_deadline));
+    BOOST_TEST((own.close_if_due(node.now, in_flight::nothing) == net::no_deadline));
     BOOST_TEST(!own.is_open());
     BOOST_TEST(node.joined.vector.at(node.objects.self()) == 1U);
 }
 
-BOOST_AUTO_TEST_CASE(changes_are_collected_for_a_limited_time_while_a_batch_is_in_flight) {
+BOOST_AUTO_TEST_CASE(changes_are_collected_for_a_limited_time_while_a_peer_has_a_backlog) {
     part_lab node;
     own_batches own(node.context);
     node.add("basket", "tea");
-    const net::monotonic_time due = own.close_if_due(node.now, true);
+    const net::monotonic_time due = own.close_if_due(node.now, in_flight::backlog);
     BOOST_TEST((due == node.now + node.options.batch_interval_max));
     // A later change does not delay the batch.
     node.add("basket", "milk");
-    BOOST_TEST((own.close_if_due(due - 1ns, true) == due));
+    BOOST_TEST((own.close_if_due(due - 1ns, in_flight::backlog) == due));
     BOOST_TEST(node.counters.batches_made == 0U);
-    own.close_if_due(due, true);
+    own.close_if_due(due, in_flight::backlog);
     BOOST_TEST(node.counters.batches_made == 1U);
 }
 

@@ -147,6 +147,7 @@ struct schedule::world {
         options.frames.key_bytes_max = 64;
         options.frames.entries_max = 8;
         options.buffer_bytes_max = one_in(2) ? 2048 : 1024 * 1024;
+        options.buffer_bytes_kept = one_in(2) ? 0 : options.buffer_bytes_max;
         options.buffer_batches_max = one_in(3) ? 3 : 10'000;
         options.window_bytes = one_in(2) ? 1024 : 64 * 1024;
         options.transfer_window_bytes = one_in(2) ? 512 : 64 * 1024;
@@ -174,10 +175,12 @@ struct schedule::world {
     void connect(wire& w) {
         w.queues = {};
         w.is_whole = true;
+        const std::uint64_t features = one_in(4) ? 0 : codec::feature::delayed_reports;
         for (const std::size_t end : {0U, 1U}) {
             w.names[end] = link_id(++names);
             w.is_up[end] = true;
-            machine(w, end).link_up(now, w.names[end], {nodes[w.ends[1 - end]].objects->self()});
+            machine(w, end).link_up(
+                now, w.names[end], {.replica = nodes[w.ends[1 - end]].objects->self(), .features = features});
             nodes[w.ends[end]].is_restless = true;
         }
     }

@@ -146,7 +146,7 @@ void acknowledge_a_batch(examples& made) {
     bench.settle();
     add(bench, 0, "x", "tea");
     const std::size_t earlier_reports = bench.sent(1, 0, frame_kind::report).size();
-    bench.pass(std::chrono::milliseconds(1));
+    bench.pass(report_options().interval);
     const auto batches = bench.sent(0, 1, frame_kind::batch);
     const auto reports = bench.sent(1, 0, frame_kind::report);
     BOOST_TEST_REQUIRE(batches.size() == 1U);

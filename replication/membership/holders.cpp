@@ -1,0 +1,44 @@
+#include <phoenix/replication/membership/holders.hpp>
+
+#include <algorithm>
+
+namespace phoenix::replication {
+
+namespace {
+
+[[nodiscard]] bool knows_types(const member_list& members, std::uint64_t node,
+                               const type_registry& types) noexcept {
+    const auto found = members.rows().find(node);
+    return found == members.rows().end() ||
+           std::ranges::none_of(found->second.skipped, [&](std::uint64_t skipped) {
+               const object_type* const type = types.find(skipped);
+               return type != nullptr && !std::ranges::binary_search(found->second.types, type->id()) &&
+                      !std::ranges::binary_search(found->second.types, type->previous_id());
+           });
+}
+
+} // namespace
+
+std::size_t count_holders(const peer_table& peers, const member_list& members, const type_registry& types,
+                          const crdt::version_vector& batches) noexcept {
+    return static_cast<std::size_t>(std::ranges::count_if(peers.all(), [&](const auto& each) {
+        return batches.leq(each.second.has.entries()) && knows_types(members, each.first, types);
+    }));
+}
+
+bool is_held_by_members(const peer_table& peers, const member_list& members, std::uint64_t self,
+                        const crdt::replica_id& origin, std::uint64_t number) noexcept {
+    const auto holds = [&](std::uint64_t node) {
+        const known_peer* const known = peers.find(node);
+        return node == self || !members.is_listed(node) ||
+               (known != nullptr && known->has.at(origin) >= number);
+    };
+    const auto row_holds = [&](const auto& row) {
+        return holds(row.first);
+    };
+    // A member may be configured, known from the member list, or known from reports.
+    return std::ranges::all_of(members.configured(), holds) &&
+           std::ranges::all_of(members.rows(), row_holds) && std::ranges::all_of(peers.all(), row_holds);
+}
+
+} // namespace phoenix::replication

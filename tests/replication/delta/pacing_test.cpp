@@ -1,0 +1,161 @@
+// Paced batches, delayed reports, and the eviction of batches that all members have.
+#include "lab.hpp"
+
+#include <boost/test/unit_test.hpp>
+
+#include <chrono>
+#include <string>
+
+namespace phoenix::replication::testing {
+
+using namespace std::chrono_literals;
+using codec::frame_kind;
+
+namespace {
+
+/// Returns `nodes` nodes in a full mesh that have nothing more to send.
+[[nodiscard]] lab quiet_mesh(std::size_t nodes, const delta_options& how = {}) {
+    lab bench(nodes, how);
+    bench.connect_all();
+    bench.settle();
+    return bench;
+}
+
+[[nodiscard]] delta_options keeping_nothing() {
+    delta_options how;
+    how.buffer_bytes_kept = 0;
+    return how;
+}
+
+} // namespace
+
+BOOST_AUTO_TEST_SUITE(pacing_test)
+
+BOOST_AUTO_TEST_CASE(changes_after_a_pause_are_visible_at_once_and_share_their_reports) {
+    lab bench = quiet_mesh(2);
+    const std::size_t reports_before = bench.sent(1, 0, frame_kind::report).size();
+    for (int number = 1; number <= 100; ++number) {
+        bench.count(0, "hits", 1);
+        bench.pass(0ns);
+        BOOST_TEST_REQUIRE(bench.count(1, "hits") == number);
+        bench.pass(1ms);
+    }
+    BOOST_TEST(bench.sent(1, 0, frame_kind::report).size() - reports_before <= 5U);
+    bench.pass(report_options().interval);
+    BOOST_TEST(bench.holders(0, 100) == 1U);
+}
+
+BOOST_AUTO_TEST_CASE(frequent_changes_share_batches) {
+    lab bench = quiet_mesh(2);
+    for (int number = 1; number <= 100; ++number) {
+        bench.count(0, "hits", 1);
+        bench.pass(25us);
+        BOOST_TEST_REQUIRE(bench.count(1, "hits") >= number - 10);
+    }
+    BOOST_TEST(bench.machine(0).counters().batches_made == 11U);
+}
+
+BOOST_AUTO_TEST_CASE(an_answer_to_a_change_of_the_peer_is_not_paced) {
+    lab bench = quiet_mesh(2);
+    for (std::size_t number = 1; number <= 10; ++number) {
+        bench.count(number % 2, "turns", 1);
+        bench.pass(1us);
+        BOOST_TEST_REQUIRE(bench.count(1 - number % 2, "turns") == static_cast<std::int64_t>(number));
+    }
+}
+
+BOOST_AUTO_TEST_CASE(a_requested_report_is_not_delayed) {
+    lab bench = quiet_mesh(3);
+    bench.count(0, "hits", 1);
+    bench.pass(1ms);
+    BOOST_TEST(bench.holders(0, 1) == 0U);
+    bench.machine(0).request_reports();
+    bench.pass(0ns);
+    BOOST_TEST(bench.holders(0, 1) == 2U);
+}
+
+BOOST_AUTO_TEST_CASE(a_request_for_reports_reaches_the_nodes_behind_a_peer) {
+    lab bench(3);
+    bench.connect(0, 1);
+    bench.connect(1, 2);
+    bench.settle();
+    fill(bench, 0, 1);
+    bench.machine(0).request_reports();
+    // The node in the middle relays reports after a delay.
+    bench.pass(report_options().interval);
+    BOOST_TEST(bench.holders(0, 1) == 2U);
+}
+
+BOOST_AUTO_TEST_CASE(the_first_batches_on_a_link_are_reported_at_once) {
+    lab bench(2);
+    fill(bench, 0, 1);
+    bench.connect(0, 1);
+    bench.pass(0ns);
+    BOOST_TEST(bench.holders(0, 1) == 1U);
+}
+
+BOOST_AUTO_TEST_CASE(a_small_window_does_not_wait_for_delayed_reports) {
+    delta_options how;
+    how.frames.frame_bytes_max = 1024;
+    how.frames.key_bytes_max = 256;
+    how.window_bytes = 1024;
+    lab bench = quiet_mesh(2, how);
+    fill(bench, 0, 1);
+    // This batch fits into the window only when the small one before it has been acknowledged.
+    add(bench, 0, "large", std::string(700, 'x'));
+    (void)bench.machine(0).close_batch(bench.now());
+    fill(bench, 0, 50);
+    bench.machine(0).request_reports();
+    bench.pass(0ns);
+    BOOST_TEST(bench.holders(0, 52) == 1U);
+}
+
+BOOST_AUTO_TEST_CASE(batches_grow_while_a_peer_has_a_backlog) {
+    lab bench = quiet_mesh(2);
+    bench.hold(0, 1);
+    add(bench, 0, "large", std::string(20'000, 'x'));
+    for (int number = 0; number < 100; ++number) {
+        bench.pass(100us);
+        bench.count(0, "hits", 1);
+    }
+    BOOST_TEST(bench.machine(0).counters().batches_made == 2U);
+}
+
+BOOST_AUTO_TEST_CASE(a_peer_that_cannot_request_reports_gets_them_at_once_and_is_not_asked) {
+    lab bench(2);
+    bench.set_features(0);
+    bench.connect(0, 1);
+    bench.settle();
+    bench.count(0, "hits", 1);
+    bench.pass(0ns);
+    BOOST_TEST(bench.holders(0, 1) == 1U);
+    add(bench, 0, "large", std::string(20'000, 'x'));
+    bench.machine(0).request_reports();
+    bench.settle();
+    BOOST_TEST(bench.sent(0, 1, frame_kind::report_request).empty());
+}
+
+BOOST_AUTO_TEST_CASE(batches_that_all_members_have_are_evicted_early) {
+    lab bench = quiet_mesh(3, keeping_nothing());
+    fill(bench, 0, 20);
+    bench.settle();
+    for (std::size_t node = 0; node < 3; ++node) {
+        BOOST_TEST(bench.machine(node).log().batches() == 1U);
+    }
+}
+
+BOOST_AUTO_TEST_CASE(batches_that_an_absent_member_lacks_are_kept) {
+    lab bench = quiet_mesh(3, keeping_nothing());
+    bench.disconnect(0, 2);
+    bench.disconnect(1, 2);
+    fill(bench, 0, 20);
+    bench.settle();
+    bench.connect(1, 2);
+    bench.settle();
+    BOOST_TEST(bench.machine(2).counters().batches_joined == 20U);
+    BOOST_TEST(bench.machine(2).counters().transfers_joined == 0U);
+}
+
+BOOST_AUTO_TEST_SUITE_END()
+
+} // namespace phoenix::replication::testing
