@@ -38,7 +38,10 @@ void causal_context::insert(const replica_id& replica, std::uint64_t first, std:
 }
 
 void causal_context::insert(std::vector<detail::compact_dot> dots, const causal_context& named) {
-    std::ranges::sort(dots);
+    // The dots of a single writer are usually in order already.
+    if (!std::ranges::is_sorted(dots)) {
+        std::ranges::sort(dots);
+    }
     causal_context sorted;
     for (auto from = dots.begin(); from != dots.end();) {
         auto to = from + 1;
@@ -134,10 +137,7 @@ replica_slot causal_context::find_slot_sorted(const replica_id& replica) const n
     return found != by_replica_.end() && entries_[*found].replica == replica ? *found : no_slot;
 }
 
-void causal_context::expect_room(const causal_context& other) const {
-    if (entries_.size() + other.entries_.size() <= detail::max_replicas) [[likely]] {
-        return;
-    }
+void causal_context::expect_room_for_new(const causal_context& other) const {
     const auto added = std::ranges::count_if(
         other.entries_, [this](const entry& theirs) { return find_slot(theirs.replica) == no_slot; });
     if (entries_.size() + static_cast<std::size_t>(added) > detail::max_replicas) {

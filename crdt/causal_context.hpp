@@ -101,7 +101,11 @@ public:
     }
 
     /// Throws errc::limit_exceeded if there are too few slots for the replicas of `other`.
-    void expect_room(const causal_context& other) const;
+    void expect_room(const causal_context& other) const {
+        if (entries_.size() + other.entries_.size() > detail::max_replicas) [[unlikely]] {
+            expect_room_for_new(other);
+        }
+    }
 
     /// Returns the replica's slot, and assigns one if it has none.
     [[gnu::always_inline]] detail::replica_slot slot_of(const replica_id& replica) {
@@ -116,7 +120,7 @@ public:
         return find_or_add_slot(replica);
     }
 
-    [[nodiscard]] bool contains(detail::compact_dot d) const noexcept {
+    [[nodiscard, gnu::always_inline]] bool contains(detail::compact_dot d) const noexcept {
         return entries_[d.slot()].known.contains(d.counter());
     }
 
@@ -170,6 +174,7 @@ private:
     static constexpr std::size_t most_scanned = 8;
 
     [[noreturn]] static void refuse_more_dots();
+    void expect_room_for_new(const causal_context& other) const;
     [[noreturn]] static void refuse_more_replicas();
     [[nodiscard]] detail::replica_slot find_slot_sorted(const replica_id& replica) const noexcept;
     detail::replica_slot add_slot(const replica_id& replica);

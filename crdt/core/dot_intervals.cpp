@@ -2,23 +2,6 @@
 
 namespace phoenix::crdt::detail {
 
-namespace {
-
-/// Returns the number of intervals that end before `counter` and do not touch it. A delta collects the dots of removed
-/// elements in random order, so this binary search has no branches: half of those in std::lower_bound are mispredicted.
-[[nodiscard]] std::ptrdiff_t count_before(const dot_intervals::storage& parts,
-                                          std::uint64_t counter) noexcept {
-    const auto begin = parts.begin();
-    std::ptrdiff_t before = 0;
-    for (std::ptrdiff_t left = parts.end() - begin; left > 0; left /= 2) {
-        const bool is_before = begin[before + left / 2].last + 1 < counter;
-        before += (left - left / 2) * static_cast<std::ptrdiff_t>(is_before);
-    }
-    return before;
-}
-
-} // namespace
-
 template interval& one_or_many<interval>::grow_many();
 
 std::uint64_t dot_intervals::sum() const noexcept {
@@ -40,7 +23,9 @@ void dot_intervals::insert(interval added) {
         return;
     }
     // Merge all intervals that overlap or touch `added`: those in [from, to).
-    const auto from = parts_.begin() + count_before(parts_, added.first);
+    const auto from =
+        std::lower_bound(parts_.begin(), parts_.end(), added.first,
+                         [](const interval& each, std::uint64_t first) { return each.last + 1 < first; });
     auto to = from;
     while (to != parts_.end() && to->first <= added.last + 1) {
         added.first = std::min(added.first, to->first);

@@ -14,6 +14,22 @@ std::vector<compact_dot> dot_list::all() const {
 }
 
 bool has_duplicates(std::span<compact_dot> dots) {
+    if (dots.size() < 2) {
+        return false;
+    }
+    // The dots of a single writer lie close together, and a bitmap of them is faster than sorting.
+    const auto [lowest, highest] = std::ranges::minmax(dots);
+    if (dots.size() > 32 && highest.word() - lowest.word() < 64 * dots.size()) {
+        std::vector<bool> is_seen(highest.word() - lowest.word() + 1);
+        for (const compact_dot each : dots) {
+            const std::uint64_t place = each.word() - lowest.word();
+            if (is_seen[place]) {
+                return true;
+            }
+            is_seen[place] = true;
+        }
+        return false;
+    }
     std::ranges::sort(dots);
     return std::ranges::adjacent_find(dots) != dots.end();
 }

@@ -23,7 +23,7 @@ namespace phoenix::crdt::detail {
 class slot_map {
 public:
     /// Maps `from` to `to`. For each replica that `to` does not know yet, adds a slot without dots to `to`.
-    [[nodiscard]] static slot_map into(causal_context& to, const causal_context& from) {
+    [[nodiscard, gnu::always_inline]] static slot_map into(causal_context& to, const causal_context& from) {
         to.expect_room(from);
         slot_map made(from.slot_count());
         for (std::size_t slot = 0; slot < made.slots_.size(); ++slot) {
@@ -214,7 +214,7 @@ private:
     slot_array ranks_;
 };
 
-/// Sorts the dots, and returns true if any dot occurs more than once.
+/// Returns true if any dot occurs more than once. May reorder the dots.
 [[nodiscard]] bool has_duplicates(std::span<compact_dot> dots);
 
 inline void write_dot(byte_writer& out, compact_dot ranked) {

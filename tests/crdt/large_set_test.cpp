@@ -142,6 +142,18 @@ BOOST_AUTO_TEST_CASE(a_set_accepts_other_replicas_after_a_refused_join) {
     BOOST_TEST(few.size() == 2U);
 }
 
+BOOST_AUTO_TEST_CASE(a_repeated_dot_is_found_among_close_and_distant_dots) {
+    for (const std::uint64_t distance : {1U, 1000U}) {
+        std::vector<detail::compact_dot> dots;
+        for (std::uint64_t number = 100; number > 0; --number) {
+            dots.emplace_back(detail::replica_slot{0}, number * distance);
+        }
+        BOOST_TEST(!detail::has_duplicates(dots));
+        dots.emplace_back(detail::replica_slot{0}, 100 * distance);
+        BOOST_TEST(detail::has_duplicates(dots));
+    }
+}
+
 BOOST_AUTO_TEST_SUITE_END()
 
 } // namespace
