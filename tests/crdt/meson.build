@@ -2,4 +2,10 @@ rapidcheck = declare_dependency(
   dependencies: cxx.find_library('rapidcheck', has_headers: 'rapidcheck.h', required: true))
 phoenix_tests_crdt = executable('phoenix_tests_crdt', fs.read('sources.txt').strip().split('\n'),
   dependencies: [phoenix_crdt_dep, boost_test, rapidcheck], cpp_pch: 'pch/precompiled.hpp')
-test('crdt', phoenix_tests_crdt, args: ['--report_level=short', '--color_output=no'], env: test_environment, timeout: 600)
+# The parts run in parallel. The last one has all other suites.
+foreach name, suites : {'laws': ['laws_*'], 'or': ['or_*'], 'sequence': ['sequence_*'],
+                        'others': ['!laws_*', '!or_*', '!sequence_*']}
+  test('crdt-' + name, phoenix_tests_crdt,
+    args: ['--report_level=short', '--color_output=no', '--run_test=' + ':'.join(suites)],
+    env: test_environment, timeout: 600)
+endforeach

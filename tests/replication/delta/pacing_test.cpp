@@ -104,10 +104,8 @@ BOOST_AUTO_TEST_CASE(a_small_window_does_not_wait_for_delayed_reports) {
     // This batch fits into the window only when the small one before it has been acknowledged.
     add(bench, 0, "large", std::string(700, 'x'));
     (void)bench.machine(0).close_batch(bench.now());
-    fill(bench, 0, 50);
-    bench.machine(0).request_reports();
     bench.pass(0ns);
-    BOOST_TEST(bench.holders(0, 52) == 1U);
+    BOOST_TEST(bench.set(1, "large").size() == 1U);
 }
 
 BOOST_AUTO_TEST_CASE(batches_grow_while_a_peer_has_a_backlog) {
