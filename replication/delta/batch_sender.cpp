@@ -111,7 +111,7 @@ void batch_sender::send(net::monotonic_time now, const crdt::replica_id& origin,
     served_last_ = origin;
     if (to_.awaits_report) {
         // Sending the report with this batch lets the peer send its next batch without pacing.
-        to_.report_due = now;
+        to_.is_acknowledgement_due = true;
     }
     ++with_.counters.batches_sent;
 }

@@ -106,7 +106,7 @@ void delta_machine::receive_on(net::monotonic_time now, link_state& link,
         return receive_report(now, link, frame);
     case frame_kind::report_request:
         static_cast<void>(codec::decode<codec::report_request>(frame.payload(), frames));
-        return receive_report_request(now, link);
+        return receive_report_request(link);
     case frame_kind::transfer_request:
         return link.transfer.receive(now, codec::decode<codec::transfer_request>(frame.payload(), frames));
     case frame_kind::transfer_ack:
@@ -133,8 +133,8 @@ void delta_machine::receive_report(net::monotonic_time now, link_state& link,
     link.sender.apply_peer_vector(now, link.peer.reported);
 }
 
-void delta_machine::receive_report_request(net::monotonic_time now, link_state& from) {
-    from.peer.report_due = now;
+void delta_machine::receive_report_request(link_state& from) {
+    from.peer.is_acknowledgement_due = true;
     // The peer may also be waiting for the nodes that it reaches only through this one.
     const known_peer* const asking = reports_.peers().find(from.peer.peer);
     for (auto& [id, link] : links_) {

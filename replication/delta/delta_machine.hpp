@@ -179,7 +179,7 @@ private:
     [[nodiscard]] bool is_under_way(const crdt::version_vector& batches) const;
     void receive_on(net::monotonic_time now, link_state& link, const codec::received_frame& frame);
     void receive_report(net::monotonic_time now, link_state& link, const codec::received_frame& frame);
-    void receive_report_request(net::monotonic_time now, link_state& from);
+    void receive_report_request(link_state& from);
     void check() const noexcept;
 
     void wake_at(net::monotonic_time when) noexcept { next_tick_ = std::min(next_tick_, when); }

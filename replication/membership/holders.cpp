@@ -1,6 +1,7 @@
 #include <phoenix/replication/membership/holders.hpp>
 
 #include <algorithm>
+#include <limits>
 
 namespace phoenix::replication {
 
@@ -26,11 +27,11 @@ std::size_t count_holders(const peer_table& peers, const member_list& members, c
     }));
 }
 
-bool is_held_by_members(const peer_table& peers, const member_list& members, std::uint64_t self,
-                        const crdt::replica_id& origin, std::uint64_t number) noexcept {
+bool is_held_by_members(const peer_table& peers, const member_list& members, const crdt::replica_id& origin,
+                        std::uint64_t number) noexcept {
     const auto holds = [&](std::uint64_t node) {
         const known_peer* const known = peers.find(node);
-        return node == self || !members.is_listed(node) ||
+        return node == members.self() || !members.is_listed(node) ||
                (known != nullptr && known->has.at(origin) >= number);
     };
     const auto row_holds = [&](const auto& row) {
@@ -39,6 +40,20 @@ bool is_held_by_members(const peer_table& peers, const member_list& members, std
     // A member may be configured, known from the member list, or known from reports.
     return std::ranges::all_of(members.configured(), holds) &&
            std::ranges::all_of(members.rows(), row_holds) && std::ranges::all_of(peers.all(), row_holds);
+}
+
+std::uint64_t earliest_time(const peer_table& peers, const member_list& members,
+                            std::uint64_t known_peer::* time) noexcept {
+    for (const std::uint64_t node : members.configured()) {
+        if (node != members.self() && peers.find(node) == nullptr) {
+            return 0;
+        }
+    }
+    std::uint64_t earliest = std::numeric_limits<std::uint64_t>::max();
+    for (const auto& [node, known] : peers.all()) {
+        earliest = members.is_listed(node) ? std::min(earliest, known.*time) : earliest;
+    }
+    return earliest;
 }
 
 } // namespace phoenix::replication

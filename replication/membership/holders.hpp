@@ -1,4 +1,4 @@
-// Finds out which other nodes have certain batches, according to their reports.
+// Finds out which other nodes have certain batches, and how far all members are, according to their reports.
 #pragma once
 
 #include <phoenix/crdt/replica.hpp>
@@ -18,8 +18,13 @@ namespace phoenix::replication {
                                         const type_registry& types,
                                         const crdt::version_vector& batches) noexcept;
 
-/// True if all members except the node `self` have joined the batches of `origin` up to `number`.
-[[nodiscard]] bool is_held_by_members(const peer_table& peers, const member_list& members, std::uint64_t self,
+/// True if all other members have joined the batches of `origin` up to `number`.
+[[nodiscard]] bool is_held_by_members(const peer_table& peers, const member_list& members,
                                       const crdt::replica_id& origin, std::uint64_t number) noexcept;
+
+/// Returns the minimum of a time of all other members, or the highest number if there are none. Returns 0 if a
+/// configured member was never heard of, since it may have changes that no other node knows of.
+[[nodiscard]] std::uint64_t earliest_time(const peer_table& peers, const member_list& members,
+                                          std::uint64_t known_peer::* time) noexcept;
 
 } // namespace phoenix::replication

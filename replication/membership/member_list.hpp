@@ -41,6 +41,9 @@ public:
 
     void restore(std::uint64_t node);
 
+    /// The id of the local node.
+    [[nodiscard]] std::uint64_t self() const noexcept { return self_; }
+
     [[nodiscard]] bool is_listed(std::uint64_t node) const noexcept;
 
     /// The ids of all members if they are configured, ascending; otherwise empty.

@@ -134,6 +134,23 @@ void report_exchange::serve(net::monotonic_time now, peer_link& to) {
     settle_claim(now, to);
     if (to.report_due <= now || to.page_due <= now) {
         send(now, to);
+    } else if (to.is_acknowledgement_due) {
+        acknowledge(to);
+    }
+}
+
+codec::report report_exchange::empty_report() const {
+    const crdt::timestamp& latest = objects_.timestamps().last();
+    return {.latest = {latest.wall_us, latest.logical}, .phase = phase_};
+}
+
+void report_exchange::acknowledge(peer_link& to) {
+    to.awaits_report = to.is_acknowledgement_due = false;
+    codec::peer_report own{.about = to_wire(objects_.self()), .has = to.own.take_unreported(joined_)};
+    if (!own.has.empty()) {
+        report_writer writer(empty_report(), frames_, out_, to.id);
+        writer.add(std::move(own));
+        writer.finish(!to.has_told_all);
     }
 }
 
@@ -141,7 +158,7 @@ void report_exchange::send(net::monotonic_time now, peer_link& to) {
     const bool has_page = to.page_due <= now;
     const bool has_time = is_timed(to, now);
     to.report_due = net::no_deadline;
-    to.awaits_report = false;
+    to.awaits_report = to.is_acknowledgement_due = false;
     all_due_ = net::no_deadline;
     codec::peer_report own;
     own.about = to_wire(objects_.self());
@@ -176,10 +193,7 @@ void report_exchange::send(net::monotonic_time now, peer_link& to) {
     if (PHOENIX_PLANTED(lost_ack) && joined_.revision() % 8 == 7) {
         return;
     }
-    codec::report head;
-    const crdt::timestamp& latest = objects_.timestamps().last();
-    head.latest = {latest.wall_us, latest.logical};
-    head.phase = phase_;
+    codec::report head = empty_report();
     head.asks = to.questions.take_question();
     head.answers = to.questions.take_unanswered();
     report_writer writer(std::move(head), frames_, out_, to.id);
@@ -313,8 +327,7 @@ void report_exchange::correct_incarnation(const peer_link& to, const crdt::repli
     if (PHOENIX_PLANTED(later_life_untold)) {
         return;
     }
-    codec::report message;
-    message.phase = phase_;
+    codec::report message = empty_report();
     message.tells_more = !to.has_told_all;
     message.peers.emplace_back().about = to_wire(latest);
     out_.send(to.id, codec::encode(message, frames_));
@@ -351,7 +364,7 @@ bool report_exchange::is_held_by_all(const crdt::replica_id& origin, std::uint64
         return each.second.has.at(origin) >= number;
     };
     return !links_.empty() && std::ranges::all_of(links_, holds) &&
-           is_held_by_members(peers_, members_, objects_.self().node, origin, number);
+           is_held_by_members(peers_, members_, origin, number);
 }
 
 // --- Settled time.
@@ -370,24 +383,13 @@ void report_exchange::settle_claim(net::monotonic_time now, peer_link& from) {
 
 std::uint64_t report_exchange::settled_here() const noexcept {
     // A node does not know all other nodes before it has opened.
-    std::uint64_t settled = has_opened_ ? objects_.wall_time() : 0;
-    for (const std::uint64_t node : members_.configured()) {
-        // A member that was never heard of may have changes that no other node knows of.
-        const bool is_known = node == objects_.self().node || peers_.find(node) != nullptr;
-        settled = is_known ? settled : 0;
-    }
-    for (const auto& [node, known] : peers_.all()) {
-        settled = members_.is_listed(node) ? std::min(settled, known.joined_us) : settled;
-    }
-    return settled;
+    return has_opened_
+               ? std::min(objects_.wall_time(), earliest_time(peers_, members_, &known_peer::joined_us))
+               : 0;
 }
 
 std::uint64_t report_exchange::settled_until() const noexcept {
-    std::uint64_t settled = settled_here();
-    for (const auto& [node, known] : peers_.all()) {
-        settled = members_.is_listed(node) ? std::min(settled, known.settled_us) : settled;
-    }
-    return settled;
+    return std::min(settled_here(), earliest_time(peers_, members_, &known_peer::settled_us));
 }
 
 void report_exchange::check() const noexcept {

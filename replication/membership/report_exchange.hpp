@@ -90,7 +90,8 @@ public:
     /// True if a report that is due contains the current time. All local changes must be in batches before it is sent.
     [[nodiscard]] bool needs_closed_batch(net::monotonic_time now) const noexcept;
 
-    /// Sends a report to the peer if one is due.
+    /// Sends a report to the peer if one is due. If only an acknowledgement is due, the report has nothing but the new
+    /// entries of this node's vector.
     void serve(net::monotonic_time now, peer_link& to);
 
     void send(net::monotonic_time now, peer_link& to);
@@ -146,6 +147,9 @@ public:
     [[nodiscard]] change_history& history() noexcept { return history_; }
 
 private:
+    /// Returns a report without rows and questions.
+    [[nodiscard]] codec::report empty_report() const;
+    void acknowledge(peer_link& to);
     void update_neighbourhood();
     void retire_absent(net::monotonic_time now);
     void check_report(const peer_link& from, const codec::report& message);

@@ -86,6 +86,24 @@ BOOST_AUTO_TEST_CASE(a_request_for_reports_reaches_the_nodes_behind_a_peer) {
     BOOST_TEST(bench.holders(0, 1) == 2U);
 }
 
+BOOST_AUTO_TEST_CASE(a_requested_report_relays_nothing) {
+    lab bench(3);
+    bench.connect(0, 1);
+    bench.connect(1, 2);
+    bench.settle();
+    bench.hold(0, 1);
+    fill(bench, 0, 1);
+    bench.machine(0).request_reports();
+    bench.pass(0ns);
+    // The last node acknowledges the batch before the request arrives in the middle.
+    bench.let_through(0, 1, 1);
+    bench.machine(1).request_reports();
+    bench.pass(1ms);
+    bench.hold(0, 1, false);
+    bench.pass(0ns);
+    BOOST_TEST(bench.holders(0, 1) == 1U);
+}
+
 BOOST_AUTO_TEST_CASE(the_first_batches_on_a_link_are_reported_at_once) {
     lab bench(2);
     fill(bench, 0, 1);
