@@ -168,9 +168,7 @@ void report_exchange::send(net::monotonic_time now, peer_link& to) {
         to.own.add_page(joined_, own.has);
     }
     own.tells_neighbours = has_page || to.neighbours_revision != around_.revision();
-    if (own.tells_neighbours) {
-        own.neighbours = around_.linked();
-    }
+    own.neighbours = own.tells_neighbours ? around_.linked() : std::vector<std::uint64_t>();
     // A node that stops before it has opened may have a wrong time. Peers would adopt that time, so it is not sent.
     if (has_time && (has_opened_ || phase_ == codec::node_phase::loading)) {
         PHOENIX_ASSERT(objects_.pending() == 0,
