@@ -8,19 +8,18 @@ target_link_libraries(phoenix_sim PRIVATE phoenix_warnings example_resp phoenix:
 # reuses the precompiled header of the examples, and so needs the same flags.
 set_target_properties(phoenix_sim PROPERTIES POSITION_INDEPENDENT_CODE OFF UNITY_BUILD OFF)
 target_precompile_headers(phoenix_sim REUSE_FROM example_resp)
-# These seeds found bugs that have been fixed since (net/sim/README.md), so they must pass. In a build with
-# PHOENIX_PLANTS, each test enables its bug again, and the seed must fail.
-set(found "greeted_in_earlier_life delta 2142" "life_taken_twice delta 7810" "later_life_untold transfer 1073")
-foreach(bug IN LISTS found)
-  string(REPLACE " " ";" bug "${bug}")
-  list(POP_FRONT bug name scenario seed)
-  phoenix_command_test(simulation/${name} phoenix_sim --scenario ${scenario} --seeds ${seed})
-  if(PHOENIX_PLANTS)
-    set_tests_properties(simulation/${name} PROPERTIES
-      ENVIRONMENT PHOENIX_PLANT=${name} PASS_REGULAR_EXPRESSION "RED seed ${seed}")
-  endif()
-endforeach()
 if(PHOENIX_PLANTS)
+  # The simulator once found these bugs (net/sim/README.md). The test of each must fail if the bug is enabled again.
+  foreach(bug IN ITEMS
+      "greeted_in_earlier_life greeter_test/a_handshake_of_an_earlier_incarnation_is_refused"
+      "life_taken_twice nodes/trap_node_id_reuse_after_a_clock_was_set_back"
+      "later_life_untold delta_machine_test/a_node_learns_through_other_nodes_that_its_incarnation_is_outdated")
+    string(REPLACE " " ";" bug "${bug}")
+    list(POP_FRONT bug name test)
+    phoenix_command_test(simulation/${name} phoenix_tests_replication --run_test=${test})
+    set_tests_properties(simulation/${name} PROPERTIES
+      ENVIRONMENT PHOENIX_PLANT=${name} PASS_REGULAR_EXPRESSION "error: in \"${test}\"")
+  endforeach()
   phoenix_command_test(simulation/planted_bugs
     "${Python3_EXECUTABLE}" -B "${CMAKE_CURRENT_SOURCE_DIR}/planted_bugs.py" "$<TARGET_FILE:phoenix_sim>")
   set_tests_properties(simulation/planted_bugs PROPERTIES TIMEOUT 1800)
