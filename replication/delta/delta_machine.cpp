@@ -176,7 +176,7 @@ void delta_machine::tick(net::monotonic_time now, protocol_output& out) {
     }
     wake_at(note_changes(now));
     joined_.log.trim(options_.buffer_bytes_kept, [&](const crdt::replica_id& origin, std::uint64_t number) {
-        // Skipped changes exist only in the log of this node, and it may be the last one that has them.
+        // This node keeps skipped changes only in its log, which may hold their last copy.
         return objects_.skipped_types().empty() && reports_.is_held_by_all(origin, number);
     });
     for (const protocol_output::outgoing& each : out_.frames) {

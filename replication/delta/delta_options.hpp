@@ -15,8 +15,8 @@ struct delta_options {
     std::size_t buffer_batches_max = 64UL * 1024;
 
     /// Above this size, the log evicts the batches that all members have joined. Only a new or restarted node could still
-    /// need them. A small log is faster, since its memory stays in the processor's caches. A node with data on disk
-    /// ignores this size: its peers probably have disks too, and need their last batches again after a crash.
+    /// need them. A node with data on disk ignores this size: its peers probably have disks too, and need their last
+    /// batches again after a crash.
     std::size_t buffer_bytes_kept = 4UL * 1024 * 1024;
 
     /// Maximum number of unacknowledged batch bytes on one link. A larger batch is sent alone.

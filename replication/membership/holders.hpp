@@ -1,4 +1,4 @@
-// Finds out which other nodes have certain batches, and how far all members are, according to their reports.
+// Queries about the progress that other nodes have reported: their batches and their times.
 #pragma once
 
 #include <phoenix/crdt/replica.hpp>
@@ -22,7 +22,7 @@ namespace phoenix::replication {
 [[nodiscard]] bool is_held_by_members(const peer_table& peers, const member_list& members,
                                       const crdt::replica_id& origin, std::uint64_t number) noexcept;
 
-/// Returns the minimum of a time of all other members, or the highest number if there are none. Returns 0 if a
+/// Returns the minimum of the field `time` over all other members, or 2^64 - 1 if there are none. Returns 0 if a
 /// configured member was never heard of, since it may have changes that no other node knows of.
 [[nodiscard]] std::uint64_t earliest_time(const peer_table& peers, const member_list& members,
                                           std::uint64_t known_peer::* time) noexcept;

@@ -60,7 +60,7 @@ struct peer_link {
     bool requests_reports = false;
     /// True if the peer has sent a batch since the last report to it.
     bool awaits_report = false;
-    /// True if these batches must be acknowledged in this turn.
+    /// True if the peer's batches must be acknowledged in this turn.
     bool is_acknowledgement_due = false;
     /// When the next report is due; no_deadline if there is nothing to report.
     net::monotonic_time report_due = net::no_deadline;

@@ -21,6 +21,15 @@ namespace {
     return bench;
 }
 
+/// Returns three nodes in a line that have nothing more to send.
+[[nodiscard]] lab quiet_line() {
+    lab bench(3);
+    bench.connect(0, 1);
+    bench.connect(1, 2);
+    bench.settle();
+    return bench;
+}
+
 [[nodiscard]] delta_options keeping_nothing() {
     delta_options how;
     how.buffer_bytes_kept = 0;
@@ -75,10 +84,7 @@ BOOST_AUTO_TEST_CASE(a_requested_report_is_not_delayed) {
 }
 
 BOOST_AUTO_TEST_CASE(a_request_for_reports_reaches_the_nodes_behind_a_peer) {
-    lab bench(3);
-    bench.connect(0, 1);
-    bench.connect(1, 2);
-    bench.settle();
+    lab bench = quiet_line();
     fill(bench, 0, 1);
     bench.machine(0).request_reports();
     // The node in the middle relays reports after a delay.
@@ -87,10 +93,7 @@ BOOST_AUTO_TEST_CASE(a_request_for_reports_reaches_the_nodes_behind_a_peer) {
 }
 
 BOOST_AUTO_TEST_CASE(a_requested_report_relays_nothing) {
-    lab bench(3);
-    bench.connect(0, 1);
-    bench.connect(1, 2);
-    bench.settle();
+    lab bench = quiet_line();
     bench.hold(0, 1);
     fill(bench, 0, 1);
     bench.machine(0).request_reports();
