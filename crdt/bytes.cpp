@@ -80,6 +80,8 @@ std::uint64_t byte_reader::read_long_varint() {
     const std::span<const std::byte> bytes =
         data_.subspan(position_, std::min(remaining(), varint_bytes_max));
     std::uint64_t value = 0;
+    // Unrolling makes each shift a constant.
+#pragma GCC unroll 10
     for (std::size_t at = 0; at < bytes.size(); ++at) {
         const auto part = static_cast<std::uint64_t>(bytes[at]);
         value |= (part & 0x7f) << (7 * at);

@@ -149,6 +149,24 @@ private:
         }
     }
 
+    /// Joins the most common delta, whose context is one unseen dot. It removes nothing, so it needs no join_scope.
+    /// Returns false, and adds no dot, if `theirs` is any other state.
+    [[nodiscard]] bool take_new_dot(const causal& theirs) {
+        if (theirs.context_.slot_count() != 1 || theirs.context_.known(0).count() != 1) {
+            return false;
+        }
+        const detail::dot_intervals& known = theirs.context_.known(0);
+        const detail::replica_slot slot = context_.slot_of(theirs.context_.replica(0));
+        const detail::compact_dot added(slot, known.max());
+        if (context_.contains(added)) {
+            return false;
+        }
+        context_.make_room(slot, known);
+        store_.join_new_dot(theirs.store_, added);
+        context_.insert(added);
+        return true;
+    }
+
     void take(const causal& theirs, const detail::join_scope& scope, detail::dot_changes& changes) {
         const std::size_t slots = theirs.context_.slot_count();
         for (std::size_t slot = 0; slot < slots; ++slot) {
@@ -275,6 +293,11 @@ template <class Derived, detail::dot_store Store>
 void causal<Derived, Store>::join(const Derived& theirs) {
     if (same_object(theirs)) {
         return;
+    }
+    if constexpr (detail::joins_new_dots<Store>) {
+        if (take_new_dot(theirs)) {
+            return;
+        }
     }
     const detail::join_scope scope(context_, theirs.context_);
     detail::dot_changes changes;

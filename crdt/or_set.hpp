@@ -77,6 +77,13 @@ public:
 
     [[nodiscard]] iterator end() const noexcept { return {this->inner_.end(), this->inner_.end()}; }
 
+    /// See joins_new_dots in core/dot_store.hpp.
+    void join_new_dot(const or_set_store& theirs, detail::compact_dot d) {
+        if (!theirs.empty()) {
+            this->inner_.insert(theirs.inner_.front().key, d);
+        }
+    }
+
     void explain(explanation& facts, const causal_context& context) const {
         for (const auto* each : this->inner_.sorted()) {
             std::vector<dot> by;

@@ -6,10 +6,9 @@
 
 namespace phoenix::crdt::detail {
 
-void sort_places(std::vector<std::uint32_t>& places) {
+void sort_places(place_list& places) {
     std::ranges::sort(places);
-    const auto repeated = std::ranges::unique(places);
-    places.erase(repeated.begin(), repeated.end());
+    places.truncate(std::ranges::unique(places).begin());
 }
 
 const std::uint32_t* dot_index::find_chapter(std::uint64_t number) const noexcept {

@@ -7,6 +7,7 @@
 #include <phoenix/crdt/core/blocks.hpp>
 #include <phoenix/crdt/core/compact_dot.hpp>
 #include <phoenix/crdt/core/hash_index.hpp>
+#include <phoenix/crdt/core/short_vector.hpp>
 
 #include <array>
 #include <cstddef>
@@ -17,8 +18,11 @@ namespace phoenix::crdt::detail {
 
 inline constexpr std::uint32_t no_position = 0xffff'ffff;
 
+/// Places of entries. Most deltas affect so few entries that the list needs no heap memory.
+using place_list = short_vector<std::uint32_t, 4>;
+
 /// Sorts places and removes duplicates.
-void sort_places(std::vector<std::uint32_t>& places);
+void sort_places(place_list& places);
 
 class dot_index {
 public:

@@ -69,7 +69,7 @@ public:
         const interval* const added = other.parts_.only();
         if (added != nullptr && added->first == added->last) [[likely]] {
             insert(added->first);
-        } else {
+        } else if (!other.empty()) {
             join_parts(other);
         }
     }
@@ -80,7 +80,7 @@ public:
         const interval* const theirs = other.parts_.only();
         const bool touch = mine != nullptr && theirs != nullptr && theirs->first <= mine->last + 1 &&
                            mine->first <= theirs->last + 1;
-        if (!touch) [[unlikely]] {
+        if (!touch && !other.empty()) [[unlikely]] {
             reserve(parts_.size() + other.parts_.size());
         }
     }

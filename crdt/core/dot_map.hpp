@@ -63,6 +63,9 @@ public:
 
     [[nodiscard]] iterator end() const noexcept { return entries_.end(); }
 
+    /// Precondition: the map is not empty.
+    [[nodiscard]] const entry& front() const noexcept { return entries_.front(); }
+
     [[nodiscard]] const Store* find(sought<Key> key) const {
         const std::uint32_t place = entries_.find(key);
         return place == no_position ? nullptr : &entries_.at(place).store;
@@ -115,6 +118,19 @@ public:
         entries_.index_dot(only, found.place);
     }
 
+    /// Adds a new dot to those of the key. Changes nothing if it throws. The dot is not reported in a dot_changes, so
+    /// this map must not be nested in another store.
+    void insert(sought<Key> key, compact_dot d) {
+        const auto found = entries_.find_or_add(key);
+        if (found.is_new) {
+            found.here.store = Store(d);
+            ++present_;
+        } else {
+            found.here.store.insert(d);
+        }
+        entries_.index_dot(d, found.place);
+    }
+
     /// Removes the key and its dots, if present, after calling gone(dot) for each dot.
     template <class Gone>
     void erase(sought<Key> key, dot_changes& changes, Gone&& gone) {
@@ -160,8 +176,14 @@ public:
         if (drops && !drops_later) {
             drop_removed(theirs, scope, changes);
         }
-        iterator ahead = theirs.begin();
-        for (iterator at = theirs.begin(); at != theirs.end(); ++at) {
+        if (!scope.overlap()) {
+            // Each of their entries adds at least one dot.
+            changes.added.make_room(theirs.size());
+        }
+        iterator at = theirs.begin();
+        // A single lookup has no other cache miss to overlap with.
+        iterator ahead = theirs.size() > 1 ? at : theirs.end();
+        for (; at != theirs.end(); ++at) {
             if (at == ahead) {
                 ahead = entries_.prefetch(ahead, theirs.end(),
                                           [](const entry& one) -> sought<Key> { return one.key; });
@@ -301,19 +323,25 @@ private:
     }
 
     /// Updates the index with the changes since `mark`, and removes the entry if its store is empty.
-    void settle(const Store& store, std::uint32_t place, const dot_changes& changes, dot_changes::mark mark,
-                bool was_present) {
+    [[gnu::always_inline]] void settle(const Store& store, std::uint32_t place, const dot_changes& changes,
+                                       dot_changes::mark mark, bool was_present) {
         present_ += is_present(store);
         present_ -= was_present;
+        if (entries_.has_dot_index()) {
+            index_changes(place, changes, mark);
+        }
+        if (store.empty()) {
+            entries_.take_out(place);
+        }
+    }
+
+    void index_changes(std::uint32_t place, const dot_changes& changes, dot_changes::mark mark) noexcept {
         // Additions come first: a dot that was added and removed in the same update is in both lists.
         for (std::size_t i = mark.added; i < changes.added.size(); ++i) {
             entries_.index_dot(changes.added[i], place);
         }
         for (std::size_t i = mark.removed; i < changes.removed.size(); ++i) {
             entries_.unindex_dot(changes.removed[i]);
-        }
-        if (store.empty()) {
-            entries_.take_out(place);
         }
     }
 

@@ -8,6 +8,10 @@ bool dot_set::contains(compact_dot d) const noexcept {
     return is_list() ? std::ranges::binary_search(as_list(), d) : word_ != 0 && only() == d;
 }
 
+void dot_set::delete_list() noexcept {
+    delete &as_list();
+}
+
 dot_set::list dot_set::to_list() const {
     list dots;
     for_each_dot([&](compact_dot each) { dots.push_back(each); });

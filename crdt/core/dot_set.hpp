@@ -28,13 +28,13 @@ public:
         return *this;
     }
 
-    dot_set& operator=(dot_set&& other) noexcept {
+    [[gnu::always_inline]] dot_set& operator=(dot_set&& other) noexcept {
         drop_list();
         word_ = std::exchange(other.word_, 0);
         return *this;
     }
 
-    ~dot_set() { drop_list(); }
+    [[gnu::always_inline]] ~dot_set() { drop_list(); }
 
     [[nodiscard]] bool empty() const noexcept { return word_ == 0; }
 
@@ -59,7 +59,7 @@ public:
     void join(const dot_set& theirs, const join_scope& scope, dot_changes& changes) {
         if (empty() && !theirs.is_list() && !theirs.empty()) [[likely]] {
             const compact_dot d = scope.to_mine(theirs.only());
-            if (!scope.we_saw(d)) {
+            if (!scope.overlap() || !scope.we_saw(d)) {
                 changes.added.push_back(d);
                 *this = dot_set(d);
             }
@@ -101,12 +101,13 @@ private:
         return reinterpret_cast<std::uintptr_t>(dots);
     }
 
-    void drop_list() noexcept {
+    [[gnu::always_inline]] void drop_list() noexcept {
         if (is_list()) [[unlikely]] {
-            delete &as_list();
+            delete_list();
         }
     }
 
+    void delete_list() noexcept;
     [[nodiscard]] list to_list() const;
     void join_any(const dot_set& theirs, const join_scope& scope, dot_changes& changes);
 

@@ -78,8 +78,10 @@ public:
         for (std::size_t slot = 0; slot < slots; ++slot) {
             const auto from = static_cast<replica_slot>(slot);
             const dot_intervals& known = theirs.known(from);
-            their_count_ += known.count();
-            overlap_ = overlap_ || mine.known(to_mine_[from]).meets(known);
+            if (!known.empty()) {
+                their_count_ += known.count();
+                overlap_ = overlap_ || mine.known(to_mine_[from]).meets(known);
+            }
         }
     }
 
@@ -131,7 +133,7 @@ private:
 /// An append-only list of dots. The first four, which suffice for most writes, need no heap memory.
 class dot_list {
 public:
-    void push_back(compact_dot d) {
+    [[gnu::always_inline]] void push_back(compact_dot d) {
         if (size_ < few_.size()) [[likely]] {
             few_[size_] = d;
         } else {
@@ -255,6 +257,11 @@ concept dot_store =
         theirs.write(out, ranks);
         { S::read(in, context) } -> std::same_as<S>;
     };
+
+/// A store with a shortcut for a delta whose context is a single dot, which this state has not seen.
+/// `join_new_dot(theirs, d)` takes that dot as `d`, with a slot of my context. If it throws, it has changed nothing.
+template <class S>
+concept joins_new_dots = requires(S& mine, const S& theirs, compact_dot d) { mine.join_new_dot(theirs, d); };
 
 /// The stable dots of a state: those that every replica that may write again has seen.
 class stable_dots {

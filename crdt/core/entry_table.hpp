@@ -147,12 +147,15 @@ public:
 
     [[nodiscard]] iterator end() const noexcept { return {}; }
 
+    /// Precondition: the table is not empty.
+    [[nodiscard]] const entry& front() const noexcept { return tables_ == nullptr ? few_.front() : *begin(); }
+
     /// Number of places, including holes.
     [[nodiscard]] std::size_t places() const noexcept {
         return tables_ != nullptr ? tables_->entries.size() : few_.size();
     }
 
-    [[nodiscard]] entry& at(std::size_t place) noexcept {
+    [[nodiscard, gnu::always_inline]] entry& at(std::size_t place) noexcept {
         return tables_ != nullptr ? tables_->entries[place] : few_[place];
     }
 
@@ -196,9 +199,12 @@ public:
 
     [[nodiscard]] added find_or_add(sought<Key> key) {
         if (tables_ != nullptr) {
-            const std::uint64_t hash = hash_of(key);
-            const std::uint32_t found = tables_->find(key, hash);
-            return found != no_position ? added{at(found), found, false} : insert(Key(key), hash);
+            tables& in = *tables_;
+            const std::size_t size_before = size_;
+            const std::uint32_t place = in.by_key.find_or_insert(
+                hash_of(key), [&](std::uint32_t each) { return in.entries[each].key == key; },
+                [&] { return occupy_place(Key(key)); });
+            return {in.entries[place], place, size_ != size_before};
         }
         const std::uint32_t found = find(key);
         return found != no_position ? added{at(found), found, false} : insert(Key(key));
@@ -220,29 +226,32 @@ public:
             }
             few_.pop_back();
         } else {
-            tables_->by_key.erase(hash_of(at(place).key), place);
-            at(place) = entry{};
+            entry& gone = tables_->entries[place];
+            tables_->by_key.erase(hash_of(gone.key), place);
+            gone = entry{};
             tables_->list_hole(place);
         }
         --size_;
     }
 
+    [[nodiscard]] bool has_dot_index() const noexcept { return tables_ != nullptr && tables_->has_dots; }
+
     /// Call index_dot() for each dot that was added to an entry, and unindex_dot() for each dot that was removed.
     void index_dot(compact_dot d, std::uint32_t place) noexcept {
-        if (tables_ != nullptr && tables_->has_dots) {
+        if (has_dot_index()) {
             tables_->insert_dot(d, place);
         }
     }
 
     void unindex_dot(compact_dot d) noexcept {
-        if (tables_ != nullptr && tables_->has_dots) {
+        if (has_dot_index()) {
             tables_->by_dot.erase(d);
         }
     }
 
     /// True if the index by dot exists, and looking up this many dots in it costs less than scanning all entries.
     [[nodiscard]] bool prefers_index(std::uint64_t dots) const noexcept {
-        return tables_ != nullptr && tables_->has_dots && dots <= size_ / scan_ratio;
+        return has_dot_index() && dots <= size_ / scan_ratio;
     }
 
     /// Like prefers_index(), but first builds the index by dot if it is missing and would be faster than a scan.
@@ -256,9 +265,9 @@ public:
     /// The places of the entries that hold a dot of `dots` for which wanted(dot) is true. `to_mine` translates these
     /// dots to this table's slots before `wanted` is called. Precondition: prefers_index() returned true.
     template <class Wanted>
-    [[nodiscard]] std::vector<std::uint32_t> places_of(const causal_context& dots, const slot_map& to_mine,
-                                                       Wanted&& wanted) const {
-        std::vector<std::uint32_t> found;
+    [[nodiscard]] place_list places_of(const causal_context& dots, const slot_map& to_mine,
+                                       Wanted&& wanted) const {
+        place_list found;
         for (std::size_t slot = 0; slot < dots.slot_count(); ++slot) {
             const replica_slot mine = to_mine[static_cast<replica_slot>(slot)];
             if (mine == no_slot) {
@@ -274,7 +283,9 @@ public:
                 }
             }
         }
-        sort_places(found);
+        if (found.size() > 1) {
+            sort_places(found);
+        }
         return found;
     }
 
@@ -348,22 +359,23 @@ private:
             rebuild();
         }
         const std::uint64_t hash = hash_of(key);
-        return insert(std::move(key), hash);
+        tables_->by_key.make_room();
+        const std::uint32_t place = occupy_place(std::move(key));
+        tables_->by_key.insert(hash, place);
+        return {tables_->entries[place], place, true};
     }
 
-    /// Like insert() above, for a table that already has `tables_`.
-    [[nodiscard]] added insert(Key key, std::uint64_t hash) {
-        tables_->by_key.make_room();
+    /// Stores a new key in a hole or at the end of `tables_`, and returns its place. The caller updates `by_key`.
+    [[nodiscard, gnu::always_inline]] std::uint32_t occupy_place(Key&& key) {
         const bool appends = tables_->holes.empty();
         const std::uint32_t place = appends ? next_place() : tables_->holes.back();
         entry& here = appends ? tables_->entries.grow() : tables_->entries[place];
         here.key = std::move(key);
-        tables_->by_key.insert(hash, place);
         if (!appends) {
             tables_->holes.pop_back();
         }
         ++size_;
-        return {here, place, true};
+        return place;
     }
 
     [[nodiscard]] std::uint32_t next_place() const {
@@ -390,9 +402,10 @@ private:
     [[gnu::noinline]] void rebuild() {
         const auto for_each_entry = [this](auto&& visit) {
             std::uint32_t to = 0;
-            for (std::size_t place = 0; place < places(); ++place) {
-                if (!at(place).store.empty()) {
-                    visit(at(place), to++);
+            const std::size_t count = places();
+            for (std::size_t place = 0; place < count; ++place) {
+                if (entry& each = at(place); !each.store.empty()) {
+                    visit(each, to++);
                 }
             }
         };
@@ -407,7 +420,9 @@ private:
         }
         auto made = std::make_unique<tables>();
         made->by_key.make_room(size_ + 1);
-        for_each_entry([&](const entry& /*each*/, std::uint32_t /*to*/) { made->entries.grow(); });
+        while (made->entries.size() < size_) {
+            made->entries.grow();
+        }
         for_each_entry([&](entry& each, std::uint32_t to) {
             made->entries[to].key = std::move(each.key);
             made->by_key.insert(hash_of(made->entries[to].key), to);

@@ -57,8 +57,34 @@ public:
 
     /// Preconditions: make_room() was called, and the place is absent.
     void insert(std::uint64_t hash, Place place) noexcept {
-        put(tag_of(hash), place);
+        const std::uint32_t tag = tag_of(hash);
+        slots_[free_slot(tag)] = {tag, place};
         ++size_;
+    }
+
+    /// Like find(), but if no place is found, inserts the one that add() returns, without searching again. add() must
+    /// not change this index. Nothing is inserted if it throws.
+    template <class IsSought, class Add>
+    [[nodiscard, gnu::always_inline]] Place find_or_insert(std::uint64_t hash, IsSought&& is_sought,
+                                                           Add&& add) {
+        if (room_ == 0) [[unlikely]] {
+            grow(1);
+        }
+        const std::uint32_t tag = tag_of(hash);
+        std::size_t at = home_of(tag);
+        for (; slots_[at].tag != 0; at = next(at)) {
+            if (slots_[at].tag == tag && is_sought(slots_[at].place)) {
+                return slots_[at].place;
+            }
+        }
+        if (size_ == room_) [[unlikely]] {
+            grow(size_ + 1);
+            at = free_slot(tag);
+        }
+        const Place place = add();
+        slots_[at] = {tag, place};
+        ++size_;
+        return place;
     }
 
     /// Precondition: the place is present.
@@ -94,27 +120,28 @@ private:
     /// The slot where the search for a tag starts. It increases with the tag, so grow() accesses memory in order.
     [[nodiscard]] std::size_t home_of(std::uint32_t tag) const noexcept { return tag >> shift_; }
 
-    [[nodiscard]] std::size_t wrapped(std::size_t at) const noexcept { return at & (slots_.size() - 1); }
+    [[nodiscard]] std::size_t wrapped(std::size_t at) const noexcept { return at & mask_; }
 
     [[nodiscard]] std::size_t next(std::size_t at) const noexcept { return wrapped(at + 1); }
 
-    void put(std::uint32_t tag, const Place& place) noexcept {
+    [[nodiscard]] std::size_t free_slot(std::uint32_t tag) const noexcept {
         std::size_t at = home_of(tag);
         while (slots_[at].tag != 0) {
             at = next(at);
         }
-        slots_[at] = {tag, place};
+        return at;
     }
 
     [[gnu::noinline]] void grow(std::size_t places) {
         // The load factor is at most 4/5.
         const std::size_t count = std::max(least_slots, std::bit_ceil(places + places / 4 + 1));
         const std::vector<slot> before = std::exchange(slots_, std::vector<slot>(count));
+        mask_ = count - 1;
         shift_ = 32 - std::countr_zero(count);
         room_ = count - count / 5 - 1;
         for (const slot& each : before) {
             if (each.tag != 0) {
-                put(each.tag, each.place);
+                slots_[free_slot(each.tag)] = each;
             }
         }
     }
@@ -122,6 +149,8 @@ private:
     std::vector<slot> slots_;
     std::size_t size_ = 0;
     std::size_t room_ = 0;
+    /// The number of slots, which is a power of two, minus 1.
+    std::size_t mask_ = 0;
     int shift_ = 32;
 };
 

@@ -187,6 +187,28 @@ BOOST_AUTO_TEST_CASE(an_add_wins_set_of_strings_survives_failed_allocations) {
         [](int number) { return "an element that is long " + std::to_string(number); });
 }
 
+BOOST_AUTO_TEST_CASE(a_join_of_one_addition_survives_failed_allocations) {
+    using set = or_set<std::string>;
+    const auto element = [](int number) {
+        return "an element that is long " + std::to_string(number);
+    };
+    // At these sizes, one more element makes the set allocate a larger table.
+    for (const int size : {0, 1, 8, 12}) {
+        set before;
+        for (int i = 0; i < size; ++i) {
+            (void)before.add(alice, element(i));
+        }
+        const auto survives = [&](const set& delta) {
+            survives_joins(before, delta, expect_indexed<set>, gaps::none);
+        };
+        set writer = before;
+        survives(writer.add(alice, element(size)));
+        // The next delta leaves a gap, and the last one is concurrent with an addition of the same element.
+        survives(writer.add(alice, element(size + 1)));
+        survives(set().add(bob, element(0)));
+    }
+}
+
 BOOST_AUTO_TEST_CASE(a_map_of_registers_survives_failed_allocations) {
     using map = or_map<int, mv_register_store<std::string>>;
     const auto no_more = [](const map&) {

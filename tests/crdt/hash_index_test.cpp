@@ -24,7 +24,15 @@ void agrees_with_a_map(Hash&& hash) {
         const std::uint64_t key = random.below(range);
         // Alternate between growing the index and almost emptying it.
         const bool adds = random.below(10) < (step / 4000 % 2 == 0 ? 8U : 1U);
-        if (adds && !expected.contains(key)) {
+        if (adds && step % 2 == 0) {
+            const auto add = [&] {
+                BOOST_TEST_REQUIRE(expected.emplace(key, key).second);
+                return key;
+            };
+            const std::uint64_t place =
+                index.find_or_insert(hash(key), [&](std::uint64_t each) { return each == key; }, add);
+            BOOST_TEST_REQUIRE(place == key);
+        } else if (adds && !expected.contains(key)) {
             index.make_room();
             index.insert(hash(key), key);
             expected.emplace(key, key);
