@@ -237,6 +237,37 @@ durable_batches decode<durable_batches>(std::span<const std::byte> payload, cons
     return {.has = owned(has)};
 }
 
+frame encode(const barrier& message, const limits& bounds) {
+    check_has("barrier.answers", message.answers, bounds);
+    message_builder out(barrier::kind, bounds, 24 * message.answers.size());
+    const auto answers = out.rows<wire::VectorEntry>(std::span(message.answers));
+    return out.finish(wire::CreateBarrier(out.flat(), message.about.node, message.about.incarnation,
+                                          message.version, message.asks, answers, message.folds));
+}
+
+template <>
+barrier decode<barrier>(std::span<const std::byte> payload, const limits& bounds) {
+    const auto& flat = verified<wire::Barrier>(barrier::kind, payload, bounds);
+    const auto answers = rows<vector_entry>("barrier.answers", flat.answers());
+    check_has("barrier.answers", answers, bounds);
+    return {{flat.node(), flat.incarnation()}, flat.version(), flat.asks(), owned(answers), flat.folds()};
+}
+
+frame encode(const watermark& message, const limits& bounds) {
+    check_has("watermark.has", message.has, bounds);
+    message_builder out(watermark::kind, bounds, 24 * message.has.size());
+    const auto has = out.rows<wire::VectorEntry>(std::span(message.has));
+    return out.finish(wire::CreateWatermark(out.flat(), has, message.has_more, message.is_stale));
+}
+
+template <>
+watermark decode<watermark>(std::span<const std::byte> payload, const limits& bounds) {
+    const auto& flat = verified<wire::Watermark>(watermark::kind, payload, bounds);
+    const auto has = rows<vector_entry>("watermark.has", flat.has());
+    check_has("watermark.has", has, bounds);
+    return {owned(has), flat.has_more(), flat.is_stale()};
+}
+
 frame encode(const transfer_request& message, const limits& bounds) {
     message_builder out(transfer_request::kind, bounds, 0);
     return out.finish(wire::CreateTransferRequest(out.flat(), message.transfer, message.since_of.node,

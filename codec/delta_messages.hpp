@@ -160,8 +160,41 @@ struct transfer_cancel {
     friend bool operator==(const transfer_cancel&, const transfer_cancel&) = default;
 };
 
+/// The requests and answers of one node, by which nodes find out that all members have the same batches. The sender has
+/// joined and reported everything that `about` had when it made this version.
+struct barrier {
+    static constexpr frame_kind kind = frame_kind::barrier;
+
+    identity about = {};
+    /// Increases with each change of the other fields.
+    std::uint64_t version = 0;
+    /// The number of the last request of `about`; 0 if it has made none.
+    std::uint64_t asks = 0;
+    /// For each other replica, its last request after which `about` has joined everything that the replica had.
+    std::vector<vector_entry> answers = {};
+    /// The number of times that `about` has folded counters. Receivers then look for shares that they can forget.
+    std::uint64_t folds = 0;
+
+    friend bool operator==(const barrier&, const barrier&) = default;
+};
+
+/// A part of a version vector. The sender has forgotten removals that were made in these batches.
+struct watermark {
+    static constexpr frame_kind kind = frame_kind::watermark;
+
+    std::vector<vector_entry> has = {};
+    /// True if the vector continues in the next frame.
+    bool has_more = false;
+    /// True if the sender lacks a watermark of the receiver, and may hold data that was removed.
+    bool is_stale = false;
+
+    friend bool operator==(const watermark&, const watermark&) = default;
+};
+
 [[nodiscard]] frame encode(const report& message, const limits& bounds = {});
 [[nodiscard]] frame encode(const batch_ack& message, const limits& bounds = {});
+[[nodiscard]] frame encode(const barrier& message, const limits& bounds = {});
+[[nodiscard]] frame encode(const watermark& message, const limits& bounds = {});
 [[nodiscard]] frame encode(const report_request& message, const limits& bounds = {});
 [[nodiscard]] frame encode(const behind& message, const limits& bounds = {});
 [[nodiscard]] frame encode(const durable_batches& message, const limits& bounds = {});
@@ -175,6 +208,10 @@ template <>
 report decode<report>(std::span<const std::byte> payload, const limits& bounds);
 template <>
 batch_ack decode<batch_ack>(std::span<const std::byte> payload, const limits& bounds);
+template <>
+barrier decode<barrier>(std::span<const std::byte> payload, const limits& bounds);
+template <>
+watermark decode<watermark>(std::span<const std::byte> payload, const limits& bounds);
 template <>
 report_request decode<report_request>(std::span<const std::byte> payload, const limits& bounds);
 template <>

@@ -62,6 +62,8 @@ enum class frame_kind : std::uint8_t {
     packed_batch = 141,
     packed_objects = 142,
     report_request = 143,
+    barrier = 144,
+    watermark = 145,
 };
 
 inline constexpr frame_kind first_optional_kind{128};

@@ -28,8 +28,10 @@ struct flat_member {
     std::uint32_t frame_bytes_max;
     std::uint32_t entries_max;
     std::uint32_t key_bytes_max;
-    std::uint32_t reserved;
+    std::uint32_t flags;
 };
+
+constexpr std::uint32_t dismissed_flag = 1;
 
 /// A list of numbers for each member. `numbers` contains all lists, one after the other, and `ends` the end of each.
 struct lists {
@@ -73,7 +75,8 @@ frame encode(const members& message, const limits& bounds) {
     std::vector<std::uint64_t> skipped;
     for (const member& each : message.rows) {
         flat.push_back({each.node, each.incarnation, each.listing, each.object_bytes_max,
-                        each.frame_bytes_max, each.entries_max, each.key_bytes_max, 0});
+                        each.frame_bytes_max, each.entries_max, each.key_bytes_max,
+                        each.is_dismissed ? dismissed_flag : 0});
         types.insert(types.end(), each.types.begin(), each.types.end());
         type_ends.push_back(static_cast<std::uint32_t>(types.size()));
         skipped.insert(skipped.end(), each.skipped.begin(), each.skipped.end());
@@ -113,6 +116,7 @@ members decode<members>(std::span<const std::byte> payload, const limits& bounds
         made.key_bytes_max = each.key_bytes_max;
         made.types.assign(types.at(row).begin(), types.at(row).end());
         made.skipped.assign(skipped.at(row).begin(), skipped.at(row).end());
+        made.is_dismissed = (each.flags & dismissed_flag) != 0;
     }
     return message;
 }

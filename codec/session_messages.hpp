@@ -65,6 +65,8 @@ inline constexpr std::uint64_t visitor = 4;
 inline constexpr std::uint64_t durability = 8;
 /// The sender's batches may be acknowledged with a delay, unless a `report_request` follows them.
 inline constexpr std::uint64_t delayed_reports = 16;
+/// Frames of the kinds `barrier` and `watermark`.
+inline constexpr std::uint64_t forgetting = 32;
 
 } // namespace feature
 

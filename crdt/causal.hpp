@@ -1,6 +1,6 @@
 // The common base of types whose state is a dot store (core/dot_store.hpp) and its causal context.
 //
-// Types derive from causal<Type, Store> and add mutators. They then satisfy delta_crdt and decomposable (lattice.hpp):
+// Types derive from causal<Type, Store> and add mutators. They then satisfy delta_crdt, decomposable and removable:
 //
 //   mine.join(theirs);                                // least upper bound
 //   const auto fresh = mine.delta_and_merge(theirs);  // join() that returns the part that was new
@@ -19,12 +19,15 @@
 #include <phoenix/crdt/core/causal_edit.hpp>
 #include <phoenix/crdt/core/dot_store.hpp>
 #include <phoenix/crdt/core/short_vector.hpp>
+#include <phoenix/crdt/core/store_members.hpp>
 #include <phoenix/crdt/explain.hpp>
+#include <phoenix/crdt/forgetting.hpp>
 #include <phoenix/crdt/lattice.hpp>
 
 #include <algorithm>
 #include <array>
 #include <cstdint>
+#include <span>
 #include <utility>
 #include <vector>
 
@@ -86,6 +89,37 @@ public:
         store_.compact(detail::stable_dots(stable, context_), changes);
     }
 
+    // --- The requirements of removable and retiring (forgetting.hpp).
+
+    Derived remove_all(const replica_id& here);
+
+    [[nodiscard]] bool is_removed() const noexcept { return !detail::is_present(store_); }
+
+    [[nodiscard]] used_numbers start() const noexcept { return {.dots = context_.start()}; }
+
+    void start_above(const used_numbers& used) noexcept { context_.start_above(used.dots); }
+
+    [[nodiscard]] bool has_garbage() const;
+
+    /// Drops from the context each replica whose dots were all removed in `stable`, unless it has written since.
+    void forget(const Derived& stable, const replica_id& here);
+
+    /// Removes the same dots as compact(), and returns this change as a delta.
+    Derived retire(const replica_id& /*here*/, const Derived& stable)
+        requires detail::compactable_store<Store>
+    {
+        const causal_context seen = stable.context_;
+        detail::dot_changes changes;
+        store_.compact(detail::stable_dots(seen, context_), changes);
+        Derived delta;
+        delta.context_.insert(changes.removed.all(), context_);
+        return delta;
+    }
+
+    void keep_only(std::span<const replica_id> writers);
+
+    // --- Other functions.
+
     /// Writes the live dots and their data, but not the dots that were removed. See write_content() in lattice.hpp.
     void write_content(byte_writer& out) const;
 
@@ -118,6 +152,20 @@ private:
         const causal_context standing = live();
         standing.write(out);
         store_.write(out, detail::slot_ranks(context_, standing));
+    }
+
+    /// Returns the number of live dots in each slot of the context.
+    [[nodiscard]] std::vector<std::size_t> count_live() const {
+        std::vector<std::size_t> counts(context_.slot_count());
+        store_.for_each_dot([&](detail::compact_dot each) { ++counts[each.slot()]; });
+        return counts;
+    }
+
+    /// Replaces the context by a part of it, and drops the data of all other dots.
+    void restrict_to(causal_context part) {
+        part.start_above(context_.start());
+        store_ = store_.restricted(detail::slot_map(context_, part), part);
+        context_ = std::move(part);
     }
 
     [[nodiscard]] bool same_object(const Derived& theirs) const noexcept {
@@ -252,6 +300,59 @@ std::vector<Derived> causal<Derived, Store>::decompose() const {
         split(parts);
     }
     return parts;
+}
+
+template <class Derived, detail::dot_store Store>
+Derived causal<Derived, Store>::remove_all(const replica_id& here) {
+    return mutate(here, [](auto&& editor) { detail::reset(editor); });
+}
+
+template <class Derived, detail::dot_store Store>
+bool causal<Derived, Store>::has_garbage() const {
+    if constexpr (detail::compactable_store<Store>) {
+        Store copy = store_;
+        detail::dot_changes changes;
+        copy.compact(detail::stable_dots(context_, context_), changes);
+        if (changes.removed.size() > 0) {
+            return true;
+        }
+    }
+    if (context_.slot_count() <= 1) {
+        return store_.empty() && !context_.empty();
+    }
+    return context_.has_unused(count_live());
+}
+
+template <class Derived, detail::dot_store Store>
+void causal<Derived, Store>::forget(const Derived& stable, const replica_id& here) {
+    const bool is_all_removed = store_.empty() && stable.store_.empty();
+    if (is_all_removed && stable.context_.includes(context_)) {
+        causal_context nothing;
+        nothing.start_above(std::max(context_.start(), context_.max(here)));
+        context_ = std::move(nothing);
+        store_ = Store();
+        return;
+    }
+    std::size_t live = 0;
+    for (const std::size_t each : count_live()) {
+        live += each;
+    }
+    // Rebuilding the store frees the empty slots, but would take too long for a large one.
+    constexpr std::size_t rebuilt_max = 1024;
+    if (context_.drop_unused(stable.context_, stable.count_live(), here) && live <= rebuilt_max) {
+        restrict_to(context_.without({}));
+    }
+}
+
+template <class Derived, detail::dot_store Store>
+void causal<Derived, Store>::keep_only(std::span<const replica_id> writers) {
+    causal_context others;
+    live().for_each_interval([&](const replica_id& replica, std::uint64_t first, std::uint64_t last) {
+        if (!std::ranges::binary_search(writers, replica)) {
+            others.insert(replica, first, last);
+        }
+    });
+    restrict_to(context_.without(others));
 }
 
 template <class Derived, detail::dot_store Store>

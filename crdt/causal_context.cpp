@@ -13,6 +13,9 @@ using detail::interval;
 using detail::no_slot;
 using detail::replica_slot;
 
+causal_context::causal_context(const causal_context& other) = default;
+causal_context& causal_context::operator=(const causal_context& other) = default;
+
 std::uint64_t causal_context::max(const replica_id& replica) const noexcept {
     const replica_slot slot = find_slot(replica);
     return slot == no_slot ? 0 : entries_[slot].known.max();
@@ -107,6 +110,29 @@ causal_context causal_context::common_with(const causal_context& other) const {
         }
     }
     return common;
+}
+
+bool causal_context::has_unused(std::span<const std::size_t> live) const noexcept {
+    for (std::size_t slot = 0; slot < entries_.size(); ++slot) {
+        if (live[slot] == 0 && !entries_[slot].known.empty()) {
+            return true;
+        }
+    }
+    return false;
+}
+
+bool causal_context::drop_unused(const causal_context& stable, std::span<const std::size_t> live,
+                                 const replica_id& here) noexcept {
+    bool has_dropped = false;
+    for (entry& mine : entries_) {
+        const replica_slot slot = stable.find_slot(mine.replica);
+        if (slot != no_slot && live[slot] == 0 && stable.entries_[slot].known == mine.known) {
+            start_above(mine.replica == here ? mine.known.max() : 0);
+            mine.known = {};
+            has_dropped = true;
+        }
+    }
+    return has_dropped;
 }
 
 void causal_context::refuse_more_dots() {

@@ -20,14 +20,24 @@
 #include <phoenix/crdt/core/slot_array.hpp>
 #include <phoenix/crdt/replica.hpp>
 
+#include <algorithm>
 #include <cstddef>
 #include <cstdint>
+#include <span>
 #include <vector>
 
 namespace phoenix::crdt {
 
 class causal_context {
 public:
+    causal_context() = default;
+    // Copies are rare, and take long to compile.
+    causal_context(const causal_context& other);
+    causal_context& operator=(const causal_context& other);
+    causal_context(causal_context&&) noexcept = default;
+    causal_context& operator=(causal_context&&) noexcept = default;
+    ~causal_context() = default;
+
     [[nodiscard]] bool contains(const dot& d) const noexcept {
         const auto slot = find_slot(d.replica);
         return slot != detail::no_slot && entries_[slot].known.contains(d.counter);
@@ -65,6 +75,11 @@ public:
     friend bool operator==(const causal_context& a, const causal_context& b) noexcept {
         return a.includes(b) && b.includes(a);
     }
+
+    /// New dots get counters above this one (forgetting.hpp). It is neither compared, joined nor serialized.
+    [[nodiscard]] std::uint64_t start() const noexcept { return start_; }
+
+    void start_above(std::uint64_t counter) noexcept { start_ = std::max(start_, counter); }
 
     /// Calls visit(replica, first, last) for each interval, sorted by replica and counter.
     template <class Visitor>
@@ -137,6 +152,14 @@ public:
         entries_[slot].known.make_room(theirs);
     }
 
+    /// True if a replica has dots, but no live ones. `live` has the number of live dots in each slot.
+    [[nodiscard]] bool has_unused(std::span<const std::size_t> live) const noexcept;
+
+    /// Removes the dots of each replica that has no live dots in `stable`, and no further dots here. Its slot stays.
+    /// `live` belongs to `stable`. Raises the start if the dots of `here` are removed. Returns true if any were removed.
+    bool drop_unused(const causal_context& stable, std::span<const std::size_t> live,
+                     const replica_id& here) noexcept;
+
     /// Removes `d` if it is the highest dot of its replica.
     void remove_max(detail::compact_dot d) noexcept { entries_[d.slot()].known.remove_max(d.counter()); }
 
@@ -150,7 +173,7 @@ public:
     /// Returns the next dot of the replica in `slot`, and marks it as seen.
     detail::compact_dot mint(detail::replica_slot slot) {
         detail::dot_intervals& known = entries_[slot].known;
-        const std::uint64_t counter = known.max() + 1;
+        const std::uint64_t counter = std::max(known.max(), start_) + 1;
         if (counter > detail::max_counter) [[unlikely]] {
             refuse_more_dots();
         }
@@ -183,6 +206,7 @@ private:
     detail::one_or_many<entry> entries_;
     /// All slots sorted by replica. Used only if there are more than most_scanned slots.
     std::vector<detail::replica_slot> by_replica_;
+    std::uint64_t start_ = 0;
 };
 
 extern template causal_context::entry& detail::one_or_many<causal_context::entry>::grow_many();

@@ -27,6 +27,7 @@
 #include <phoenix/crdt/core/state_editor.hpp>
 #include <phoenix/crdt/core/write_stamp.hpp>
 #include <phoenix/crdt/explain.hpp>
+#include <phoenix/crdt/forgetting.hpp>
 #include <phoenix/crdt/lattice.hpp>
 #include <phoenix/crdt/lww_register.hpp>
 
@@ -169,6 +170,11 @@ public:
         });
         PHOENIX_ASSERT(live_ <= entries_.size(), "compaction drops only tombstones", live_, entries_.size());
     }
+
+    [[nodiscard]] bool has_garbage() const noexcept { return tombstones() > 0; }
+
+    /// The same as compact(): see forgetting.hpp.
+    void forget(const lww_map& stable, const replica_id& /*here*/) { compact(stable); }
 
     void write_content(byte_writer& out) const {
         out.write_varint(live_);

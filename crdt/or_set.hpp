@@ -175,6 +175,13 @@ extern template void
 causal<or_set<std::string>, or_set_store<std::string>>::write_content(byte_writer&) const;
 extern template or_set<std::string>
 causal<or_set<std::string>, or_set_store<std::string>>::read(byte_reader&);
+extern template or_set<std::string>
+causal<or_set<std::string>, or_set_store<std::string>>::remove_all(const replica_id&);
+extern template bool causal<or_set<std::string>, or_set_store<std::string>>::has_garbage() const;
+extern template void
+causal<or_set<std::string>, or_set_store<std::string>>::forget(const or_set<std::string>&, const replica_id&);
+extern template void
+    causal<or_set<std::string>, or_set_store<std::string>>::keep_only(std::span<const replica_id>);
 extern template void encode_digest(byte_writer&, const or_set<std::string>&, std::uint64_t);
 extern template void encode_delta_since(byte_writer&, const or_set<std::string>&, std::span<const std::byte>);
 

@@ -14,10 +14,12 @@ change_feed::~change_feed() {
     if (is_observing_) {
         objects_.remove_observer(*this);
     }
+    objects_.remove_erasure_observer(*this);
 }
 
 void change_feed::observe() {
     if (!is_observing_) {
+        objects_.add_erasure_observer(*this);
         objects_.add_observer(*this);
         is_observing_ = true;
     }
@@ -82,7 +84,14 @@ void change_feed::changed_elsewhere(const stored_object& object) noexcept {
     }
 }
 
+std::uint64_t change_feed::first_change_in_use() const noexcept {
+    return !due_.empty()    ? due_from_
+           : !seen_.empty() ? seen_from_
+                            : std::numeric_limits<std::uint64_t>::max();
+}
+
 void change_feed::note(const stored_object& object, bool here) noexcept {
+    seen_from_ = seen_.empty() ? object.changed() : std::min(seen_from_, object.changed());
     // Consecutive changes of one object share an entry, to save memory.
     if (!seen_.empty() && seen_.back().object == &object) {
         seen_.back().here |= here;
@@ -98,6 +107,7 @@ void change_feed::note(const stored_object& object, bool here) noexcept {
 
 void change_feed::collect_due() {
     std::vector<seen> all = std::exchange(seen_, {});
+    due_from_ = seen_from_;
     std::ranges::sort(all, {}, [](const seen& each) { return each.object->changed(); });
     for (const seen& each : all) {
         if (!due_.empty() && due_.back().change.object == each.object) {
@@ -122,10 +132,11 @@ void change_feed::deliver(const error_handler& failed, std::size_t objects) {
         } catch (const std::bad_alloc&) {
             failed(std::current_exception());
         }
+        std::ranges::reverse(due_);
     }
     for (; !due_.empty() && objects > 0; --objects) {
-        const notification next = std::move(due_.front());
-        due_.pop_front();
+        const notification next = std::move(due_.back());
+        due_.pop_back();
         const stored_object& object = *next.change.object;
         const change told{object, next.change.here, next.change.elsewhere, next.news.get()};
         to_all_.call(told, failed);
@@ -143,6 +154,9 @@ void change_feed::deliver(const error_handler& failed, std::size_t objects) {
             objects_.remove_watch(*watched);
             watched_.erase(watched->place);
         }
+    }
+    if (constexpr std::size_t kept_max = 4096; due_.empty() && due_.capacity() > kept_max) {
+        due_.shrink_to_fit();
     }
 }
 

@@ -12,7 +12,7 @@
 #include <phoenix/replication/subscription.hpp>
 
 #include <cstddef>
-#include <deque>
+#include <cstdint>
 #include <exception>
 #include <limits>
 #include <list>
@@ -40,7 +40,7 @@ struct change {
     }
 };
 
-class change_feed final : private change_observer {
+class change_feed final : private change_observer, private erasure_observer {
 public:
     using callback = callback_list<change>::callback;
     using error_handler = callback_list<change>::error_handler;
@@ -88,6 +88,7 @@ private:
 
     void changed_here(const stored_object& object) noexcept override;
     void changed_elsewhere(const stored_object& object) noexcept override;
+    [[nodiscard]] std::uint64_t first_change_in_use() const noexcept override;
     void note(const stored_object& object, bool here) noexcept;
 
     void observe();
@@ -105,7 +106,11 @@ private:
     /// The object whose subscribers are being notified, or null.
     const watched_object* notified_ = nullptr;
     std::vector<seen> seen_;
-    std::deque<notification> due_;
+    /// The next notification is the last element.
+    std::vector<notification> due_;
+    /// The numbers of the first changes in `seen_` and `due_`.
+    std::uint64_t seen_from_ = 0;
+    std::uint64_t due_from_ = 0;
     /// The exception that made this feed lose notifications when memory ran out; null if there was none.
     std::exception_ptr lost_;
 };

@@ -2,6 +2,7 @@
 
 #include <phoenix/replication/core/options_check.hpp>
 #include <phoenix/replication/core/type_id.hpp>
+#include <phoenix/replication/detail/memory_shares.hpp>
 #include <phoenix/replication/detail/node_impl.hpp>
 
 #include <algorithm>
@@ -43,17 +44,20 @@ void node_options::validate() const {
     expect(id > 0, "id", "at least 1");
     expect(members.empty() || std::ranges::find(members, id) != members.end(), "members",
            "empty, or to contain id");
+    constexpr std::size_t memory_min = 16UL * 1024 * 1024;
+    expect(memory_max == 0 || memory_max >= memory_min, "memory_max", "0, or at least 16 MiB");
     detail::handshake_of(*this, type_registry(), {id, 1}).validate();
     session.validate();
     delta.validate();
     repair.validate();
     durability.validate();
+    forgetting.validate();
     life.validate();
 }
 
 node::node(net::loop& owner, type_registry types, const node_options& how)
-    : impl_(std::make_unique<detail::node_impl>(owner, std::move(types), how)), objects_(impl_->objects()),
-      changes_(impl_->changes()) {}
+    : impl_(std::make_unique<detail::node_impl>(owner, std::move(types), detail::with_memory_shares(how))),
+      objects_(impl_->objects()), changes_(impl_->changes()) {}
 
 node::~node() = default;
 
@@ -127,8 +131,8 @@ bool node::repair_now(std::uint64_t peer) {
     return impl_->repairs().repair_now(peer);
 }
 
-bool node::forget(std::uint64_t node) {
-    return impl_->forget(node);
+bool node::forget(std::uint64_t node, departure how) {
+    return impl_->forget(node, how);
 }
 
 void node::cut(std::uint64_t node) {

@@ -34,6 +34,7 @@
 #include <phoenix/replication/change_feed.hpp>
 #include <phoenix/replication/delta/delta_options.hpp>
 #include <phoenix/replication/durability/durability_options.hpp>
+#include <phoenix/replication/forgetting/forgetting_options.hpp>
 #include <phoenix/replication/membership/life_cycle_options.hpp>
 #include <phoenix/replication/object.hpp>
 #include <phoenix/replication/peer_feed.hpp>
@@ -102,6 +103,10 @@ struct node_options {
     /// An existing directory for the data of this node alone. If no directory is given, the node keeps everything in
     /// memory, and gets its data from its peers after a restart.
     std::string directory = {};
+    /// The memory of this node, in bytes: 0 for no limit, or at least 16 MiB. The node lowers the limits of its buffers to
+    /// shares of it, and leaves the rest to the objects (node_status::memory). It cannot measure the states of objects, so
+    /// the program must stop adding data when it reaches the limit, as phoenix-peer does.
+    std::size_t memory_max = 0;
     /// Name and version of the program, shown in the status of peers.
     std::string software = "phoenix";
 
@@ -110,6 +115,7 @@ struct node_options {
     delta_options delta = {};
     repair_options repair = {};
     durability_options durability = {};
+    forgetting_options forgetting = {};
     life_cycle_options life = {};
 
     /// Throws errc::invalid_options with the name of the invalid field. Does not check addresses and types.
@@ -126,6 +132,14 @@ struct write_mark {
 enum class copy_kind : std::uint8_t {
     joined, ///< on nodes that have joined the changes
     durable ///< on linked nodes that would still have the changes after a crash
+};
+
+/// The meaning of node::forget().
+enum class departure : std::uint8_t {
+    /// The node may return, and none of its changes is lost then. Counters are not folded while it is away.
+    for_now,
+    /// Counters are folded again. If the node returns after all, its removals of folded counts are lost.
+    for_good,
 };
 
 class node {
@@ -156,7 +170,9 @@ public:
     /// node_options::directory cannot be used. Call once.
     [[nodiscard]] net::task<> run();
 
-    /// True until this node has caught up or is stopped. Objects can be changed during this time, too.
+    /// True until this node has caught up or is stopped. Objects can be changed during this time, too. A node loads
+    /// again if it has missed removals that the others have forgotten. Changes throw errc::reloading until a peer has
+    /// all of its earlier ones.
     [[nodiscard]] bool is_loading() const noexcept;
 
     /// Waits until this node has everything that its peers had when they were linked. An unreachable peer is waited for
@@ -257,9 +273,9 @@ public:
     bool repair_now(std::uint64_t peer);
 
     /// Removes a node from the members after it has left the cluster, so that the others no longer wait for it. It
-    /// becomes a member again if it returns. Returns false if the node is linked to this one or to a peer, if it is not
-    /// a member, or if node_options::members is set.
-    bool forget(std::uint64_t node);
+    /// becomes a member again if it returns, and then may have to load again. Returns false if the node is linked to this
+    /// one or to a peer, if it is unknown or was removed in this way already, or if node_options::members is set.
+    bool forget(std::uint64_t node, departure how = departure::for_now);
 
     /// Ends the link to a node and refuses new ones until heal(). Simulates a partition.
     void cut(std::uint64_t node);

@@ -9,6 +9,7 @@
 #include <phoenix/replication/anti_entropy/convergence.hpp>
 #include <phoenix/replication/delta/delta_counters.hpp>
 #include <phoenix/replication/durability/durability_status.hpp>
+#include <phoenix/replication/forgetting/forgetting_status.hpp>
 #include <phoenix/replication/session/link_compression.hpp>
 #include <phoenix/replication/session/mesh_counters.hpp>
 #include <phoenix/replication/session/refusal_status.hpp>
@@ -29,6 +30,7 @@ struct link_status {
     /// True if this node dialled the peer, false if the peer dialled this node.
     bool dialled = false;
     net::nanoseconds round_trip{0};
+    /// These two continue if a new connection to the same process replaces the last one.
     std::uint64_t received_bytes = 0;
     std::uint64_t sent_bytes = 0;
     std::size_t queued_bytes = 0;
@@ -48,6 +50,25 @@ struct peer_status {
     /// Number of batches that this node has and the peer may lack.
     std::uint64_t batches_behind = 0;
     crdt::version_vector has;
+};
+
+struct buffer_status {
+    /// The limit and the present size, in bytes.
+    std::size_t share = 0;
+    std::size_t used = 0;
+};
+
+/// The division of node_options::memory_max. Without that limit, the buffers have the limits of their own options.
+struct memory_status {
+    std::size_t limit = 0;
+    /// The log of recent batches.
+    buffer_status batches;
+    /// Changes that wait for the disk; no share without node_options::directory.
+    buffer_status journal;
+    /// Copies of states whose records of removed data will be forgotten.
+    buffer_status forgetting;
+    /// The rest of the limit, for the objects and the links; 0 without a limit.
+    std::size_t objects_share = 0;
 };
 
 struct node_status {
@@ -80,6 +101,8 @@ struct node_status {
     std::uint64_t evicted_batches = 0;
     bool receives_transfer = false;
     convergence_status convergence;
+    forgetting_status forgetting;
+    memory_status memory;
     /// Empty without node_options::directory.
     std::optional<durability_status> durability;
     delta_counters delta;

@@ -6,8 +6,12 @@
 //   object<crdt::or_set<std::string>> names = self.open<crdt::or_set<std::string>>("names");
 //   names.edit([](auto set) { set.add("ann"); });
 //   const subscription watching = names.on_change([](const auto& all, const auto& added) { ... });
+//   names.remove();
+//   auto visits = self.open<crdt::expiring<crdt::folding_counter>>("visits");
+//   visits.edit([](auto counter) { counter.increment(); });
+//   visits.expire_after(std::chrono::minutes(1));
 //
-// An object that was never written reads as bottom, the empty state of its type. Changes are visible on this node
+// An object that was never written, was removed or has expired reads as bottom, the empty state of its type. Changes are visible on this node
 // immediately, and are sent to other nodes within milliseconds. Handles are cheap to copy, and valid as long as the
 // node exists. Use them only on the thread of the node's loop.
 #pragma once
@@ -15,8 +19,11 @@
 #include <phoenix/replication/change_feed.hpp>
 #include <phoenix/replication/store/object_store.hpp>
 
+#include <algorithm>
+#include <chrono>
 #include <cstddef>
-#include <limits>
+#include <cstdint>
+#include <optional>
 #include <string>
 #include <type_traits>
 #include <utility>
@@ -32,38 +39,97 @@ public:
 
     [[nodiscard]] const std::string& key() const noexcept { return key_; }
 
-    /// Returns the object's state, which is valid until the object changes.
-    [[nodiscard]] const T& operator*() const { return store().template read<T>(key_); }
+    /// Returns the object's state, which is valid until the object changes or the caller is suspended.
+    /// For a crdt::expiring<Value>, this and the functions below use the Value.
+    [[nodiscard]] const auto& operator*() const { return visible(state(), *store_); }
 
-    [[nodiscard]] const T* operator->() const { return &**this; }
+    [[nodiscard]] const auto* operator->() const { return &**this; }
 
-    /// Calls edit(editor). The methods of the editor change the object. Throws errc::stopping, overtaken, storage_full,
-    /// unsupported_type or limit_exceeded if the node cannot accept a change of this object.
+    /// Calls edit(editor). The methods of the editor change the object. Throws errc::stopping, overtaken, reloading,
+    /// storage_full, unsupported_type or limit_exceeded if the node cannot accept a change of this object.
     template <class Edit>
     void edit(Edit&& edit) {
-        store().template edit<T>(key_, std::forward<Edit>(edit));
+        if constexpr (expirable<T>) {
+            update([&](auto& value, auto& delta) {
+                crdt::edit(value, store_->self(), delta, std::forward<Edit>(edit));
+            });
+        } else {
+            store().template edit<T>(key_, std::forward<Edit>(edit));
+        }
     }
 
     /// Calls change(state, self), which changes the state and returns the delta. Meant for types without an editor.
     /// Throws like edit().
     template <class Change>
     void change(Change&& change) {
-        store().template change<T>(key_, std::forward<Change>(change));
+        if constexpr (expirable<T>) {
+            update([&](auto& value, auto& delta) {
+                delta.join(std::forward<Change>(change)(value, store_->self()));
+            });
+        } else {
+            store().template change<T>(key_, std::forward<Change>(change));
+        }
+    }
+
+    /// Removes everything in the object that this node has seen. Concurrent changes on other nodes survive. Its memory is
+    /// freed once all members know of the removal. Returns false if there was nothing to remove. Throws like edit().
+    bool remove() {
+        static_assert(
+            crdt::removable<T>,
+            "remove() expects a removable type (crdt/forgetting.hpp): a folding_counter instead of a "
+            "pn_counter, or an or_map instead of an lww_map, for example");
+        const stored_object* const found = store().find_object(*type_, key_);
+        if (found == nullptr || found->is_removed() || has_expired()) {
+            return false;
+        }
+        store_->remove(found->place());
+        return true;
+    }
+
+    /// Makes the object expire at this cluster time (node::cluster_time), in microseconds since 1970. All nodes then read
+    /// it as bottom, and remove and forget it later. T must be a crdt::expiring, whose header has the exact rule. Returns
+    /// false, without any change, if the object is empty or has expired. Throws like edit().
+    bool expire_at(std::uint64_t cluster_time) {
+        static_assert(expirable<T>, "only a crdt::expiring<T> has a deadline: register and open that type");
+        if (!state().exists(store_->wall_time())) {
+            return false;
+        }
+        store().template change<T>(
+            key_, [&](T& all, const auto& here) { return all.expire_at(here, cluster_time); });
+        return true;
+    }
+
+    /// The same, relative to the present time.
+    bool expire_after(std::chrono::microseconds time) {
+        return expire_at(store_->wall_time() +
+                         static_cast<std::uint64_t>(std::max<std::int64_t>(time.count(), 0)));
+    }
+
+    /// Removes the deadline. Returns false and throws like expire_at().
+    bool persist() { return expire_at(T::never); }
+
+    /// Returns the cluster time at which the object expires; nothing if it has no deadline, is empty or has expired.
+    [[nodiscard]] std::optional<std::uint64_t> deadline() const {
+        const T& all = state();
+        return all.exists(store_->wall_time()) && all.deadline() != T::never ? std::optional(all.deadline())
+                                                                             : std::nullopt;
     }
 
     /// Calls told(state) or told(state, news) after local and remote changes. Changes in quick succession share one
     /// call. `news` is the join of all changes since the last call: for a set, the elements that were added.
+    /// An expiry causes a call only when the object is removed, some seconds after its deadline.
     template <class Told>
     [[nodiscard]] subscription on_change(Told told) const {
-        constexpr bool wants_news = std::is_invocable_v<Told&, const T&, const T&>;
+        using value = decltype(**this);
+        constexpr bool wants_news = std::is_invocable_v<Told&, value, value>;
         return changes_->subscribe(
             *type_, key_,
-            [told = std::move(told)](const replication::change& seen) mutable {
-                const T& state = static_cast<const typed_object<T>&>(seen.object).state();
+            [told = std::move(told), store = store_](const replication::change& seen) mutable {
+                value state = visible(static_cast<const typed_object<T>&>(seen.object).state(), *store);
                 if constexpr (!wants_news) {
                     told(state);
                 } else if (seen.news != nullptr) {
-                    const T& news = static_cast<const typed_news<T>*>(seen.news)->delta;
+                    value news = visible(static_cast<const typed_news<T>*>(seen.news)->delta, *store);
                     if (!crdt::is_bottom(news)) {
                         told(state, news);
                     }
@@ -73,24 +139,43 @@ public:
     }
 
 private:
-    static constexpr std::size_t unknown = std::numeric_limits<std::size_t>::max();
-
     /// Returns the store, prepared for a quick lookup of this object.
     [[nodiscard]] object_store& store() const {
-        if (place_ == unknown) {
-            const stored_object* const found = store_->find_object(*type_, key_);
-            place_ = found != nullptr ? found->place() : unknown;
-        }
-        store_->suggest(place_);
+        store_->table().locate(*type_, key_, place_);
         return *store_;
+    }
+
+    [[nodiscard]] const T& state() const { return store().template read<T>(key_); }
+
+    [[nodiscard]] static const auto& visible(const T& state, const object_store& in) {
+        if constexpr (expirable<T>) {
+            return state.at(in.wall_time());
+        } else {
+            return state;
+        }
+    }
+
+    [[nodiscard]] bool has_expired() const {
+        if constexpr (expirable<T>) {
+            return !state().exists(store_->wall_time());
+        }
+        return false;
+    }
+
+    /// Calls update(value, delta) for the value of a crdt::expiring.
+    template <class Update>
+    void update(Update&& update) {
+        store().template change_object<T>(key_, [&](T& all, T& pending) {
+            all.update(store_->self(), store_->wall_time(), pending, std::forward<Update>(update));
+        });
     }
 
     object_store* store_;
     change_feed* changes_;
     const object_type* type_;
     std::string key_;
-    /// The object's place in the store; unknown until the object exists.
-    mutable std::size_t place_ = unknown;
+    /// The place at which the object was found last.
+    mutable std::size_t place_ = no_place;
 };
 
 } // namespace phoenix::replication

@@ -51,7 +51,7 @@ public:
     /// Reserves memory, so that inserting `places` more places cannot throw.
     void make_room(std::size_t places = 1) {
         if (size_ + places > room_) [[unlikely]] {
-            grow(size_ + places);
+            resize(size_ + places);
         }
     }
 
@@ -68,7 +68,7 @@ public:
     [[nodiscard, gnu::always_inline]] Place find_or_insert(std::uint64_t hash, IsSought&& is_sought,
                                                            Add&& add) {
         if (room_ == 0) [[unlikely]] {
-            grow(1);
+            resize(1);
         }
         const std::uint32_t tag = tag_of(hash);
         std::size_t at = home_of(tag);
@@ -78,7 +78,7 @@ public:
             }
         }
         if (size_ == room_) [[unlikely]] {
-            grow(size_ + 1);
+            resize(size_ + 1);
             at = free_slot(tag);
         }
         const Place place = add();
@@ -104,6 +104,13 @@ public:
         --size_;
     }
 
+    /// Frees memory if less than an eighth of it is in use.
+    void shrink() {
+        if (slots_.size() > least_slots && size_ < slots_.size() / 8) {
+            resize(2 * size_);
+        }
+    }
+
 private:
     struct slot {
         /// Upper half of the hash, with the lowest bit set; 0 marks an empty slot.
@@ -117,7 +124,7 @@ private:
         return static_cast<std::uint32_t>(hash >> 32) | 1;
     }
 
-    /// The slot where the search for a tag starts. It increases with the tag, so grow() accesses memory in order.
+    /// The slot where the search for a tag starts. It increases with the tag, so resize() accesses memory in order.
     [[nodiscard]] std::size_t home_of(std::uint32_t tag) const noexcept { return tag >> shift_; }
 
     [[nodiscard]] std::size_t wrapped(std::size_t at) const noexcept { return at & mask_; }
@@ -132,7 +139,7 @@ private:
         return at;
     }
 
-    [[gnu::noinline]] void grow(std::size_t places) {
+    [[gnu::noinline]] void resize(std::size_t places) {
         // The load factor is at most 4/5.
         const std::size_t count = std::max(least_slots, std::bit_ceil(places + places / 4 + 1));
         const std::vector<slot> before = std::exchange(slots_, std::vector<slot>(count));

@@ -3,15 +3,14 @@
 #pragma once
 
 #include <phoenix/crdt/core/dot_fun.hpp>
-
-#include <boost/container/small_vector.hpp>
+#include <phoenix/crdt/core/short_vector.hpp>
 
 #include <algorithm>
 
 namespace phoenix::crdt::detail {
 
 template <class Value>
-using sibling_list = boost::container::small_vector<const typename dot_fun<Value>::entry*, 4>;
+using sibling_list = short_vector<const typename dot_fun<Value>::entry*, 4>;
 
 /// The list is valid until the store changes.
 template <class Value>

@@ -185,7 +185,7 @@ net::task<> compare(net::loop& here, diff_options how, exit_code* code) {
     co_await connect(&first, how.nodes[0]);
     co_await connect(&second, how.nodes[1]);
     replication::type_registry types;
-    types.add<redis_value>("redis_value");
+    resp::add_redis_value(types);
     const replication::comparison found = co_await replication::compare_nodes(&first, &second, &types);
     for (const replication::differing_object& each : found.differing) {
         print(found, each, how.explains);

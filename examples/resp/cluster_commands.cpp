@@ -133,6 +133,33 @@ void write(reply_writer& reply, const replication::peer_convergence& peer) {
         .write_to(reply);
 }
 
+void write(reply_writer& reply, const replication::forgetting_status& status) {
+    pairs out(reply.protocol());
+    out.add("pinned_bytes", std::uint64_t{status.pinned_bytes})
+        .add("blocked_by", status.blocked_by)
+        .add("waiting_ms", static_cast<std::uint64_t>(status.waiting.count() / 1'000'000))
+        .add("fold_blocked_by", status.fold_blocked_by)
+        .add("forgotten_keys", status.forgotten_objects)
+        .add("folded_keys", status.folded_objects)
+        .add("reloads", status.reloads);
+    write(out.name("watermark"), status.watermark);
+    out.write_to(reply);
+}
+
+void write(reply_writer& reply, const replication::memory_status& status, std::uint64_t used) {
+    pairs(reply.protocol())
+        .add("limit", std::uint64_t{status.limit})
+        .add("used", used)
+        .add("batches_share", std::uint64_t{status.batches.share})
+        .add("batches_used", std::uint64_t{status.batches.used})
+        .add("journal_share", std::uint64_t{status.journal.share})
+        .add("journal_used", std::uint64_t{status.journal.used})
+        .add("forgetting_share", std::uint64_t{status.forgetting.share})
+        .add("forgetting_used", std::uint64_t{status.forgetting.used})
+        .add("keys_share", std::uint64_t{status.objects_share})
+        .write_to(reply);
+}
+
 template <class All>
 void write_all(reply_writer& reply, const All& all) {
     reply.array(all.size());
@@ -175,7 +202,10 @@ void run_phoenix_status(call& c) {
         .add("transfers_joined", status.delta.transfers_joined)
         .add("batches_made", status.delta.batches_made)
         .add("batches_joined", status.delta.batches_joined)
-        .add("repaired_keys", status.convergence.repaired);
+        .add("repaired_keys", status.convergence.repaired)
+        .add("repair_us", static_cast<std::uint64_t>(status.convergence.busy.count() / 1000));
+    write(out.name("forgetting"), status.forgetting);
+    write(out.name("memory"), status.memory, c.owner.peers().used_memory());
     write(out.name("vector"), status.has);
     write_all(out.name("links"), status.links);
     write_all(out.name("peers"), status.peers);
@@ -241,7 +271,11 @@ std::uint64_t peer_argument(std::string_view text) {
 
 void run_phoenix_forget(call& c) {
     const std::uint64_t node = peer_argument(c[1]);
-    if (!c.owner.peers().forget(node)) {
+    if (c.count() > 3 || (c.count() == 3 && !c.is(2, "FOREVER"))) {
+        refuse_syntax();
+    }
+    using enum replication::departure;
+    if (!c.owner.peers().forget(node, c.count() == 3 ? for_good : for_now)) {
         refuse("ERR expected the id of a member that has left the cluster and is not linked, found " +
                std::to_string(node));
     }

@@ -86,6 +86,7 @@ enum class command_flag : std::uint8_t {
     no_auth = 16,
     loading = 32,   ///< allowed while this peer loads
     immediate = 64, ///< runs immediately in a MULTI block instead of being queued; unknown to Redis
+    deny_oom = 128, ///< adds data, so it is refused above the memory limit
 };
 
 [[nodiscard]] constexpr unsigned operator|(command_flag a, command_flag b) noexcept {

@@ -1,14 +1,15 @@
 #include "counter_totals.hpp"
 
+#include <phoenix/crdt/core/replica_totals.hpp>
+
 #include <algorithm>
-#include <limits>
 #include <utility>
+
+template class phoenix::crdt::detail::share_table<3>;
 
 namespace resp {
 
 namespace {
-
-__extension__ using wide = __int128;
 
 const field_counters::table& nothing() {
     static const field_counters::table empty;
@@ -26,136 +27,46 @@ std::size_t write_counter(crdt::byte_writer& out, const field_counters::table::v
 } // namespace
 
 std::int64_t counter_totals::value(std::int64_t base) const noexcept {
-    wide sum = base;
-    for (const auto& each : numbers_) {
-        sum += static_cast<wide>(rest(each.total, up)) - static_cast<wide>(rest(each.total, down));
-    }
-    return static_cast<std::int64_t>(std::clamp<wide>(sum, std::numeric_limits<std::int64_t>::min(),
-                                                      std::numeric_limits<std::int64_t>::max()));
+    return crdt::detail::saturated(base + shares_.sum(shares::up) - shares_.sum(shares::down));
 }
 
-bool counter_totals::is_present() const noexcept {
-    return std::ranges::any_of(
-        numbers_, [](const auto& each) { return rest(each.total, up) > 0 || rest(each.total, down) > 0; });
-}
-
-bool counter_totals::count(const crdt::replica_id& here, std::int64_t amount, counter_totals& delta) {
-    if (amount == 0) {
-        return true;
-    }
-    const std::uint64_t size =
+bool counter_totals::count(const crdt::replica_id& here, std::int64_t amount, counter_totals& delta,
+                           std::uint64_t above) {
+    const std::uint64_t units =
         amount > 0 ? static_cast<std::uint64_t>(amount) : 0 - static_cast<std::uint64_t>(amount);
-    const std::size_t direction = amount > 0 ? up : down;
-    if (numbers_.find(here)[direction] > std::numeric_limits<std::uint64_t>::max() - size) {
-        return false;
-    }
-    std::uint64_t& told = delta.numbers_.all_of(here)[direction];
-    std::uint64_t& mine = numbers_.all_of(here)[direction];
-    mine += size;
-    told = mine;
-    return true;
+    return units == 0 ||
+           shares_.add(here, amount > 0 ? shares::up : shares::down, units, above, delta.shares_) > 0;
 }
 
-std::uint64_t counter_totals::write_deadline(const crdt::replica_id& here, counter_totals& delta) {
-    replace_deadlines(delta);
-    numbers::totals& told = delta.numbers_.all_of(here);
-    numbers::totals& mine = numbers_.all_of(here);
-    ++mine[deadlines];
-    told[deadlines] = mine[deadlines];
-    told[deadlines + 1] = mine[deadlines + 1];
-    return mine[deadlines];
-}
-
-void counter_totals::raise_floors(std::size_t total, counter_totals& delta) {
-    for (const auto& each : numbers_) {
-        if (rest(each.total, total) > 0) {
-            numbers::totals& told = delta.numbers_.all_of(each.key);
-            told[total] = told[total + 1] = each.total[total];
-            numbers_.raise(each.key, total + 1, each.total[total]);
-        }
-    }
+void counter_totals::replace_former_deadlines(const crdt::replica_id& here, counter_totals& delta) {
+    shares_.reset_if(deadlines, delta.shares_, [&](const crdt::replica_id& writer) {
+        return writer.node == here.node && writer < here;
+    });
 }
 
 counter_totals counter_totals::delta_and_merge(const counter_totals& theirs) {
     counter_totals fresh = theirs.delta_since(*this);
-    numbers_.join(fresh.numbers_);
+    join(fresh);
     return fresh;
 }
 
 counter_totals counter_totals::delta_since(const counter_totals& theirs) const {
-    counter_totals fresh;
-    for (const auto& each : numbers_.newer_than(theirs.numbers_)) {
-        numbers::totals& news = fresh.numbers_.all_of(each.key);
-        news = each.total;
-        // If only the floor of a total has risen, newer_than() returns the new floor, and 0 for the total. A
-        // floor must not exceed its total, so the floor is then used as the total, too. This is harmless: the
-        // true total is at least as high, and joins keep the higher number.
-        for (const std::size_t total : {up, down, deadlines}) {
-            news[total] = std::max(news[total], news[total + 1]);
-        }
-    }
-    return fresh;
+    counter_totals missing;
+    missing.shares_ = shares_.delta_since(theirs.shares_);
+    return missing;
 }
 
-void counter_totals::write(crdt::byte_writer& out) const {
-    out.write_varint(numbers_.size());
-    for (const auto& each : numbers_) {
-        crdt::write_value(out, each.key);
-        std::uint64_t flags = 0;
-        for (std::size_t place = 0; place < each.total.size(); ++place) {
-            flags |= std::uint64_t(each.total[place] > 0) << place;
-        }
-        out.write_varint(flags);
-        for (const std::uint64_t number : each.total) {
-            if (number > 0) {
-                out.write_varint(number);
-            }
-        }
+std::vector<counter_totals> counter_totals::decompose() const {
+    std::vector<counter_totals> parts;
+    for (shares& each : shares_.decompose()) {
+        parts.emplace_back().shares_ = std::move(each);
     }
-}
-
-void counter_totals::write_content(crdt::byte_writer& out) const {
-    for (const auto& each : numbers_) {
-        for (const std::size_t total : {up, down}) {
-            if (rest(each.total, total) > 0) {
-                crdt::write_value(out, each.key);
-                out.write_varint(total);
-                out.write_varint(each.total[total]);
-                out.write_varint(each.total[total + 1]);
-            }
-        }
-    }
-    // Marks the end. An encoded replica begins with the number of its node, which is never 0.
-    out.write_varint(0);
+    return parts;
 }
 
 counter_totals counter_totals::read(crdt::byte_reader& in) {
     counter_totals made;
-    crdt::replica_id previous;
-    for (std::size_t left = in.read_count(4, "replicas of a counter"); left > 0; --left) {
-        const std::size_t at = in.position();
-        const auto replica = crdt::read_value<crdt::replica_id>(in);
-        const std::uint64_t flags = in.read_varint(0x3f, "flags of a replica");
-        if (!made.numbers_.empty() && replica <= previous) {
-            crdt::byte_reader::fail_at(at, "replicas in ascending order, each once");
-        }
-        if (flags == 0) {
-            crdt::byte_reader::fail_at(at, "a total above zero");
-        }
-        numbers::totals found{};
-        for (std::size_t place = 0; place < found.size(); ++place) {
-            if ((flags >> place & 1) == 0) {
-                continue;
-            }
-            const std::size_t number_at = in.position();
-            found[place] = place % 2 == 0 ? in.read_varint() : in.read_varint(found[place - 1], "a floor");
-            if (found[place] == 0) {
-                crdt::byte_reader::fail_at(number_at, "a number above 0, since its flag is set");
-            }
-        }
-        made.numbers_.append(replica, found);
-        previous = replica;
-    }
+    made.shares_ = shares::read(in);
     return made;
 }
 
@@ -207,12 +118,12 @@ decltype(auto) field_counters::change(std::string_view field, Change&& change) {
 }
 
 bool field_counters::count(std::string_view field, const crdt::replica_id& here, std::int64_t amount,
-                           field_counters& delta) {
+                           field_counters& delta, std::uint64_t above) {
     if (amount == 0) {
         return true;
     }
     return delta.change(field, [&](counter_totals& told) {
-        return change(field, [&](counter_totals& mine) { return mine.count(here, amount, told); });
+        return change(field, [&](counter_totals& mine) { return mine.count(here, amount, told, above); });
     });
 }
 
@@ -231,6 +142,64 @@ void field_counters::reset(field_counters& delta) {
             reset(field, delta);
         }
     }
+}
+
+template <class Change>
+void field_counters::change_each(Change&& change) {
+    for (auto next = all().begin(); next != all().end();) {
+        // The change may erase the field.
+        const std::string field = next++->first;
+        this->change(field, [&](counter_totals& mine) { change(field, mine); });
+    }
+    if (is_bottom()) {
+        counters_.reset();
+    }
+}
+
+bool field_counters::has_garbage() const noexcept {
+    return std::ranges::any_of(all(), [](const auto& each) { return each.second.has_garbage(); });
+}
+
+std::uint64_t field_counters::forget(const field_counters& stable, const crdt::replica_id& here,
+                                     std::uint64_t above) {
+    std::uint64_t used = 0;
+    change_each([&](const std::string& field, counter_totals& mine) {
+        if (const counter_totals* const earlier = stable.find(field)) {
+            used = std::max(used, mine.forget(*earlier, here, above));
+        }
+    });
+    return used;
+}
+
+void field_counters::keep_only(std::span<const crdt::replica_id> writers) {
+    change_each([&](const std::string& /*field*/, counter_totals& mine) { mine.keep_only(writers); });
+}
+
+template <class Write>
+void field_counters::write_each(field_counters& delta, Write&& write) {
+    change_each([&](const std::string& field, counter_totals& mine) {
+        counter_totals written;
+        write(mine, written);
+        if (!written.is_bottom()) {
+            delta.change(field, [&](counter_totals& told) { told.join(written); });
+        }
+    });
+}
+
+void field_counters::prepare_fold(const crdt::replica_id& here, field_counters& delta) {
+    write_each(delta, [&](counter_totals& mine, counter_totals& told) { mine.prepare_fold(here, told); });
+}
+
+void field_counters::complete_fold(const crdt::replica_id& here, field_counters& delta) {
+    write_each(delta, [&](counter_totals& mine, counter_totals& told) { mine.complete_fold(here, told); });
+}
+
+void field_counters::reset_all(field_counters& delta) {
+    write_each(delta, [](counter_totals& mine, counter_totals& told) { mine.reset(told); });
+}
+
+void field_counters::drop_starts() {
+    change_each([](const std::string& /*field*/, counter_totals& mine) { mine.drop_starts(); });
 }
 
 void field_counters::join(const field_counters& theirs) {
@@ -283,24 +252,6 @@ field_counters field_counters::read(crdt::byte_reader& in) {
         made.change(field, [&](counter_totals& mine) { mine = std::move(counter); });
     }
     return made;
-}
-
-std::vector<counter_totals> counter_totals::decompose() const {
-    std::vector<counter_totals> parts;
-    for (const auto& each : numbers_) {
-        for (const std::size_t total : {up, down, deadlines}) {
-            const std::uint64_t floor = each.total[total + 1];
-            if (rest(each.total, total) > 0) {
-                parts.emplace_back().numbers_.raise(each.key, total, each.total[total]);
-            }
-            // A floor is never sent without a total that is at least as high.
-            if (floor > 0) {
-                numbers::totals& part = parts.emplace_back().numbers_.all_of(each.key);
-                part[total] = part[total + 1] = floor;
-            }
-        }
-    }
-    return parts;
 }
 
 field_counters::digest_type field_counters::digest(std::uint64_t seed) const {

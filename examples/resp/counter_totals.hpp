@@ -1,16 +1,13 @@
-// Counters that can be reset. A counter stores two totals, added and subtracted, for each incarnation (process) of a
-// node. Each total has a floor: the part that resets have removed. These numbers only grow, and states are merged by
-// taking the maximum of each, so a duplicate delta has no effect.
-//
-// A floor never exceeds its total, since a reset sends each floor together with its total.
+// The counters of a key and of its fields. crdt/core/share_table.hpp describes their shares, totals and floors.
 //
 // The counter of a key also has a total and a floor for the key's deadline. The total counts how often the deadline was
 // written, and the floor how many of those writes were replaced. deadlines.hpp stores the deadlines themselves.
 #pragma once
 
 #include <phoenix/crdt/bytes.hpp>
+#include <phoenix/crdt/core/share_table.hpp>
 #include <phoenix/crdt/entry_hashes.hpp>
-#include <phoenix/crdt/max_map.hpp>
+#include <phoenix/crdt/forgetting.hpp>
 #include <phoenix/crdt/replica.hpp>
 
 #include <cstddef>
@@ -18,9 +15,12 @@
 #include <functional>
 #include <map>
 #include <memory>
+#include <span>
 #include <string>
 #include <string_view>
 #include <vector>
+
+extern template class phoenix::crdt::detail::share_table<3>;
 
 namespace resp {
 
@@ -33,77 +33,92 @@ public:
     [[nodiscard]] std::int64_t value(std::int64_t base) const noexcept;
 
     /// True if there are counts that no reset has removed, even if their sum is 0.
-    [[nodiscard]] bool is_present() const noexcept;
+    [[nodiscard]] bool is_present() const noexcept { return !is_bottom() && shares_.is_present(); }
 
-    /// Adds `amount` to the totals of the replica `here`, and joins the change into `delta`. Returns false
-    /// and changes nothing if a total would exceed 64 bits.
-    [[nodiscard]] bool count(const crdt::replica_id& here, std::int64_t amount, counter_totals& delta);
+    /// Adds `amount` to the totals of the replica `here`, and joins the change into `delta`. A new share starts at
+    /// `above`. Returns false and changes nothing if a total would exceed 64 bits.
+    [[nodiscard]] bool count(const crdt::replica_id& here, std::int64_t amount, counter_totals& delta,
+                             std::uint64_t above = 0);
 
     /// Removes everything that this state has counted, and joins the change into `delta`. The deadline stays.
     void reset(counter_totals& delta) {
-        write_off(up, delta);
-        write_off(down, delta);
+        if (!is_bottom()) {
+            shares_.reset(shares::up, delta.shares_);
+            shares_.reset(shares::down, delta.shares_);
+        }
     }
 
     /// Marks all writes of the deadline seen here as replaced, counts a new write, and returns the new write's number.
-    std::uint64_t write_deadline(const crdt::replica_id& here, counter_totals& delta);
+    /// The number exceeds `above`.
+    std::uint64_t write_deadline(const crdt::replica_id& here, counter_totals& delta,
+                                 std::uint64_t above = 0) {
+        replace_deadlines(delta);
+        return shares_.add(here, deadlines, 1, above, delta.shares_);
+    }
 
     /// Removes the deadline: marks all of its writes seen here as replaced.
-    void replace_deadlines(counter_totals& delta) { write_off(deadlines, delta); }
+    void replace_deadlines(counter_totals& delta) {
+        if (!is_bottom()) {
+            shares_.reset(deadlines, delta.shares_);
+        }
+    }
+
+    /// Replaces only the deadlines that this node has written in its incarnations before `here`.
+    void replace_former_deadlines(const crdt::replica_id& here, counter_totals& delta);
 
     /// Calls visit(replica, number) for the writes of the deadline that were not replaced: at most one per replica.
     template <class Visitor>
     void for_each_deadline(Visitor&& visit) const {
-        for (const auto& each : numbers_) {
-            if (rest(each.total, deadlines) > 0) {
-                visit(each.key, each.total[deadlines]);
-            }
-        }
+        shares_.for_each_total(deadlines, visit);
     }
 
-    void join(const counter_totals& theirs) { numbers_.join(theirs.numbers_); }
+    // --- As in crdt::detail::share_table.
+
+    [[nodiscard]] bool has_garbage() const noexcept { return shares_.has_garbage(); }
+
+    std::uint64_t forget(const counter_totals& stable, const crdt::replica_id& here, std::uint64_t above) {
+        return is_bottom() ? 0 : shares_.forget(stable.shares_, here, above);
+    }
+
+    void keep_only(std::span<const crdt::replica_id> writers) { shares_.keep_only(writers); }
+
+    void prepare_fold(const crdt::replica_id& here, counter_totals& delta) {
+        shares_.prepare_fold(here, delta.shares_);
+    }
+
+    bool complete_fold(const crdt::replica_id& here, counter_totals& delta) {
+        return shares_.complete_fold(here, delta.shares_);
+    }
+
+    void drop_starts() { shares_.drop_starts(); }
+
+    void join(const counter_totals& theirs) { shares_.join(theirs.shares_); }
 
     [[nodiscard]] counter_totals delta_and_merge(const counter_totals& theirs);
-    /// Returns the numbers that are higher here than in `theirs`.
     [[nodiscard]] counter_totals delta_since(const counter_totals& theirs) const;
     [[nodiscard]] std::vector<counter_totals> decompose() const;
 
     [[nodiscard]] bool leq(const counter_totals& theirs) const noexcept {
-        return numbers_.leq(theirs.numbers_);
+        return shares_.leq(theirs.shares_);
     }
 
-    [[nodiscard]] bool is_bottom() const noexcept { return numbers_.empty(); }
+    [[nodiscard]] bool is_bottom() const noexcept { return shares_.is_bottom(); }
 
     friend bool operator==(const counter_totals&, const counter_totals&) = default;
-    void write(crdt::byte_writer& out) const;
+
+    void write(crdt::byte_writer& out) const { shares_.write(out); }
+
     [[nodiscard]] static counter_totals read(crdt::byte_reader& in);
 
-    /// Writes the counts that no reset has removed, as totals with their floors. Leaves out the deadline.
-    void write_content(crdt::byte_writer& out) const;
+    void write_content(crdt::byte_writer& out) const { shares_.write_content(out); }
 
 private:
-    using numbers = crdt::max_map<crdt::replica_id, 6>;
+    using shares = crdt::detail::share_table<3>;
 
-    /// The indexes of the totals. The floor of each total has the next index.
-    static constexpr std::size_t up = 0;
-    static constexpr std::size_t down = 2;
-    static constexpr std::size_t deadlines = 4;
+    /// The lane that numbers the writes of the deadline.
+    static constexpr std::size_t deadlines = 2;
 
-    /// Returns a total minus its floor.
-    [[nodiscard]] static std::uint64_t rest(const numbers::totals& of, std::size_t total) noexcept {
-        return of[total] - of[total + 1];
-    }
-
-    /// Raises the floors to their totals. Most keys have no counts, so the check for that is inline.
-    void write_off(std::size_t total, counter_totals& delta) {
-        if (!numbers_.empty()) {
-            raise_floors(total, delta);
-        }
-    }
-
-    void raise_floors(std::size_t total, counter_totals& delta);
-
-    numbers numbers_;
+    shares shares_;
 };
 
 struct field_counters_digest;
@@ -131,9 +146,20 @@ public:
     }
 
     [[nodiscard]] bool count(std::string_view field, const crdt::replica_id& here, std::int64_t amount,
-                             field_counters& delta);
+                             field_counters& delta, std::uint64_t above = 0);
     void reset(std::string_view field, field_counters& delta);
     void reset(field_counters& delta);
+
+    // --- As in counter_totals, for each field.
+
+    [[nodiscard]] bool has_garbage() const noexcept;
+    std::uint64_t forget(const field_counters& stable, const crdt::replica_id& here, std::uint64_t above);
+    void keep_only(std::span<const crdt::replica_id> writers);
+    void prepare_fold(const crdt::replica_id& here, field_counters& delta);
+    void complete_fold(const crdt::replica_id& here, field_counters& delta);
+    /// Unlike reset(), also removes incomplete folds from counters without counts.
+    void reset_all(field_counters& delta);
+    void drop_starts();
 
     void join(const field_counters& theirs);
     [[nodiscard]] field_counters delta_and_merge(const field_counters& theirs);
@@ -158,6 +184,14 @@ private:
     /// Calls change(counter) with the counter of a field, which is created if needed, and updates `present`.
     template <class Change>
     decltype(auto) change(std::string_view field, Change&& change);
+
+    /// Calls change(field, counter) for each counter, in the same way.
+    template <class Change>
+    void change_each(Change&& change);
+
+    /// Calls write(counter, its_delta) for each counter, and joins the deltas into `delta`.
+    template <class Write>
+    void write_each(field_counters& delta, Write&& write);
 
     std::unique_ptr<counters> counters_;
 };

@@ -1,6 +1,7 @@
 #include "deadlines.hpp"
 
 #include <algorithm>
+#include <iterator>
 #include <tuple>
 
 namespace resp {
@@ -74,6 +75,26 @@ void deadlines::cover(const crdt::dot& string, deadlines& delta) {
     const entry covered{string.replica, 0, 0, string.counter};
     delta.entry_of(string.replica).join(covered);
     entry_of(string.replica).join(covered);
+}
+
+std::vector<crdt::replica_id> deadlines::writers() const {
+    std::vector<crdt::replica_id> all;
+    if (entries_ != nullptr) {
+        std::ranges::transform(*entries_, std::back_inserter(all), &entry::replica);
+    }
+    return all;
+}
+
+void deadlines::forget(const crdt::replica_id& replica, const deadlines& stable) noexcept {
+    const entry* const mine = find(replica);
+    const entry* const earlier = stable.find(replica);
+    if (mine == nullptr || earlier == nullptr || !mine->leq(*earlier)) {
+        return;
+    }
+    entries_->erase(entries_->begin() + (mine - entries_->data()));
+    if (entries_->empty()) {
+        entries_.reset();
+    }
 }
 
 void deadlines::join(const deadlines& theirs) {

@@ -54,6 +54,12 @@ public:
     /// Records that a string no longer prevents its key from expiring, and joins the change into `delta`.
     void cover(const crdt::dot& string, deadlines& delta);
 
+    /// Returns the replicas that have an entry, sorted.
+    [[nodiscard]] std::vector<crdt::replica_id> writers() const;
+
+    /// Drops the entry of a replica, unless it has changed since `stable`.
+    void forget(const crdt::replica_id& replica, const deadlines& stable) noexcept;
+
     void join(const deadlines& theirs);
     [[nodiscard]] deadlines delta_and_merge(const deadlines& theirs);
     /// Returns the part of this state that `theirs` lacks.

@@ -20,6 +20,8 @@ constexpr unsigned reading = static_cast<unsigned>(flag::read_only);
 constexpr unsigned fast_reading = flag::read_only | flag::fast;
 constexpr unsigned writing = static_cast<unsigned>(flag::write);
 constexpr unsigned fast_writing = flag::write | flag::fast;
+constexpr unsigned adding = flag::write | flag::deny_oom;
+constexpr unsigned fast_adding = adding | flag::fast;
 constexpr unsigned quick = static_cast<unsigned>(flag::fast);
 constexpr unsigned at_any_time = static_cast<unsigned>(flag::loading);
 constexpr unsigned of_connections = flag::fast | flag::loading;
@@ -29,7 +31,7 @@ constexpr unsigned administrative = flag::admin | flag::loading;
 
 // Sorted by name, since find_command() is a binary search.
 constexpr std::array commands{
-    command{"append", 3, fast_writing, 1, 1, 1, run_append, "string",
+    command{"append", 3, fast_adding, 1, 1, 1, run_append, "string",
             "Appends a string to the value of a key."},
     command{"auth", -2, before_login, 0, 0, 0, run_auth, "connection", "Authenticates the connection."},
     command{"client", -2, at_any_time, 0, 0, 0, run_client, "connection",
@@ -39,9 +41,9 @@ constexpr std::array commands{
     command{"config", -2, administrative, 0, 0, 0, run_config, "server",
             "A container for configuration commands."},
     command{"dbsize", 1, fast_reading, 0, 0, 0, run_dbsize, "server", "Returns the number of keys."},
-    command{"decr", 2, fast_writing, 1, 1, 1, run_decr, "string",
+    command{"decr", 2, fast_adding, 1, 1, 1, run_decr, "string",
             "Subtracts one from the integer value of a key."},
-    command{"decrby", 3, fast_writing, 1, 1, 1, run_decrby, "string",
+    command{"decrby", 3, fast_adding, 1, 1, 1, run_decrby, "string",
             "Subtracts a number from the integer value of a key."},
     command{"del", -2, writing, 1, -1, 1, run_del, "generic", "Deletes keys."},
     command{"discard", 1, of_blocks, 0, 0, 0, run_discard, "transactions", "Discards a MULTI block."},
@@ -63,26 +65,24 @@ constexpr std::array commands{
             "Returns the string value of a key and deletes the key."},
     command{"getex", -2, fast_writing, 1, 1, 1, run_getex, "string",
             "Returns the string value of a key and sets when it expires."},
-    command{"getset", 3, fast_writing, 1, 1, 1, run_getset, "string",
-            "Sets a key and returns its old value."},
+    command{"getset", 3, fast_adding, 1, 1, 1, run_getset, "string", "Sets a key and returns its old value."},
     command{"hdel", -3, fast_writing, 1, 1, 1, run_hdel, "hash", "Deletes fields of a hash."},
     command{"hello", -1, before_login, 0, 0, 0, run_hello, "connection", "Handshakes with the server."},
     command{"hget", 3, fast_reading, 1, 1, 1, run_hget, "hash", "Returns the value of a field."},
     command{"hgetall", 2, reading, 1, 1, 1, run_hgetall, "hash", "Returns all fields and values of a hash."},
-    command{"hincrby", 4, fast_writing, 1, 1, 1, run_hincrby, "hash",
-            "Adds to the integer value of a field."},
+    command{"hincrby", 4, fast_adding, 1, 1, 1, run_hincrby, "hash", "Adds to the integer value of a field."},
     command{"hlen", 2, fast_reading, 1, 1, 1, run_hlen, "hash", "Returns the number of fields of a hash."},
     command{"hmget", -3, fast_reading, 1, 1, 1, run_hmget, "hash", "Returns the values of fields."},
-    command{"hmset", -4, fast_writing, 1, 1, 1, run_hmset, "hash", "Sets fields of a hash."},
+    command{"hmset", -4, fast_adding, 1, 1, 1, run_hmset, "hash", "Sets fields of a hash."},
     command{"hscan", -3, reading, 1, 1, 1, run_hscan, "hash", "Iterates over the fields of a hash."},
-    command{"hset", -4, fast_writing, 1, 1, 1, run_hset, "hash", "Sets fields of a hash."},
-    command{"incr", 2, fast_writing, 1, 1, 1, run_incr, "string", "Adds one to the integer value of a key."},
-    command{"incrby", 3, fast_writing, 1, 1, 1, run_incrby, "string",
+    command{"hset", -4, fast_adding, 1, 1, 1, run_hset, "hash", "Sets fields of a hash."},
+    command{"incr", 2, fast_adding, 1, 1, 1, run_incr, "string", "Adds one to the integer value of a key."},
+    command{"incrby", 3, fast_adding, 1, 1, 1, run_incrby, "string",
             "Adds a number to the integer value of a key."},
     command{"info", -1, at_any_time, 0, 0, 0, run_info, "server", "Returns information about this peer."},
     command{"keys", 2, reading, 0, 0, 0, run_keys, "generic", "Returns all keys that match a pattern."},
     command{"mget", -2, fast_reading, 1, -1, 1, run_mget, "string", "Returns the string values of keys."},
-    command{"mset", -3, writing, 1, -1, 2, run_mset, "string", "Sets keys."},
+    command{"mset", -3, adding, 1, -1, 2, run_mset, "string", "Sets keys."},
     command{"multi", 1, of_blocks, 0, 0, 0, run_multi, "transactions", "Begins a block of commands."},
     command{"persist", 2, fast_writing, 1, 1, 1, run_persist, "generic",
             "Removes the time to live of a key."},
@@ -92,8 +92,8 @@ constexpr std::array commands{
             "Sets when a key expires, in milliseconds since 1970."},
     command{"pexpiretime", 2, fast_reading, 1, 1, 1, run_pexpiretime, "generic",
             "Returns when a key expires, in milliseconds since 1970."},
-    command{"phoenix.forget", 2, administrative, 0, 0, 0, run_phoenix_forget, "cluster",
-            "Removes a node from the members after it has left the cluster."},
+    command{"phoenix.forget", -2, administrative, 0, 0, 0, run_phoenix_forget, "cluster",
+            "Removes a node from the members after it has left the cluster: id [FOREVER]."},
     command{"phoenix.link", 3, administrative, 0, 0, 0, run_phoenix_link, "cluster",
             "Cuts or heals the link to a peer: DOWN|UP id."},
     command{"phoenix.peer", 3, administrative, 0, 0, 0, run_phoenix_peer, "cluster",
@@ -105,7 +105,7 @@ constexpr std::array commands{
     command{"phoenix.status", 1, administrative, 0, 0, 0, run_phoenix_status, "cluster",
             "Returns the state of this peer, its links and other peers."},
     command{"ping", -1, quick, 0, 0, 0, run_ping, "connection", "Returns PONG, or its argument."},
-    command{"psetex", 4, writing, 1, 1, 1, run_psetex, "string",
+    command{"psetex", 4, adding, 1, 1, 1, run_psetex, "string",
             "Sets a key with a time to live in milliseconds."},
     command{"pttl", 2, fast_reading, 1, 1, 1, run_pttl, "generic",
             "Returns the time to live of a key, in milliseconds."},
@@ -116,14 +116,14 @@ constexpr std::array commands{
     command{"readwrite", 1, of_connections, 0, 0, 0, run_readwrite, "connection", "Ends READONLY."},
     command{"reset", 1, before_login | flag::immediate, 0, 0, 0, run_reset, "connection",
             "Resets the connection."},
-    command{"sadd", -3, fast_writing, 1, 1, 1, run_sadd, "set", "Adds members to a set."},
+    command{"sadd", -3, fast_adding, 1, 1, 1, run_sadd, "set", "Adds members to a set."},
     command{"scan", -2, reading, 0, 0, 0, run_scan, "generic", "Iterates over the keys."},
     command{"scard", 2, fast_reading, 1, 1, 1, run_scard, "set", "Returns the number of members of a set."},
     command{"select", 2, of_connections, 0, 0, 0, run_select, "connection",
             "Selects the database, which must be 0."},
-    command{"set", -3, writing, 1, 1, 1, run_set, "string", "Sets a key to a string."},
-    command{"setex", 4, writing, 1, 1, 1, run_setex, "string", "Sets a key with a time to live in seconds."},
-    command{"setnx", 3, fast_writing, 1, 1, 1, run_setnx, "string", "Sets a key that does not exist."},
+    command{"set", -3, adding, 1, 1, 1, run_set, "string", "Sets a key to a string."},
+    command{"setex", 4, adding, 1, 1, 1, run_setex, "string", "Sets a key with a time to live in seconds."},
+    command{"setnx", 3, fast_adding, 1, 1, 1, run_setnx, "string", "Sets a key that does not exist."},
     command{"sismember", 3, fast_reading, 1, 1, 1, run_sismember, "set",
             "Returns 1 if a set has a member, and 0 otherwise."},
     command{"smembers", 2, reading, 1, 1, 1, run_smembers, "set", "Returns all members of a set."},
@@ -304,6 +304,12 @@ outcome executor::refuse_request(client_state& client, std::span<const std::stri
     return {};
 }
 
+void executor::refuse_if_loading(const command& what) const {
+    if (is_loading() && !what.has(command_flag::loading)) [[unlikely]] {
+        refuse("LOADING Redis is loading the dataset in memory");
+    }
+}
+
 outcome executor::execute(client_state& client, std::span<const std::string_view> request,
                           reply_writer& reply) {
     if (request.empty()) {
@@ -315,8 +321,12 @@ outcome executor::execute(client_state& client, std::span<const std::string_view
         found = &find(client, request);
         keys = kind_of_keys(*found, request);
         // Agreed keys do not depend on loading: the group brings this peer up to date before it answers.
-        if (is_loading_ && keys != key_kind::agreed && !found->has(command_flag::loading)) [[unlikely]] {
-            refuse("LOADING Redis is loading the dataset in memory");
+        if (keys != key_kind::agreed) {
+            refuse_if_loading(*found);
+        }
+        if (options_.memory_max != 0 && found->has(command_flag::deny_oom) &&
+            peers_.used_memory() > options_.memory_max) [[unlikely]] {
+            refuse("OOM command not allowed when used memory > 'maxmemory'.");
         }
     } catch (const command_error& refused) {
         return refuse_request(client, request, refused.what(), reply);
@@ -354,7 +364,8 @@ outcome executor::reply_from(std::size_t begin, reply_writer& reply, Act&& act) 
         reply.cut_back(begin);
         // MISCONF is Redis's error for a server that cannot write to its disk, so clients recognize it.
         const bool is_full = failed.code() == replication::errc::storage_full;
-        reply.error((is_full ? "MISCONF " : "ERR ") + std::string(failed.what()));
+        const bool is_reloading = failed.code() == replication::errc::reloading;
+        reply.error((is_full ? "MISCONF " : is_reloading ? "LOADING " : "ERR ") + std::string(failed.what()));
     } catch (const std::length_error& too_large) {
         reply.cut_back(begin);
         reply.error(std::string("ERR ") + too_large.what());
@@ -383,6 +394,7 @@ outcome executor::run(client_state& client, const command& what, std::span<const
 outcome executor::resume(client_state& client, reply_writer& reply) {
     steps work = std::move(client.under_way);
     return reply_from(client.reply_begin, reply, [&] {
+        refuse_if_loading(*client.last);
         outcome then;
         if (work.resume()) {
             client.under_way = std::move(work);

@@ -43,13 +43,20 @@ public:
     [[nodiscard]] virtual replication::node_status status() const = 0;
     virtual void cut(std::uint64_t node) = 0;
     virtual void heal(std::uint64_t node) = 0;
-    virtual bool forget(std::uint64_t node) = 0;
+    virtual bool forget(std::uint64_t node, replication::departure how) = 0;
     virtual void repair_now() = 0;
     virtual bool repair_now(std::uint64_t peer) = 0;
     virtual bool dial(const std::string& address) = 0;
     virtual bool stop_dialling(std::string_view address) = 0;
     [[nodiscard]] virtual replication::write_mark mark() = 0;
     [[nodiscard]] virtual net::nanoseconds uptime() const = 0;
+
+    /// A peer is loading while it lacks keys that others have. It then refuses PING, WAIT and all commands on
+    /// ordinary keys.
+    [[nodiscard]] virtual bool is_loading() const noexcept = 0;
+
+    /// Returns the bytes that the process has allocated. The value may be some milliseconds old.
+    [[nodiscard]] virtual std::size_t used_memory() = 0;
 
     /// Returns the lines of INFO about the Raft group.
     [[nodiscard]] virtual std::string describe_group() const { return {}; }
@@ -113,6 +120,8 @@ struct outcome {
 struct executor_options {
     /// Refuses SET with NX and an expiry, which clients use as a lock: two peers may both grant it.
     bool strict_nx = false;
+    /// Refuses commands that add data while cluster::used_memory() exceeds this number of bytes; 0 for no limit.
+    std::size_t memory_max = 0;
 };
 
 class executor {
@@ -139,11 +148,7 @@ public:
     /// Runs a request of a MULTI block without pausing.
     void run_queued(client_state& client, std::span<const std::string_view> request, reply_writer& reply);
 
-    /// A peer is loading while it lacks keys that others have. It then refuses PING, WAIT and all commands on
-    /// ordinary keys.
-    void set_loading(bool is_loading) noexcept { is_loading_ = is_loading; }
-
-    [[nodiscard]] bool is_loading() const noexcept { return is_loading_; }
+    [[nodiscard]] bool is_loading() const noexcept { return peers_.is_loading(); }
 
     void prefetch(std::span<const std::span<const std::string_view>> requests) const {
         keys_.prefetch(requests);
@@ -166,6 +171,7 @@ private:
     /// arguments is wrong.
     [[nodiscard]] const command& find(const client_state& client,
                                       std::span<const std::string_view> request) const;
+    void refuse_if_loading(const command& what) const;
     static outcome refuse_request(client_state& client, std::span<const std::string_view> request,
                                   std::string_view why, reply_writer& reply);
     /// Calls the command's handler; an error becomes the reply.
@@ -181,7 +187,6 @@ private:
     std::map<std::uint64_t, client_state*> clients_;
     std::uint64_t connections_ = 0;
     std::uint64_t executed_ = 0;
-    bool is_loading_ = false;
 };
 
 } // namespace resp

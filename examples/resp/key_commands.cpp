@@ -27,15 +27,14 @@ void reply_found(call& c) {
 
 /// Deletes all keys. Pauses more often than a scan, since deleting takes longer than reading.
 steps remove_all(call c) {
-    std::size_t removed = 0;
     // `end` is not updated after a pause. Otherwise, the loop might never end while clients keep adding keys.
-    for (std::size_t place = 0, end = c.keys().places(); place < end; ++place) {
+    const std::size_t end = c.keys().places();
+    std::size_t visited = 0;
+    for (std::size_t place = c.keys().next_place(0); place < end; place = c.keys().next_place(place + 1)) {
         if (const auto [key, value] = c.keys().at(place); value != nullptr) {
             (void)c.keys().remove(key);
-            ++removed;
         }
-        if (place % places_a_step == places_a_step - 1 || removed == elements_a_step) {
-            removed = 0;
+        if (++visited % elements_a_step == 0) {
             co_await steps::pause();
         }
     }
@@ -45,13 +44,15 @@ steps remove_all(call c) {
 steps list_keys(call c) {
     reply_writer found = c.reply.for_elements();
     std::size_t count = 0;
-    for (std::size_t place = 0; place < c.keys().places(); ++place) {
+    std::size_t visited = 0;
+    for (std::size_t place = c.keys().next_place(0); place != replication::no_place;
+         place = c.keys().next_place(place + 1)) {
         const auto [key, value] = c.keys().at(place);
         if (value != nullptr && matches_glob(c[1], key)) {
             found.bulk(key);
             ++count;
         }
-        if (place % places_a_step == places_a_step - 1) {
+        if (++visited % places_a_step == 0) {
             co_await steps::pause();
         }
     }

@@ -19,20 +19,22 @@ constexpr std::size_t sweep_size = 500;
 
 keyspace::keyspace(replication::object_store& objects, const expiry_clock& clock)
     : objects_(objects), type_(objects.types().at<redis_value>()), clock_(clock), clients_(clock) {
-    for (std::size_t place = 0; place < objects_.places(); ++place) {
+    for (std::size_t place = next_place(0); place != replication::no_place; place = next_place(place + 1)) {
         note_object(objects_.at(place));
     }
     objects_.add_observer(*this);
+    objects_.add_erasure_observer(*this);
 }
 
 keyspace::~keyspace() {
     objects_.remove_observer(*this);
+    objects_.remove_erasure_observer(*this);
 }
 
 void keyspace::prefetch(std::span<const std::span<const std::string_view>> requests) const {
     // Usually, the first argument is the key. The second is a member or a field, if the command has one.
-    std::array<std::string_view, replication::object_store::prefetched> keys;
-    std::array<std::string_view, replication::object_store::prefetched> names;
+    std::array<std::string_view, replication::object_table::prefetched> keys;
+    std::array<std::string_view, replication::object_table::prefetched> names;
     std::size_t count = 0;
     std::size_t named = 0;
     for (const std::span<const std::string_view> each : requests) {
@@ -47,7 +49,7 @@ void keyspace::prefetch(std::span<const std::span<const std::string_view>> reque
         return;
     }
     if (keys[0] != keys[1]) {
-        objects_.prefetch(type_, std::span(keys).first(count));
+        objects_.table().prefetch(type_, std::span(keys).first(count));
     } else if (const redis_value* const shared = named > 1 ? find(keys[0]) : nullptr) {
         shared->prefetch(std::span(names).first(named));
     }
@@ -67,6 +69,13 @@ void keyspace::changed_elsewhere(const replication::stored_object& object) noexc
         note_object(object);
     } catch (const std::bad_alloc&) {
         // The key was changed, but the counts are not up to date. The next change of the key corrects them.
+    }
+}
+
+void keyspace::erasing(const replication::stored_object& object) noexcept {
+    // A repair can replace a key by a deleted one without a notification.
+    if (object.place() < noted_.size()) {
+        changed_elsewhere(object);
     }
 }
 
@@ -97,8 +106,8 @@ void keyspace::note(std::size_t place, const summary& now) {
     const bool is_indexed = now.types > 0 && now.deadline != never;
     const bool is_hidden = is_indexed && now.deadline <= hidden_until_;
     if (is_indexed || noted.is_indexed) {
-        deadline_index& right = is_hidden ? expired_ : waiting_;
-        deadline_index& wrong = is_hidden ? waiting_ : expired_;
+        replication::deadline_index& right = is_hidden ? expired_ : waiting_;
+        replication::deadline_index& wrong = is_hidden ? waiting_ : expired_;
         wrong.erase(place);
         if (is_indexed) {
             right.set(place, now.deadline);
@@ -110,8 +119,6 @@ void keyspace::note(std::size_t place, const summary& now) {
     count(noted.types, types);
     noted.types = static_cast<std::uint8_t>(types & 0x3f);
     noted.is_indexed = is_indexed ? 1 : 0;
-    deleted_ += std::size_t{now.types == 0} - noted.is_deleted;
-    noted.is_deleted = now.types == 0 ? 1 : 0;
 }
 
 void keyspace::count(std::size_t before, std::size_t now) {
@@ -164,6 +171,10 @@ unix_milliseconds keyspace::sweep_limit() {
 }
 
 bool keyspace::sweep() {
+    if (noted_.size() > 4 * places() + sweep_size) {
+        noted_.resize(places());
+        noted_.shrink_to_fit();
+    }
     std::size_t done = hide_expired(sweep_size);
     if (!objects_.can_change(type_, {})) {
         return false;

@@ -4,14 +4,14 @@
 //   keys.edit("hits", [](auto& value) { (void)value.count(1); });
 //   keys.size();                                    // number of visible keys
 //
-// A deleted key is an object without contents. An expired key is hidden at its deadline, but its state does not change
+// A deleted key is an object without contents, until the node forgets it. An expired key is hidden at its deadline, but its state does not change
 // yet. sweep() deletes it once all known nodes have received the changes that were made before the deadline. A keyspace
 // must not outlive the store or the clock. Not thread-safe.
 #pragma once
 
+#include <phoenix/replication/store/deadline_index.hpp>
 #include <phoenix/replication/store/object_store.hpp>
 
-#include "deadline_index.hpp"
 #include "expiry_clock.hpp"
 #include "redis_value.hpp"
 
@@ -25,7 +25,8 @@
 
 namespace resp {
 
-class keyspace : private phoenix::replication::change_observer {
+class keyspace : private phoenix::replication::change_observer,
+                 private phoenix::replication::erasure_observer {
 public:
     keyspace(phoenix::replication::object_store& objects, const expiry_clock& clock);
     keyspace(const keyspace&) = delete;
@@ -66,10 +67,10 @@ public:
 
     [[nodiscard]] crdt::timestamp stamp() { return objects_.stamp(); }
 
-    /// A number that changes whenever the key does.
+    /// A number that changes whenever references into the value of the key become invalid.
     [[nodiscard]] std::uint64_t changed(std::string_view key) const {
         const phoenix::replication::stored_object* const found = objects_.find_object(type_, key);
-        return found != nullptr ? found->changed() : 0;
+        return found != nullptr ? found->changed() + objects_.table().rebuilds() : 0;
     }
 
     /// Groups all changes that were not sent yet, so that every other peer applies them in one step.
@@ -102,7 +103,7 @@ public:
     }
 
     /// Number of keys that were deleted and are still remembered.
-    [[nodiscard]] std::size_t deleted() const noexcept { return deleted_; }
+    [[nodiscard]] std::size_t deleted() const noexcept { return objects_.table().removed(); }
 
     /// Number of keys that have contents of several types after concurrent writes. Clients see only one of the types.
     [[nodiscard]] std::size_t clashing() const noexcept { return clashing_; }
@@ -110,15 +111,20 @@ public:
     /// Number of types that are hidden by another type of the same key, summed over all keys.
     [[nodiscard]] std::size_t hidden_slots() const noexcept { return hidden_slots_; }
 
-    /// Number of places in the store. A key never changes its place; some places hold no key.
+    /// Number of places in the store. A key keeps its place until it is forgotten; some places hold no key.
     [[nodiscard]] std::size_t places() const noexcept { return objects_.places(); }
+
+    /// Returns the first place from `from` on that may hold a key, or replication::no_place. Skips deleted keys quickly.
+    [[nodiscard]] std::size_t next_place(std::size_t from) const noexcept {
+        return objects_.table().find_present(from);
+    }
 
     struct item {
         std::string_view key;
         const redis_value* value;
     };
 
-    /// The value is null if the place holds no visible key.
+    /// The value is null if the key is not visible. Precondition: next_place() has just returned the place.
     [[nodiscard]] item at(std::size_t place) const;
 
 private:
@@ -143,7 +149,7 @@ private:
                 value.start_anew();
             }
             std::forward<Edit>(edit)(value);
-            if (const summary after(value.value()); after != before || after.types == 0) {
+            if (const summary after(value.value()); after != before) {
                 note(objects_.find_object(type_, key)->place(), after);
             }
         });
@@ -159,6 +165,7 @@ private:
     void changed_here(const phoenix::replication::stored_object& /*object*/) noexcept override {}
 
     void changed_elsewhere(const phoenix::replication::stored_object& object) noexcept override;
+    void erasing(const phoenix::replication::stored_object& object) noexcept override;
     /// Brings the counts up to date after a change of this object.
     void note_object(const phoenix::replication::stored_object& object);
     [[nodiscard]] const redis_value* value_of(const phoenix::replication::stored_object& object) const;
@@ -174,7 +181,6 @@ private:
     struct noted_key {
         /// The number of types that the key has; 0 once it has expired.
         std::uint8_t types : 6 = 0;
-        std::uint8_t is_deleted : 1 = 0;
         /// True if the key is in waiting_ or expired_.
         std::uint8_t is_indexed : 1 = 0;
     };
@@ -186,14 +192,13 @@ private:
     /// Indexed by place in the store.
     std::vector<noted_key> noted_;
     std::size_t visible_ = 0;
-    std::size_t deleted_ = 0;
     std::size_t clashing_ = 0;
     std::size_t hidden_slots_ = 0;
     /// Keys that do not count as expired yet, by deadline.
-    deadline_index waiting_;
+    phoenix::replication::deadline_index waiting_;
     /// Keys that count as expired, since their deadline is at most `hidden_until_`. Ordered by the time from which
     /// sweep() may delete them: the deadline, or a later time after a failed attempt.
-    deadline_index expired_;
+    phoenix::replication::deadline_index expired_;
     unix_milliseconds hidden_until_ = 0;
     /// Sweeps delete only keys with deadlines up to swept_until_. At sweep_at_, this limit rises to sweep_until_.
     unix_milliseconds swept_until_ = 0;

@@ -77,6 +77,7 @@ phoenix::replication::node_options peer_options::to_node_options() const {
     how.session.compression = compression;
     how.repair.interval = repair_interval;
     how.directory = data;
+    how.memory_max = memory_max;
     if (delta_buffer_bytes > 0) {
         how.delta.buffer_bytes_max = delta_buffer_bytes;
     }
@@ -144,6 +145,12 @@ parsed_options parse_options(int argc, char** argv) {
                    "Maximum size of the changes that are kept to be sent to peers, at least 1048576; 0 for "
                    "the library's default")
         ->capture_default_str();
+    app.add_option("--memory-max", made.memory_max,
+                   "Limit on the memory of this peer, such as 512MiB; at least 16MiB. Above it, commands "
+                   "that add data "
+                   "are refused with -OOM. 0 for no limit")
+        ->transform(CLI::AsSizeValue(true))
+        ->capture_default_str();
     std::int64_t repair_interval = made.repair_interval.count();
     app.add_option(
            "--repair-interval", repair_interval,
@@ -200,6 +207,11 @@ parsed_options parse_options(int argc, char** argv) {
         }
         for (const std::string& each : made.peers) {
             check_peer(each);
+        }
+        if (made.memory_max != 0) {
+            server_options& all = made.clients;
+            all.total_backlog_bytes_max = std::min(all.total_backlog_bytes_max, made.memory_max / 4);
+            all.backlog_bytes_max = std::min(all.backlog_bytes_max, all.total_backlog_bytes_max);
         }
         made.driver = drivers.at(driver);
         if (app.count("--data") > 0 && made.data.empty()) {

@@ -14,6 +14,7 @@
 #include "command.hpp"
 #include "descriptor_limit.hpp"
 #include "executor.hpp"
+#include "heap.hpp"
 #include "maintenance.hpp"
 #include "options.hpp"
 #include "server.hpp"
@@ -41,7 +42,7 @@ using namespace resp;
 class node_cluster final : public cluster {
 public:
     node_cluster(net::loop& here, replication::node& self, const agreement& agreed)
-        : loop_(here), self_(self), agreed_(agreed), started_(here.now()) {}
+        : loop_(here), self_(self), agreed_(agreed), heap_(here), started_(here.now()) {}
 
     [[nodiscard]] replication::node_status status() const override { return self_.status(); }
 
@@ -49,7 +50,7 @@ public:
 
     void heal(std::uint64_t node) override { self_.heal(node); }
 
-    bool forget(std::uint64_t node) override { return self_.forget(node); }
+    bool forget(std::uint64_t node, replication::departure how) override { return self_.forget(node, how); }
 
     void repair_now() override { self_.repair_now(); }
 
@@ -63,12 +64,17 @@ public:
 
     [[nodiscard]] net::nanoseconds uptime() const override { return loop_.now() - started_; }
 
+    [[nodiscard]] bool is_loading() const noexcept override { return self_.is_loading(); }
+
+    [[nodiscard]] std::size_t used_memory() override { return heap_.used(); }
+
     [[nodiscard]] std::string describe_group() const override { return agreed_.describe(); }
 
 private:
     net::loop& loop_;
     replication::node& self_;
     const agreement& agreed_;
+    heap_gauge heap_;
     net::monotonic_time started_;
 };
 
@@ -90,11 +96,6 @@ private:
     net::loop& loop_;
     const replication::node& self_;
 };
-
-net::task<> open_when_caught_up(replication::node* self, executor* run) {
-    co_await self->caught_up();
-    run->set_loading(false);
-}
 
 /// Deletes expired keys, a few at a time, until it is stopped.
 net::task<> sweep_expired(keyspace* keys) {
@@ -144,7 +145,7 @@ net::task<> run_all(net::scope& children, replication::node* self, std::vector<n
                     server_options clients) {
     children.spawn(self->run());
     children.spawn(agree(here, service));
-    children.spawn(open_when_caught_up(self, run));
+    children.spawn(release_free_memory(self));
     children.spawn(sweep_expired(&run->keys()));
     children.spawn(serve_until_stopped(doors, run, self, agreed, clients));
     co_await children.join();
@@ -152,7 +153,7 @@ net::task<> run_all(net::scope& children, replication::node* self, std::vector<n
 
 net::task<> peer(net::loop& here, peer_options options) {
     replication::type_registry types;
-    types.add<redis_value>("redis_value", 1, options.durability);
+    add_redis_value(types, options.durability);
     if (!options.data.empty()) {
         std::filesystem::create_directories(options.data);
     }
@@ -181,8 +182,7 @@ net::task<> peer(net::loop& here, peer_options options) {
     node_cluster around(here, self, agreed);
     const node_clock clock(here, self);
     keyspace keys(self.objects(), clock);
-    executor run(keys, around, {.strict_nx = options.strict_nx});
-    run.set_loading(self.is_loading());
+    executor run(keys, around, {.strict_nx = options.strict_nx, .memory_max = options.memory_max});
     std::vector<net::endpoint> clients_at;
     for (const net::listener& each : doors) {
         clients_at.push_back(each.local_endpoint());

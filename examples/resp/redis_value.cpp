@@ -140,6 +140,85 @@ unix_milliseconds redis_value::latest_deadline() const {
     return latest == never || std::ranges::all_of(strings.siblings(), is_covered) ? latest : never;
 }
 
+redis_value redis_value::remove_all(const crdt::replica_id& here) {
+    redis_value delta;
+    edit(here, delta, [](editor& value) { value.remove(); });
+    return delta;
+}
+
+void redis_value::start_above(const crdt::used_numbers& used) noexcept {
+    content_.start_above(used);
+    above_ = std::max(above_, used.totals);
+}
+
+bool redis_value::needs_deadlines_of(const crdt::replica_id& replica) const {
+    bool is_needed = false;
+    counted_.for_each_deadline([&](const crdt::replica_id& writer, std::uint64_t number) {
+        is_needed = is_needed || (writer == replica && deadlines_.find(writer, number) != never);
+    });
+    const auto strings = content_.at(&slots::string);
+    return is_needed || std::ranges::any_of(strings.siblings(), [&](const auto& each) {
+               return each.by.replica == replica && deadlines_.covers(each.by);
+           });
+}
+
+bool redis_value::has_garbage() const {
+    return content_.has_garbage() || counted_.has_garbage() || fields_counted_.has_garbage() ||
+           !std::ranges::all_of(deadlines_.writers(),
+                                [&](const auto& each) { return needs_deadlines_of(each); });
+}
+
+void redis_value::forget(const redis_value& stable, const crdt::replica_id& here) {
+    for (const crdt::replica_id& each : deadlines_.writers()) {
+        if (!needs_deadlines_of(each) && !stable.needs_deadlines_of(each)) {
+            deadlines_.forget(each, stable.deadlines_);
+        }
+    }
+    content_.forget(stable.content_, here);
+    const std::uint64_t of_key = counted_.forget(stable.counted_, here, above_);
+    const std::uint64_t of_fields = fields_counted_.forget(stable.fields_counted_, here, above_);
+    above_ = std::max({above_, of_key, of_fields});
+}
+
+redis_value redis_value::retire(const crdt::replica_id& /*here*/, const redis_value& stable) {
+    redis_value delta;
+    if (is_removed() && *this == stable) {
+        counted_.reset(delta.counted_);
+        fields_counted_.reset_all(delta.fields_counted_);
+        counted_.replace_deadlines(delta.counted_);
+    }
+    return delta;
+}
+
+void redis_value::keep_only(std::span<const crdt::replica_id> writers) {
+    content_.keep_only(writers);
+    counted_.keep_only(writers);
+    fields_counted_.keep_only(writers);
+}
+
+redis_value redis_value::prepare_fold(const crdt::replica_id& here) {
+    redis_value delta;
+    counted_.prepare_fold(here, delta.counted_);
+    fields_counted_.prepare_fold(here, delta.fields_counted_);
+    return delta;
+}
+
+redis_value redis_value::complete_fold(const crdt::replica_id& here) {
+    redis_value delta;
+    // The replica that created a counter has written the deadline "never", which would keep its share alive. This write
+    // matters only beside concurrent deadlines, and all of those have arrived.
+    if (counted_.complete_fold(here, delta.counted_) && deadlines_.is_bottom()) {
+        counted_.replace_former_deadlines(here, delta.counted_);
+    }
+    fields_counted_.complete_fold(here, delta.fields_counted_);
+    return delta;
+}
+
+bool operator==(const redis_value& a, const redis_value& b) {
+    return a.counted_ == b.counted_ && a.deadlines_ == b.deadlines_ &&
+           a.fields_counted_ == b.fields_counted_ && a.content_ == b.content_;
+}
+
 void redis_value::join(const redis_value& theirs) {
     content_.join(theirs.content_);
     counted_.join(theirs.counted_);
@@ -283,7 +362,7 @@ void redis_value::editor::rewrite_string(std::string_view text, const crdt::time
 }
 
 void redis_value::editor::set_deadline(unix_milliseconds at) {
-    const std::uint64_t number = mine_.counted_.write_deadline(here_, delta_.counted_);
+    const std::uint64_t number = mine_.counted_.write_deadline(here_, delta_.counted_, mine_.above_);
     if (at != never) {
         mine_.deadlines_.write(here_, number, at, delta_.deadlines_);
     }
@@ -296,7 +375,7 @@ void redis_value::editor::set_deadline(unix_milliseconds at) {
 }
 
 bool redis_value::editor::count(std::int64_t amount) {
-    return mine_.counted_.count(here_, amount, delta_.counted_);
+    return mine_.counted_.count(here_, amount, delta_.counted_, mine_.above_);
 }
 
 void redis_value::editor::remove() {
@@ -326,12 +405,34 @@ void redis_value::editor::set_field(std::string_view name, std::string_view text
 }
 
 bool redis_value::editor::count_field(std::string_view name, std::int64_t amount) {
-    return mine_.fields_counted_.count(name, here_, amount, delta_.fields_counted_);
+    return mine_.fields_counted_.count(name, here_, amount, delta_.fields_counted_, mine_.above_);
 }
 
 void redis_value::editor::remove_field(std::string_view name) {
     change([&](auto&& open) { open.at(&slots::hash).remove(name); });
     mine_.fields_counted_.reset(name, delta_.fields_counted_);
+}
+
+/// Version 1 of the encoding is the same as version 2 if all starts are 0.
+struct redis_value_1 {
+    explicit redis_value_1(redis_value later = {}) : value(std::move(later)) {
+        value.counted_.drop_starts();
+        value.fields_counted_.drop_starts();
+    }
+
+    explicit operator redis_value() const { return value; }
+
+    void write(crdt::byte_writer& out) const { value.write(out); }
+
+    [[nodiscard]] static redis_value_1 read(crdt::byte_reader& in) {
+        return redis_value_1(redis_value::read(in));
+    }
+
+    redis_value value;
+};
+
+void add_redis_value(phoenix::replication::type_registry& types, phoenix::replication::durability kept) {
+    types.add<redis_value, redis_value_1>("redis_value", 2, kept);
 }
 
 } // namespace resp

@@ -1,6 +1,6 @@
 // The value of one key: a replicated type (CRDT) with a slot for each supported type of Redis.
 //
-//   types.add<redis_value>("redis_value");
+//   add_redis_value(types);
 //   objects.edit<redis_value>("hits", [&](auto& value) { (void)value.count(1); });
 //   objects.read<redis_value>("hits").string().number();         // 1
 //
@@ -17,7 +17,7 @@
 // time applies, and "never" is later than any. SET without an expiry sets "never". INCR, SADD and HSET set it only if
 // they create the key. A value does not know the time: readers compare the deadline with the cluster time, and writers
 // call start_anew() before they change a key that is new, deleted or expired (keyspace.hpp). A deleted key keeps its
-// metadata, so that changes that arrive late do not bring it back.
+// metadata until the node forgets it (crdt/forgetting.hpp), so that changes that arrive late do not bring it back.
 //
 // Encoding: a number with a bit for each non-empty part (slots, counter, deadlines, counters of fields), then these
 // parts. To support another type, add a slot to redis_slots, or a part here. A release that does not know a slot or
@@ -26,12 +26,14 @@
 
 #include <phoenix/crdt/boxed_store.hpp>
 #include <phoenix/crdt/composite.hpp>
+#include <phoenix/crdt/forgetting.hpp>
 #include <phoenix/crdt/hybrid_clock.hpp>
 #include <phoenix/crdt/lattice.hpp>
 #include <phoenix/crdt/or_map.hpp>
 #include <phoenix/crdt/or_set.hpp>
 #include <phoenix/crdt/register.hpp>
 #include <phoenix/crdt/short_string.hpp>
+#include <phoenix/replication/store/type_registry.hpp>
 
 #include "counter_totals.hpp"
 #include "deadlines.hpp"
@@ -135,13 +137,32 @@ public:
     template <class Edit>
     void edit(const crdt::replica_id& here, redis_value& delta, Edit&& edit);
 
+    // --- The requirements of crdt::foldable and crdt::retiring.
+
+    redis_value remove_all(const crdt::replica_id& here);
+
+    [[nodiscard]] bool is_removed() const noexcept {
+        return !counted_.is_present() && content_.is_removed() && fields_counted_.present() == 0;
+    }
+
+    [[nodiscard]] crdt::used_numbers start() const noexcept { return {content_.start().dots, above_}; }
+
+    void start_above(const crdt::used_numbers& used) noexcept;
+    [[nodiscard]] bool has_garbage() const;
+    void forget(const redis_value& stable, const crdt::replica_id& here);
+    /// Removes the deadline and the incomplete folds of a deleted key.
+    redis_value retire(const crdt::replica_id& here, const redis_value& stable);
+    void keep_only(std::span<const crdt::replica_id> writers);
+    redis_value prepare_fold(const crdt::replica_id& here);
+    redis_value complete_fold(const crdt::replica_id& here);
+
     // --- The requirements of crdt::delta_crdt and crdt::decomposable.
 
     void join(const redis_value& theirs);
     [[nodiscard]] redis_value delta_and_merge(const redis_value& theirs);
     [[nodiscard]] bool leq(const redis_value& theirs) const;
     [[nodiscard]] bool is_bottom() const noexcept;
-    friend bool operator==(const redis_value&, const redis_value&) = default;
+    friend bool operator==(const redis_value& a, const redis_value& b);
     /// Describes this state to other replicas. For a hash of 10,000 fields, the digest takes about 1 kB.
     [[nodiscard]] digest_type digest(std::uint64_t seed = 0) const;
     [[nodiscard]] redis_value delta_since(const digest_type& theirs) const;
@@ -152,6 +173,10 @@ public:
     [[nodiscard]] static redis_value read(crdt::byte_reader& in);
 
 private:
+    friend struct redis_value_1;
+
+    /// True if the replica's entry in `deadlines_` belongs to a deadline or a string that was not replaced.
+    [[nodiscard]] bool needs_deadlines_of(const crdt::replica_id& replica) const;
     [[nodiscard]] bool has_hash() const noexcept;
     [[nodiscard]] unix_milliseconds latest_deadline() const;
 
@@ -159,6 +184,8 @@ private:
     counter_totals counted_;
     deadlines deadlines_;
     field_counters fields_counted_;
+    /// New shares of this replica start at this total.
+    std::uint64_t above_ = 0;
     content content_;
 };
 
@@ -218,6 +245,10 @@ void redis_value::edit(const crdt::replica_id& here, redis_value& delta, Edit&& 
     std::forward<Edit>(edit)(mutators);
 }
 
-static_assert(crdt::decomposable<redis_value>);
+static_assert(crdt::decomposable<redis_value> && crdt::foldable<redis_value> && crdt::retiring<redis_value>);
+
+/// Registers redis_value, in both versions of its encoding. Version 1 has no starts of counters.
+void add_redis_value(phoenix::replication::type_registry& types,
+                     phoenix::replication::durability kept = phoenix::replication::durability::interval);
 
 } // namespace resp

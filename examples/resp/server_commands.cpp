@@ -30,9 +30,10 @@ constexpr std::array settings{
 };
 
 constexpr std::array flag_names{
-    std::pair{command_flag::write, "write"},     std::pair{command_flag::read_only, "readonly"},
-    std::pair{command_flag::fast, "fast"},       std::pair{command_flag::admin, "admin"},
-    std::pair{command_flag::no_auth, "no_auth"}, std::pair{command_flag::loading, "loading"},
+    std::pair{command_flag::write, "write"},      std::pair{command_flag::read_only, "readonly"},
+    std::pair{command_flag::fast, "fast"},        std::pair{command_flag::admin, "admin"},
+    std::pair{command_flag::deny_oom, "denyoom"}, std::pair{command_flag::no_auth, "no_auth"},
+    std::pair{command_flag::loading, "loading"},
 };
 
 void describe(call& c, const command& of) {
@@ -158,7 +159,11 @@ void run_config(call& c) {
     const bool is_on_disk = c.owner.peers().status().durability.has_value();
     for (const setting* const each : found) {
         c.reply.bulk(each->name);
-        c.reply.bulk(each->name == "appendonly" && is_on_disk ? "yes" : each->value);
+        if (each->name == "maxmemory") {
+            c.reply.bulk(std::to_string(c.owner.options().memory_max));
+        } else {
+            c.reply.bulk(each->name == "appendonly" && is_on_disk ? "yes" : each->value);
+        }
     }
 }
 
@@ -188,8 +193,12 @@ void run_info(call& c) {
     }
     if (section("Memory")) {
         // Programs that use Redis as a cache read these lines to check whether keys can be evicted.
-        text += line("maxmemory", 0U);
+        text += line("used_memory", c.owner.peers().used_memory());
+        text += line("maxmemory", c.owner.options().memory_max);
         text += line("maxmemory_policy", "noeviction");
+        text += line("phoenix_deleted_keys", status.forgetting.removed_objects);
+        text += line("phoenix_pinned_bytes", status.forgetting.pinned_bytes);
+        text += line("phoenix_forgetting_blocked_by", status.forgetting.blocked_by);
     }
     if (section("Persistence")) {
         text += line("loading", c.owner.is_loading() ? 1U : 0U);

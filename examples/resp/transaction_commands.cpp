@@ -47,6 +47,9 @@ void run_exec(call& c) {
         refuse("EXECABORT Transaction discarded because WATCH protects only blocks on keys that begin with "
                "raft:");
     }
+    if (block->keys() == key_kind::ordinary && c.owner.is_loading()) {
+        refuse("EXECABORT Transaction discarded because of: Redis is loading the dataset in memory");
+    }
     c.reply.array(block->size());
     c.client.runs_block = true;
     block->for_each(

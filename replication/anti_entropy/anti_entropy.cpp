@@ -233,7 +233,7 @@ bool anti_entropy::is_corrupt(std::size_t place) {
 
 bool anti_entropy::check_memory() {
     constexpr std::size_t bytes_an_object = 256;
-    for (std::size_t bytes = 0; plan_.checks_memory && index_.is_known(checked_); ++checked_) {
+    for (std::size_t bytes = 0; plan_.checks_memory && checked_ < objects_.places(); ++checked_) {
         if (bytes >= bytes_a_turn) {
             return false;
         }
@@ -251,12 +251,8 @@ net::monotonic_time anti_entropy::scrub(net::monotonic_time now) {
     if (now < scrub_due_) {
         return scrub_due_;
     }
-    // Objects without content have no hash to check.
-    while (scrubbed_ < objects_.places() && index_.is_known(scrubbed_) &&
-           index_.state(scrubbed_) == field_element()) {
-        ++scrubbed_;
-    }
-    if (scrubbed_ >= objects_.places() || !index_.is_known(scrubbed_)) {
+    scrubbed_ = objects_.table().find_present(scrubbed_);
+    if (scrubbed_ == no_place) {
         scrubbed_ = 0;
     } else {
         static_cast<void>(is_corrupt(scrubbed_++));
@@ -314,8 +310,10 @@ void anti_entropy::tick(net::monotonic_time now, protocol_output& out) {
     next_tick_ = net::no_deadline;
     wake_at(scrub(now));
     for (const std::size_t place : std::exchange(corrupt_, {})) {
+        const stored_object* const object = objects_.table().find_at(place);
         out.log(net::log_level::error, "corrupt object",
-                "the memory of an object has changed by itself: '" + std::string(objects_.at(place).key()) +
+                "the memory of an object has changed by itself: '" +
+                    std::string(object ? object->key() : "") +
                     "'. It is replaced by the copy of a peer. Check the memory of this machine");
         if (!is_hashing_) {
             schedule_round(now, {});
@@ -336,8 +334,7 @@ void anti_entropy::tick(net::monotonic_time now, protocol_output& out) {
 }
 
 void anti_entropy::follow_up(net::monotonic_time now, protocol_output& out) {
-    if (links_.empty() ||
-        std::ranges::any_of(links_, [](const auto& each) { return each.second.is_busy(); })) {
+    if (links_.empty() || is_busy()) {
         return;
     }
     const bool differs = std::ranges::any_of(

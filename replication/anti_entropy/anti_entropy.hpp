@@ -28,6 +28,7 @@
 #include <phoenix/replication/membership/membership.hpp>
 #include <phoenix/replication/store/object_store.hpp>
 
+#include <algorithm>
 #include <cstddef>
 #include <cstdint>
 #include <map>
@@ -51,7 +52,9 @@ public:
     void receive(net::monotonic_time now, link_id link, const codec::received_frame& frame) override;
     void tick(net::monotonic_time now, protocol_output& out) override;
 
-    [[nodiscard]] net::monotonic_time next_tick() const noexcept override { return next_tick_; }
+    [[nodiscard]] net::monotonic_time next_tick() const noexcept override {
+        return has_news_ ? net::monotonic_time() : next_tick_;
+    }
 
     [[nodiscard]] bool serves_visitors() const noexcept override { return true; }
 
@@ -66,6 +69,11 @@ public:
     /// Checks the memory of the object at this place of the store. If it is damaged, logs an error, schedules a repair,
     /// and returns true. Objects that have changed since the last round cannot be checked.
     [[nodiscard]] bool is_corrupt(std::size_t place);
+
+    /// True while this node searches for differences, or waits for copies of objects.
+    [[nodiscard]] bool is_busy() const noexcept {
+        return std::ranges::any_of(links_, [](const auto& each) { return each.second.is_busy(); });
+    }
 
     [[nodiscard]] convergence_status status() const;
 

@@ -2,6 +2,7 @@
 #pragma once
 
 #include <phoenix/crdt/replica.hpp>
+#include <phoenix/net/time.hpp>
 
 #include <cstdint>
 #include <vector>
@@ -34,6 +35,8 @@ struct convergence_status {
     std::uint64_t compared_us = 0;
     /// Number of repairs since the start. An object counts once for each peer whose copy changed it.
     std::uint64_t repaired = 0;
+    /// The time that the node's thread has spent on hashing, comparing and repairing since the start.
+    net::nanoseconds busy{0};
 };
 
 } // namespace phoenix::replication

@@ -64,7 +64,8 @@ codec::frame object_server::answer(const codec::object_request& request, const c
         const std::size_t bytes = bytes_a_copy + object->key().size() + state.size();
         if (bytes > left) {
             if (answer.copies.empty()) {
-                large_ = {request.names.front(), object, std::move(state), index_.hash(*object).value()};
+                large_ = {request.names.front(), object->type().id(), std::string(object->key()),
+                          std::move(state), index_.hash(*object).value()};
                 return answer_part(request, bounds);
             }
             break;
@@ -80,14 +81,13 @@ codec::frame object_server::answer(const codec::object_request& request, const c
 
 codec::frame object_server::answer_part(const codec::object_request& request, const codec::limits& bounds) {
     const std::span<const std::byte> whole = large_.state;
-    const stored_object& object = *large_.object;
     // An offset beyond the end belongs to another state of the object, so the peer must start again.
     const std::uint64_t offset = request.offset < whole.size() ? request.offset : 0;
-    const std::size_t most = codec::part_bytes_max(object.key().size() + bytes_a_copy, bounds);
+    const std::size_t most = codec::part_bytes_max(large_.key.size() + bytes_a_copy, bounds);
     const std::span<const std::byte> part = whole.subspan(offset, std::min(most, whole.size() - offset));
     codec::object_copies answer{
         .request = request.request, .copies = {}, .offset = offset, .total = whole.size()};
-    answer.copies.push_back({object.type().id(), bytes_of(object.key()), part, large_.hash});
+    answer.copies.push_back({large_.type, bytes_of(large_.key), part, large_.hash});
     codec::frame made = codec::encode(answer, bounds);
     if (offset + part.size() == whole.size()) {
         sent_.insert(field_element(large_.name));

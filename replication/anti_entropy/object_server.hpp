@@ -11,6 +11,7 @@
 #include <cstdint>
 #include <set>
 #include <span>
+#include <string>
 #include <utility>
 #include <vector>
 
@@ -35,7 +36,8 @@ private:
     /// The encoded state of a large object, kept while the peer requests its parts. The object may change in the meantime.
     struct large_object {
         std::uint64_t name = 0;
-        const stored_object* object = nullptr;
+        std::uint64_t type = 0;
+        std::string key = {};
         std::vector<std::byte> state = {};
         std::uint64_t hash = 0;
     };

@@ -44,8 +44,27 @@ private:
     std::uint64_t& work_;
 };
 
-state_index::state_index(const object_store& objects, std::span<const std::byte> key)
-    : objects_(objects), hash_(key), key_check_(hash_({}).low ^ version), groups_(1) {}
+state_index::state_index(object_store& objects, std::span<const std::byte> key)
+    : objects_(objects), hash_(key), key_check_(hash_({}).low ^ version), groups_(1) {
+    objects_.add_erasure_observer(*this);
+}
+
+state_index::~state_index() {
+    objects_.remove_erasure_observer(*this);
+}
+
+void state_index::erasing(const stored_object& object) noexcept {
+    const std::size_t place = object.place();
+    if (!is_known(place)) {
+        return;
+    }
+    set_state(place, {});
+    unlink(place);
+    if (rows_[place].is_deferred) {
+        std::erase(deferred_, place);
+    }
+    rows_.erase(place);
+}
 
 std::uint64_t state_index::find_scope() const {
     // Nodes may register the same types in different orders.
@@ -66,7 +85,7 @@ bool state_index::update(std::size_t bytes, std::uint64_t changes) {
     if (const std::uint64_t scope = find_scope(); scope != scope_) {
         scope_ = scope;
         covered_ = place_ = 0;
-        std::ranges::for_each(rows_, [](row& each) { each.changed = 0; });
+        rows_.for_each([](row& each) { each.changed = 0; });
     }
     budget left(bytes, work_);
     return hash_changed(left, changes) && hash_deferred(left) && link_objects(left);
@@ -94,7 +113,7 @@ bool state_index::hash_deferred(budget& left) {
         if (rows_[place].changed < objects_.at(place).changed()) {
             hash_object(place, left);
         }
-        rows_[place].is_deferred = false;
+        rows_.at(place).is_deferred = false;
         deferred_[at] = deferred_.back();
         deferred_.pop_back();
     }
@@ -105,9 +124,9 @@ bool state_index::hash_changed(budget& left, std::uint64_t changes) {
     while (covered_ < std::min(changes, objects_.changes())) {
         if (place_ == 0) {
             next_covered_ = objects_.changes();
-            rows_.resize(objects_.places());
+            places_ = objects_.places();
         }
-        while ((place_ = objects_.find_changed(place_, covered_)) < rows_.size()) {
+        while ((place_ = objects_.table().find_changed(place_, covered_)) < places_) {
             if (left.is_spent()) {
                 return false;
             }
@@ -117,7 +136,7 @@ bool state_index::hash_changed(budget& left, std::uint64_t changes) {
             if (rows_[place_].changed < objects_.at(place_).changed()) {
                 if (!is_busy(place_)) {
                     hash_object(place_, left);
-                } else if (!std::exchange(rows_[place_].is_deferred, true)) {
+                } else if (!std::exchange(rows_.at(place_).is_deferred, true)) {
                     deferred_.push_back(place_);
                 }
             }
@@ -151,15 +170,17 @@ state_index::hashed_content state_index::hash_content(const stored_object& objec
 }
 
 field_element state_index::hash(const stored_object& object) {
-    const bool is_known = object.place() < rows_.size() && rows_[object.place()].name != field_element();
-    return hash_content(object, is_known ? rows_[object.place()].name : find_name(object)).state;
+    return hash_content(object, is_known(object.place()) ? rows_[object.place()].name : find_name(object))
+        .state;
 }
 
 void state_index::hash_object(std::size_t place, budget& left) {
     const stored_object& object = objects_.at(place);
-    row& known = rows_[place];
-    if (known.name == field_element()) {
+    const bool is_new = !is_known(place);
+    row& known = is_new ? rows_.insert(place) : rows_.at(place);
+    if (is_new) {
         known.name = find_name(object);
+        link(place);
         if (objects_.find_object(object.type(), object.key()) != &object) {
             abandon(place);
             damaged_keys_.push_back(place);
@@ -176,7 +197,7 @@ void state_index::hash_object(std::size_t place, budget& left) {
 }
 
 void state_index::set_state(std::size_t place, field_element state) noexcept {
-    row& known = rows_[place];
+    row& known = rows_.at(place);
     with_content_ += state != field_element() ? 1 : 0;
     if (known.state != field_element() && !PHOENIX_PLANTED(violates_digest)) {
         --with_content_;
@@ -188,9 +209,12 @@ void state_index::set_state(std::size_t place, field_element state) noexcept {
 }
 
 bool state_index::is_corrupt(std::size_t place) {
+    if (!is_known(place)) {
+        return false;
+    }
     const stored_object& object = objects_.at(place);
-    row& known = rows_[place];
-    if (!known.is_corrupt && known.name != field_element() && find_name(object) != known.name) {
+    row& known = rows_.at(place);
+    if (!known.is_corrupt && find_name(object) != known.name) {
         abandon(place);
     }
     const bool is_changed =
@@ -203,11 +227,14 @@ bool state_index::is_corrupt(std::size_t place) {
     return known.is_corrupt;
 }
 
-void state_index::abandon(std::size_t place) noexcept {
+void state_index::abandon(std::size_t place) {
     set_state(place, {});
-    rows_[place].is_corrupt = true;
+    unlink(place);
+    row& known = rows_.at(place);
+    known.is_corrupt = true;
     // Frees the name for the repaired object. Squaring gives an arbitrary name that is very unlikely to be in use.
-    rows_[place].name = rows_[place].name * rows_[place].name;
+    known.name = known.name * known.name;
+    link(place);
 }
 
 void state_index::add_state(field_element name, field_element state) noexcept {
@@ -216,28 +243,41 @@ void state_index::add_state(field_element name, field_element state) noexcept {
     products_ += name * state;
 }
 
+void state_index::link(std::size_t place) {
+    if (const field_element name = rows_[place].name; place < linked_) {
+        group_of(name).members.push_back({end_of(name), static_cast<std::uint32_t>(place)});
+    }
+}
+
+void state_index::unlink(std::size_t place) noexcept {
+    std::vector<member>& all = group_of(rows_[place].name).members;
+    if (const auto found = std::ranges::find(all, place, &member::place); found != all.end()) {
+        *found = all.back();
+        all.pop_back();
+    }
+}
+
 bool state_index::link_objects(budget& left) {
-    if (rows_.size() > groups_.size() * group_objects_max) {
-        while (rows_.size() > group_objects_max << group_bits_) {
+    const std::size_t room = groups_.size() * group_objects_max;
+    if (rows_.size() > room || (group_bits_ > 0 && rows_.size() < room / 16)) {
+        for (group_bits_ = 0; rows_.size() > group_objects_max << group_bits_;) {
             group_bits_ += group_bits_step;
         }
-        groups_.assign(std::size_t{1} << group_bits_, group());
+        groups_ = std::vector<group>(std::size_t{1} << group_bits_);
         states_ = products_ = {};
         linked_ = 0;
     }
-    for (; linked_ < rows_.size(); ++linked_) {
+    while (linked_ < places_) {
         if (left.is_spent()) {
             return false;
         }
+        const std::size_t place = linked_++;
         constexpr std::size_t bytes_an_object = 64;
-        left.spend(bytes_an_object);
-        row& added = rows_[linked_];
-        if (added.name == field_element()) {
-            // The object was created, but never changed.
-            added.name = find_name(objects_.at(linked_));
+        left.spend(is_known(place) ? bytes_an_object : 1);
+        if (is_known(place)) {
+            add_state(rows_[place].name, rows_[place].state);
+            link(place);
         }
-        add_state(added.name, added.state);
-        group_of(added.name).members.push_back({end_of(added.name), static_cast<std::uint32_t>(linked_)});
     }
     return true;
 }

@@ -21,6 +21,7 @@
 #include <phoenix/replication/anti_entropy/field_element.hpp>
 #include <phoenix/replication/anti_entropy/key_sketch.hpp>
 #include <phoenix/replication/anti_entropy/name_range.hpp>
+#include <phoenix/replication/anti_entropy/sparse_array.hpp>
 #include <phoenix/replication/store/object_store.hpp>
 
 #include <cstddef>
@@ -33,11 +34,11 @@
 
 namespace phoenix::replication {
 
-class state_index {
+class state_index final : private erasure_observer {
 public:
     /// Part of totals::scope, so nodes with different versions do not compare their objects. Increase it when the
     /// encoding of the hashed bytes changes.
-    static constexpr std::uint8_t version = 2;
+    static constexpr std::uint8_t version = 3;
 
     /// Equal for stores with the same content. Equal for other stores only with a probability of about 2^-122.
     struct totals {
@@ -53,7 +54,11 @@ public:
     };
 
     /// `objects` must outlive the index. Nodes that compare their objects need the same key.
-    state_index(const object_store& objects, std::span<const std::byte> key);
+    state_index(object_store& objects, std::span<const std::byte> key);
+
+    state_index(const state_index&) = delete;
+    state_index& operator=(const state_index&) = delete;
+    ~state_index() override;
 
     /// Begins a round of comparisons. Hashing a large object can take many milliseconds, so update() hashes such an
     /// object only if it has not changed since the beginning of the previous round, or if the round is thorough.
@@ -104,8 +109,10 @@ public:
     /// Returns the size of the object's encoded content.
     [[nodiscard]] std::size_t bytes(std::size_t place) const noexcept { return rows_[place].bytes; }
 
-    /// False for objects that were created since the last update().
-    [[nodiscard]] bool is_known(std::size_t place) const noexcept { return place < rows_.size(); }
+    /// False for free places, and for objects that were created since the last update().
+    [[nodiscard]] bool is_known(std::size_t place) const noexcept {
+        return rows_[place].name != field_element();
+    }
 
     /// Hashes the present content of an object, without changing the index. Returns 0 if it has none.
     [[nodiscard]] field_element hash(const stored_object& object);
@@ -121,7 +128,7 @@ public:
     }
 
     /// Records that a corrupt object was replaced by a correct copy.
-    void set_replaced(std::size_t place) noexcept { rows_[place].is_corrupt = false; }
+    void set_replaced(std::size_t place) noexcept { rows_.at(place).is_corrupt = false; }
 
 private:
     struct row {
@@ -154,6 +161,7 @@ private:
     /// Work that update() may still do, in bytes.
     class budget;
 
+    void erasing(const stored_object& object) noexcept override;
     [[nodiscard]] std::uint64_t find_scope() const;
     /// Returns false if there was more to hash than the budget allows.
     bool hash_changed(budget& left, std::uint64_t changes);
@@ -161,12 +169,15 @@ private:
     bool hash_deferred(budget& left);
     [[nodiscard]] bool is_busy(std::size_t place) const noexcept;
     /// Excludes an object whose key is damaged from all comparisons, for good.
-    void abandon(std::size_t place) noexcept;
+    void abandon(std::size_t place);
     void hash_object(std::size_t place, budget& left);
     [[nodiscard]] hashed_content hash_content(const stored_object& object, field_element name);
     [[nodiscard]] field_element find_name(const stored_object& object);
     void set_state(std::size_t place, field_element state) noexcept;
     void add_state(field_element name, field_element state) noexcept;
+    /// Adds an object to its group, or removes it. Objects from place `linked_` on are in no group.
+    void link(std::size_t place);
+    void unlink(std::size_t place) noexcept;
     /// Adds objects to their groups. Returns false if there are more than the budget allows.
     bool link_objects(budget& left);
 
@@ -181,11 +192,14 @@ private:
     template <class Visit>
     void visit_objects(const name_range& range, Visit&& visit) const;
 
-    const object_store& objects_;
+    object_store& objects_;
     crdt::keyed_hash hash_;
     std::uint64_t key_check_;
     std::uint64_t scope_ = 0;
-    std::vector<row> rows_;
+    /// A row for each object that was hashed.
+    sparse_array<row> rows_;
+    /// The number of places when the present pass began.
+    std::size_t places_ = 0;
     std::vector<group> groups_;
     unsigned group_bits_ = 0;
     /// The same sums as in `totals`, but only of the objects that are already in groups.

@@ -46,6 +46,8 @@ public:
             return "invalid request";
         case errc::compacted:
             return "the entries are no longer in the log";
+        case errc::reloading:
+            return "the node is about to load again";
         }
         return "unknown error " + std::to_string(value);
     }
@@ -74,6 +76,7 @@ public:
         case errc::unavailable:
         case errc::invalid_request:
         case errc::compacted:
+        case errc::reloading:
             break;
         }
         return false;

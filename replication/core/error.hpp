@@ -28,6 +28,7 @@ enum class errc : int {
     unavailable, ///< a Raft group has no leader or no quorum, or this node is not ready to take part in it
     invalid_request, ///< a Raft group cannot do this in its present state, such as removing its last voter
     compacted,       ///< the entries of a Raft group were replaced by a snapshot
+    reloading, ///< the node has returned too late, and accepts no writes until it has handed over its changes
 };
 
 [[nodiscard]] const std::error_category& category() noexcept;

@@ -22,14 +22,14 @@ bool are_intact(std::span<const codec::frame> frames, std::size_t bytes) noexcep
 
 codec::entries_view::iterator prefetch(const object_store& objects, codec::entries_view::iterator next,
                                        const codec::entries_view::iterator& end) {
-    std::array<std::string_view, object_store::prefetched> keys;
+    std::array<std::string_view, object_table::prefetched> keys;
     std::size_t count = 0;
     const std::uint64_t type = (*next).type;
     for (; count < keys.size() && next != end && (*next).type == type; ++next) {
         keys[count++] = key_text((*next).key);
     }
     if (const object_type* const known = objects.types().find(type)) {
-        objects.prefetch(*known, std::span(keys).first(count));
+        objects.table().prefetch(*known, std::span(keys).first(count));
     }
     return next;
 }

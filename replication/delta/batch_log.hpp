@@ -49,6 +49,12 @@ public:
         }
     }
 
+    void clear() noexcept {
+        by_origin_.clear();
+        arrivals_.clear();
+        bytes_ = 0;
+    }
+
     [[nodiscard]] std::size_t bytes() const noexcept { return bytes_; }
 
     [[nodiscard]] std::size_t batches() const noexcept { return arrivals_.size(); }

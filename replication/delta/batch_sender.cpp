@@ -39,21 +39,22 @@ void batch_sender::find_unsent() {
 }
 
 net::monotonic_time batch_sender::serve(net::monotonic_time now) {
-    if (unsent_revision_ == with_.joined.vector.revision() && next_due_ > now) {
+    if (unsent_revision_ == with_.joined.vector.revision() && next_due_ > now && !to_.lacks_watermark) {
         return next_due_;
     }
     // If this call throws, the next one must not return early.
     next_due_ = {};
     find_unsent();
     net::monotonic_time due = net::no_deadline;
-    is_peer_behind_ = false;
+    // Old batches would bring data whose removal this node can no longer send.
+    is_peer_behind_ = to_.lacks_watermark;
     // The first round serves the origins after the one that was served last, and the second round serves the others.
     // This way, a busy origin does not monopolize the window.
     const crdt::replica_id served_last = served_last_;
     bool has_room = true;
     for (const bool is_later : {true, false}) {
         for (const crdt::replica_id& origin : unsent_) {
-            if (has_room && (served_last < origin) == is_later) {
+            if (has_room && !to_.lacks_watermark && (served_last < origin) == is_later) {
                 has_room = send_batches_of(now, origin, due);
             }
         }

@@ -52,7 +52,7 @@ public:
     /// Makes the next serve() check all batches again.
     void recheck() noexcept { next_due_ = {}; }
 
-    /// True if the peer lacks a batch that cannot be sent to it: the batch was evicted from the log, exceeds the peer's
+    /// True if the peer lacks a batch that cannot be sent to it: a watermark covers the batch, it was evicted, exceeds the peer's
     /// limits, or contains a type in a version that the peer cannot read (readable_types::needs_other_version).
     [[nodiscard]] bool is_peer_behind() const noexcept { return is_peer_behind_; }
 

@@ -6,6 +6,7 @@
 #include <phoenix/replication/delta/delta_options.hpp>
 #include <phoenix/replication/delta/joined_batches.hpp>
 #include <phoenix/replication/membership/report_exchange.hpp>
+#include <phoenix/replication/membership/watermarks.hpp>
 #include <phoenix/replication/store/object_store.hpp>
 
 #include <functional>
@@ -21,6 +22,7 @@ struct delta_context {
     const codec::limits& lowest;
     joined_batches& joined;
     report_exchange& reports;
+    const watermarks& marks;
     protocol_output& out;
     delta_counters& counters;
     /// Returns true if the memory of an object is damaged. May be empty.

@@ -4,7 +4,6 @@
 #include <phoenix/config.hpp>
 #include <phoenix/replication/core/error.hpp>
 #include <phoenix/replication/core/identity.hpp>
-#include <phoenix/replication/delta/batch_frames.hpp>
 
 #include <algorithm>
 #include <array>
@@ -29,7 +28,8 @@ delta_machine::delta_machine(object_store& objects, const delta_options& how,
     : objects_(objects), options_(how), lowest_(how.frames),
       joined_(how.buffer_bytes_max, how.buffer_batches_max),
       reports_(objects, joined_.vector, options_.reports, lowest_, out_, std::move(members)),
-      context_{objects_, options_, lowest_, joined_, reports_, out_, counters_}, own_(context_),
+      marks_(reports_, joined_.sources, lowest_),
+      context_{objects_, options_, lowest_, joined_, reports_, marks_, out_, counters_}, own_(context_),
       uncovered_(context_), incoming_(context_, uncovered_) {
     options_.validate();
     if (objects_.options().key_bytes_max > options_.frames.key_bytes_max) {
@@ -175,10 +175,7 @@ void delta_machine::tick(net::monotonic_time now, protocol_output& out) {
         }
     }
     wake_at(note_changes(now));
-    joined_.log.trim(options_.buffer_bytes_kept, [&](const crdt::replica_id& origin, std::uint64_t number) {
-        // This node keeps skipped changes only in its log, which may hold their last copy.
-        return objects_.skipped_types().empty() && reports_.is_held_by_all(origin, number);
-    });
+    trim_log();
     for (const protocol_output::outgoing& each : out_.frames) {
         counters_.bytes_sent += each.frame.bytes().size();
     }
@@ -193,8 +190,8 @@ net::monotonic_time delta_machine::next_tick() const noexcept {
 
 net::monotonic_time delta_machine::note_changes(net::monotonic_time now) {
     // True if the batches in this node's version vector contain all changes of its objects.
-    const bool is_covered = !own_.is_open() && !incoming_.is_active() && uncovered_.is_empty();
-    if (!is_covered || objects_.changes() == reports_.history().last()) {
+    const bool is_in_batches = !own_.is_open() && !incoming_.is_active() && uncovered_.is_empty();
+    if (!is_in_batches || objects_.changes() == reports_.history().last()) {
         return net::no_deadline;
     }
     if (next_note_ <= now) {
@@ -203,6 +200,23 @@ net::monotonic_time delta_machine::note_changes(net::monotonic_time now) {
         return net::no_deadline;
     }
     return next_note_;
+}
+
+void delta_machine::trim_log() {
+    // This node keeps skipped changes only in its log, which may hold their last copy.
+    if (!objects_.skipped_types().empty()) {
+        return;
+    }
+    joined_.log.trim(options_.buffer_bytes_kept,
+                     [this](const crdt::replica_id& origin, std::uint64_t number) {
+                         return reports_.is_held_by_all(origin, number);
+                     });
+    if (!marks_.all().empty()) {
+        // A peer that lacks such a batch gets a state transfer anyway.
+        joined_.log.trim(0, [this](const crdt::replica_id& origin, std::uint64_t number) {
+            return marks_.covers(origin, number);
+        });
+    }
 }
 
 void delta_machine::update_limits() {
@@ -256,7 +270,7 @@ void delta_machine::serve_transfer(net::monotonic_time now, link_state& link) {
             wake_at(now);
             return;
         }
-        if (!link.peer.own.is_complete(joined_.vector)) {
+        if (!reports_.has_reported_all(link.peer)) {
             reports_.send(now, link.peer);
         }
     }
@@ -308,67 +322,17 @@ void delta_machine::begin_incarnation(net::monotonic_time now, std::uint64_t inc
     check();
 }
 
-// --- Recovery.
-
-void delta_machine::restore_vector(const crdt::version_vector& has) {
-    for (const auto& [origin, number] : has) {
-        joined_.vector.advance(origin, number);
-    }
-}
-
-void delta_machine::restore_batch(net::monotonic_time now, std::vector<codec::frame> frames) {
-    const codec::batch_head head = head_of(frames.front(), options_.frames);
-    const crdt::replica_id origin = from_wire(head.origin);
-    const std::uint64_t joined = joined_.vector.at(origin);
-    if (head.last <= joined) {
-        return;
-    }
-    objects_.timestamps().restore({head.latest.wall_us, head.latest.logical});
-    std::vector<std::size_t> changed;
-    join_frames(objects_, frames, options_.frames, changed);
-    if (head.first <= joined + 1) {
-        joined_.append(origin, {head.first, head.last, std::move(frames), 0, now, objects_.self().node});
-    } else {
-        crdt::version_vector whole;
-        whole.advance(origin, head.last);
-        restore_leftovers(now, changed, whole);
-    }
-}
-
-void delta_machine::restore_leftovers(net::monotonic_time now, const std::vector<std::size_t>& places,
-                                      const crdt::version_vector& has) {
-    uncovered_.add(places);
-    uncovered_.cover_by(has, now);
-}
-
-void delta_machine::end_restore(std::uint64_t changes, const crdt::version_vector& has) {
-    // An entry in the history states that certain batches contain all changes so far. That is not true while a batch is
-    // open, or while some changes have arrived without their batches (`uncovered_`).
-    if (uncovered_.is_empty() && !own_.is_open() && changes > 0) {
-        reports_.history().add(changes, has);
-        if (objects_.changes() > changes) {
-            reports_.history().add(objects_.changes(), joined());
-        }
-    }
-}
-
-crdt::version_vector delta_machine::covered() const {
-    crdt::version_vector all = joined();
-    all.merge(uncovered_.covered_by());
-    for (const auto& [id, link] : links_) {
-        if (incoming_.is_active()) {
-            all.merge(link.peer.has);
-        }
-    }
-    return all;
-}
-
 // --- Status.
 
 delta_counters delta_machine::counters() const noexcept {
     delta_counters all = counters_;
     all.stamps_refused = reports_.refused_timestamps();
     return all;
+}
+
+bool delta_machine::is_transferring() const noexcept {
+    return incoming_.is_active() ||
+           std::ranges::any_of(links_, [](const auto& each) { return each.second.transfer.is_active(); });
 }
 
 void delta_machine::check() const noexcept {

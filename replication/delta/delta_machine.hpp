@@ -111,6 +111,18 @@ public:
     /// Continues as a later incarnation of this node. Earlier writes keep their incarnation.
     void begin_incarnation(net::monotonic_time now, std::uint64_t incarnation);
 
+    // --- Nodes that return too late (membership/watermarks.hpp).
+
+    /// This protocol must be added to the node before the machine.
+    [[nodiscard]] watermarks& marks() noexcept { return marks_; }
+
+    /// Puts changes that no peer has into batches. Returns true once all open peers with a watermark that this node lacks
+    /// have everything that this node has.
+    [[nodiscard]] bool hand_over(net::monotonic_time now);
+
+    /// Drops all objects and batches. Preconditions: there are no links, and this incarnation has written nothing.
+    void drop_state();
+
     // --- Recovery of a node's former state, before its first link.
 
     /// Records that the objects in the store contain all changes of these batches.
@@ -147,6 +159,9 @@ public:
 
     // --- Status.
 
+    /// The lowest limits of all members.
+    [[nodiscard]] const codec::limits& lowest_limits() const noexcept { return lowest_; }
+
     [[nodiscard]] const crdt::replica_id& self() const noexcept { return objects_.self(); }
 
     /// The batches that this node has joined, its own included.
@@ -166,10 +181,19 @@ public:
 
     [[nodiscard]] bool is_receiving_transfer() const noexcept { return incoming_.is_active(); }
 
+    /// True while this node sends or receives a state transfer.
+    [[nodiscard]] bool is_transferring() const noexcept;
+
+    /// True if the joined batches and the pending changes contain all changes of this node's objects.
+    [[nodiscard]] bool is_covered() const noexcept {
+        return !incoming_.is_active() && uncovered_.is_empty() && !uncovered_.has_refused();
+    }
+
 private:
     /// Records in the change_history which batches contain the changes made so far, at most once a second. Returns when
     /// to call again.
     net::monotonic_time note_changes(net::monotonic_time now);
+    void trim_log();
     void update_limits();
     void serve(net::monotonic_time now, link_state& link);
     void serve_transfer(net::monotonic_time now, link_state& link);
@@ -193,6 +217,7 @@ private:
     protocol_output out_;
     delta_counters counters_;
     report_exchange reports_;
+    watermarks marks_;
     delta_context context_;
     own_batches own_;
     uncovered_objects uncovered_;

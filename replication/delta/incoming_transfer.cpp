@@ -44,11 +44,7 @@ net::monotonic_time incoming_transfer::serve(net::monotonic_time now) {
         if (stalled > now) {
             return stalled;
         }
-        const peer_link& from = with_.reports.links().at(target_->from());
-        with_.out.send(from.id, codec::encode(codec::transfer_cancel{target_->id()}, with_.lowest));
-        // The peer is asked again only after it has repeated its announcement. Until then, only other peers are asked.
-        announced_.erase(from.id);
-        end(now, from);
+        cancel(now, with_.reports.links().at(target_->from()));
     }
     const net::monotonic_time due = request(now);
     check();
@@ -58,7 +54,7 @@ net::monotonic_time incoming_transfer::serve(net::monotonic_time now) {
 net::monotonic_time incoming_transfer::request(net::monotonic_time now) {
     const peer_link* incomplete = nullptr;
     for (const auto& [link, has] : announced_) {
-        if (has.leq(with_.joined.vector.entries())) {
+        if (has.leq(with_.joined.vector.entries()) || !with_.marks.accepts_transfer(link)) {
             continue;
         }
         const peer_link& from = with_.reports.links().at(link);
@@ -91,6 +87,8 @@ bool incoming_transfer::is_fed() const {
 net::monotonic_time incoming_transfer::request_from(net::monotonic_time now, const peer_link& from) {
     const auto earlier = completed_.find(from.peer.node);
     const bool is_same = earlier != completed_.end() && earlier->second.source == from.peer;
+    with_.joined.sources.add_transfer(with_.marks.with_marks_of(from.id, from.has),
+                                      with_.joined.vector.entries());
     target_.emplace(++requests_, from.id, now);
     const bool wants_all = lacks_objects_ && with_.reports.is_complete(from);
     const std::uint64_t since = wants_all ? codec::since_ever : is_same ? earlier->second.until : 0;
@@ -124,9 +122,7 @@ void incoming_transfer::receive_begin(net::monotonic_time now, const peer_link& 
         with_.reports.guard().check_vector(from.peer, message.has, with_.joined.vector.entries());
         if (incomplete_due_ == net::no_deadline && !with_.reports.is_complete(from)) {
             // The peer has become incomplete since it was asked.
-            with_.out.send(from.id, codec::encode(codec::transfer_cancel{message.transfer}, with_.lowest));
-            announced_.erase(from.id);
-            return end(now, from);
+            return cancel(now, from);
         }
         target->begin(message);
         target->progress = now;
@@ -158,6 +154,10 @@ void incoming_transfer::receive_end(net::monotonic_time now, const peer_link& fr
     const auto message = codec::decode<codec::transfer_end>(frame.payload(), with_.options.frames);
     if (transfer_target* const target = find(from, message.transfer)) {
         const crdt::version_vector& has = target->finish(message);
+        if (!with_.marks.accepts_transfer(from.id)) {
+            // Old batches have arrived from another peer meanwhile, and the transfer lacks the removals of their data.
+            return cancel(now, from);
+        }
         const auto& members = with_.reports.members().rows();
         if (const auto source = members.find(from.peer.node); source != members.end()) {
             // The peer had skipped changes of these types, so this node now lacks them, too. Mark only the types that
@@ -174,7 +174,13 @@ void incoming_transfer::receive_end(net::monotonic_time now, const peer_link& fr
         }
         lacks_objects_ = !with_.reports.is_complete(from);
         advance_vector(has);
-        announced_.erase(from.id);
+        // A peer that lacks this node's watermark may be stale, and should then send batches instead of objects if it
+        // can. So its offer counts only if it repeats it now that this node has more batches.
+        const crdt::version_vector marks = with_.marks.with_marks_of(from.id, {});
+        std::erase_if(announced_, [&](const auto& each) {
+            const peer_link& other = with_.reports.links().at(each.first);
+            return other.id == from.id || other.lacks_watermark || !marks.leq(other.has);
+        });
         completed_[from.peer.node] = {from.peer, message.since};
         end(now, from);
         ++with_.counters.transfers_joined;
@@ -188,6 +194,13 @@ void incoming_transfer::link_down(net::monotonic_time now, const peer_link& gone
     }
     announced_.erase(gone.id);
     check();
+}
+
+void incoming_transfer::cancel(net::monotonic_time now, const peer_link& from) {
+    with_.out.send(from.id, codec::encode(codec::transfer_cancel{target_->id()}, with_.lowest));
+    // The peer is asked again only after it has repeated its announcement. Until then, only other peers are asked.
+    announced_.erase(from.id);
+    end(now, from);
 }
 
 void incoming_transfer::end(net::monotonic_time now, const peer_link& from) {

@@ -45,6 +45,9 @@ public:
     /// if no event comes earlier.
     net::monotonic_time serve(net::monotonic_time now);
 
+    /// Makes the next transfer from each peer a whole one, after this node has dropped its state.
+    void reset() noexcept { completed_.clear(); }
+
     /// Must be called before report_exchange::link_down().
     void link_down(net::monotonic_time now, const peer_link& gone);
 
@@ -67,6 +70,7 @@ private:
     [[nodiscard]] transfer_target* find(const peer_link& from, std::uint64_t transfer) noexcept;
     void acknowledge(net::monotonic_time now, const peer_link& from, std::uint64_t messages);
     void advance_vector(const crdt::version_vector& has);
+    void cancel(net::monotonic_time now, const peer_link& from);
     void end(net::monotonic_time now, const peer_link& from);
     /// Requests a transfer from a peer whose announcement has batches that this node lacks. Returns when to call
     /// serve() again.

@@ -5,6 +5,7 @@
 
 #include <phoenix/config.hpp>
 #include <phoenix/replication/delta/batch_log.hpp>
+#include <phoenix/replication/membership/state_sources.hpp>
 #include <phoenix/replication/membership/tracked_vector.hpp>
 
 #include <cstddef>
@@ -33,6 +34,9 @@ struct joined_batches {
         for (const codec::frame& each : batch.frames) {
             batch.bytes += each.bytes().size();
         }
+        if (joined == 0) {
+            sources.add_origin(origin);
+        }
         // The vector advances first. If logging then throws, the batch is only missing from the log, which costs a
         // state transfer. In the reverse order, two batches could get the same number, and data would be lost.
         vector.advance(origin, batch.last);
@@ -43,6 +47,7 @@ struct joined_batches {
     }
 
     tracked_vector vector;
+    state_sources sources;
     batch_log log;
     batch_observer* observer = nullptr;
 };

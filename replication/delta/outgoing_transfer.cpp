@@ -7,11 +7,13 @@
 #include <phoenix/replication/membership/report_writer.hpp>
 
 #include <algorithm>
+#include <string>
+#include <utility>
 
 namespace phoenix::replication {
 
-std::vector<codec::vector_entry> outgoing_transfer::missing_at_peer() const {
-    const std::size_t room = entries_per_frame(with_.lowest);
+std::vector<codec::vector_entry> outgoing_transfer::missing_at_peer(std::size_t entries_max) const {
+    const std::size_t room = std::min(entries_max, entries_per_frame(with_.lowest));
     std::vector<codec::vector_entry> missing;
     for (const auto& [origin, number] : with_.joined.vector.entries()) {
         if (number > to_.has.at(origin) && missing.size() < room) {
@@ -29,7 +31,9 @@ net::monotonic_time outgoing_transfer::announce(net::monotonic_time now) {
     if (next_announcement_ <= now) {
         // Repeated while the peer is behind, since its transfer from another node may have failed.
         next_announcement_ = net::later(now, with_.options.stall_max / 4);
-        with_.out.send(to_.id, codec::encode(codec::behind{missing_at_peer()}, with_.lowest));
+        // A sample of the missing batches is enough: the peer only checks whether it still lacks any of them.
+        constexpr std::size_t sample_max = 32;
+        with_.out.send(to_.id, codec::encode(codec::behind{missing_at_peer(sample_max)}, with_.lowest));
     }
     return next_announcement_;
 }
@@ -52,6 +56,13 @@ void outgoing_transfer::receive(net::monotonic_time now, const codec::transfer_r
         since_ = 0;
     }
     source_.emplace(message.transfer, objects, since_, before.reached, sender_.readable());
+    if (auto writers = with_.marks.writers_to_hand_over(to_.id)) {
+        source_->keep_only(*std::move(writers));
+        ++with_.counters.stale_handovers;
+        with_.out.log(net::log_level::warning, "stale transfer",
+                      "this node no longer has all batches that node " + std::to_string(to_.peer.node) +
+                          " lacks, and hands over whole objects: removed data may return in these objects");
+    }
     sender_.set_progress(now);
     ++with_.counters.transfers_sent;
     const crdt::timestamp& latest = objects.timestamps().last();

@@ -17,7 +17,9 @@
 #include <phoenix/replication/delta/transfer_source.hpp>
 #include <phoenix/replication/membership/peer_link.hpp>
 
+#include <cstddef>
 #include <cstdint>
+#include <limits>
 #include <map>
 #include <optional>
 #include <vector>
@@ -77,7 +79,8 @@ public:
     void interrupt();
 
 private:
-    [[nodiscard]] std::vector<codec::vector_entry> missing_at_peer() const;
+    [[nodiscard]] std::vector<codec::vector_entry>
+    missing_at_peer(std::size_t entries_max = std::numeric_limits<std::size_t>::max()) const;
     void check() const noexcept;
 
     delta_context& with_;

@@ -23,10 +23,11 @@ transfer_mark transfer_source::reached() const {
 
 bool transfer_source::find_next(const object_store& objects) {
     if (place_ < before_.place) {
-        place_ = std::min(before_.place, objects.find_changed(place_, std::max(since_, before_.until)));
+        place_ =
+            std::min(before_.place, objects.table().find_changed(place_, std::max(since_, before_.until)));
     }
     if (place_ >= before_.place) {
-        place_ = std::min(places_, objects.find_changed(place_, since_));
+        place_ = std::min(places_, objects.table().find_changed(place_, since_));
     }
     return place_ < places_;
 }
@@ -49,7 +50,8 @@ codec::frame transfer_source::next(const object_store& objects, const codec::lim
         }
         const std::size_t begin = states.size();
         const std::uint64_t type = readable_.version_of(object.type());
-        object_store::write_state(object, type, states);
+        const std::unique_ptr<stored_object> part = writers_ ? object.part_of(*writers_) : nullptr;
+        object_store::write_state(part ? *part : object, type, states);
         if (type != object.type().id() && !object.type().fits_previous(object)) {
             left_out_.insert(object.type().id());
         }

@@ -14,9 +14,11 @@
 #include <cstdint>
 #include <deque>
 #include <functional>
+#include <optional>
 #include <set>
 #include <span>
 #include <string_view>
+#include <utility>
 #include <vector>
 
 namespace phoenix::replication {
@@ -37,6 +39,9 @@ public:
     /// the latest version of its type that the peer can read, according to `readable`.
     transfer_source(std::uint64_t id, const object_store& objects, std::uint64_t since,
                     const transfer_mark& reached = {}, readable_types readable = {});
+
+    /// Leaves out the live data of all other replicas (stored_object::part_of).
+    void keep_only(std::vector<crdt::replica_id> writers) noexcept { writers_ = std::move(writers); }
 
     [[nodiscard]] std::uint64_t id() const noexcept { return id_; }
 
@@ -78,6 +83,7 @@ private:
     std::uint64_t id_;
     std::uint64_t since_;
     readable_types readable_;
+    std::optional<std::vector<crdt::replica_id>> writers_;
     transfer_mark before_;
     /// The store's last change and its number of places when the transfer began.
     std::uint64_t until_;

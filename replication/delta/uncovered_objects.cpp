@@ -6,6 +6,7 @@
 
 #include <algorithm>
 #include <functional>
+#include <memory>
 
 namespace phoenix::replication {
 
@@ -25,6 +26,7 @@ void uncovered_objects::add(const std::vector<std::size_t>& places) {
 
 void uncovered_objects::cover_by(const crdt::version_vector& has, net::monotonic_time now) {
     covered_by_.merge(has);
+    with_.joined.sources.add_leftovers(has);
     if (publish_due_ == net::no_deadline) {
         publish_due_ = net::later(now, 3 * with_.options.stall_max);
     }
@@ -33,10 +35,10 @@ void uncovered_objects::cover_by(const crdt::version_vector& has, net::monotonic
 net::monotonic_time uncovered_objects::serve(net::monotonic_time now, bool is_receiving, bool is_under_way) {
     // The next objects are published only when peers have the previous batch. Otherwise, the log could evict
     // batches that were not sent yet.
-    net::monotonic_time due = net::no_deadline;
+    net::monotonic_time due = refused_.empty() ? net::no_deadline : retry_refused(now);
     if (!is_under_way) {
         publish_unnumbered();
-        due = unnumbered_.empty() && !with_.objects.may_have_unsent() ? net::no_deadline : now;
+        due = unnumbered_.empty() && !with_.objects.may_have_unsent() ? due : now;
     }
     check(is_receiving);
     if (is_receiving || publish_due_ == net::no_deadline) {
@@ -72,6 +74,20 @@ bool uncovered_objects::publish_some(bool is_receiving) {
     return places_.empty() && unnumbered_.empty();
 }
 
+net::monotonic_time uncovered_objects::retry_refused(net::monotonic_time now) {
+    const auto has_changed = [this](std::size_t place) {
+        const stored_object* const found = with_.objects.table().find_at(place);
+        return found == nullptr || found->changed() > refused_at_;
+    };
+    if (retry_due_ <= now) {
+        retry_due_ = net::later(now, with_.options.stall_max);
+        if (std::ranges::any_of(refused_, has_changed)) {
+            update_limits();
+        }
+    }
+    return retry_due_;
+}
+
 void uncovered_objects::publish_unnumbered() {
     if (unnumbered_.empty()) {
         with_.objects.find_unsent(with_.options.batch_changes_max, unnumbered_);
@@ -82,6 +98,12 @@ void uncovered_objects::publish_unnumbered() {
 void uncovered_objects::update_limits() {
     unnumbered_.insert(unnumbered_.end(), refused_.begin(), refused_.end());
     refused_.clear();
+}
+
+void uncovered_objects::reset() {
+    drop();
+    unnumbered_.clear();
+    last_batch_ = {};
 }
 
 void uncovered_objects::drop() {
@@ -119,7 +141,14 @@ void uncovered_objects::publish_some(std::vector<std::size_t>& places) {
 }
 
 std::size_t uncovered_objects::publish(std::size_t place) {
-    const stored_object& object = with_.objects.at(place);
+    const stored_object* const found = with_.objects.table().find_at(place);
+    if (found == nullptr) {
+        return 0;
+    }
+    const auto writers = with_.marks.writers_to_hand_over();
+    const std::unique_ptr<stored_object> part = writers ? found->part_of(*writers) : nullptr;
+    const stored_object& object = part ? *part : *found;
+    with_.counters.stale_handovers += writers ? 1 : 0;
     crdt::byte_writer state;
     with_.objects.write_state(object, state);
     const codec::limits accepted = with_.options.filled(with_.lowest);
@@ -128,10 +157,11 @@ std::size_t uncovered_objects::publish(std::size_t place) {
         with_.out.log(net::log_level::error, "too large",
                       "the state of an object is not sent: " +
                           describe_too_large(object, state.size(), accepted));
+        refused_at_ = refused_.empty() ? with_.objects.changes() : refused_at_;
         refused_.push_back(place);
         return 0;
     }
-    with_.objects.publish(place);
+    with_.objects.publish(place, object);
     const crdt::replica_id& self = with_.objects.self();
     last_batch_ = {};
     last_batch_.advance(self, with_.joined.vector.at(self) + 1);

@@ -17,6 +17,7 @@
 #include <phoenix/replication/membership/peer_link.hpp>
 
 #include <cstddef>
+#include <cstdint>
 #include <vector>
 
 namespace phoenix::replication {
@@ -64,7 +65,12 @@ public:
     /// Must be called when delta_context::lowest has changed.
     void update_limits();
 
+    /// Stops tracking all objects, after this node has dropped its state.
+    void reset();
+
 private:
+    /// Returns when to call again if no event comes earlier.
+    net::monotonic_time retry_refused(net::monotonic_time now);
     void publish_unnumbered();
     /// Removes objects from the end of `places`, and publishes them. Stops after delta_options::batch_changes_max
     /// objects, or after about as many bytes as fit into the send window of a link.
@@ -85,8 +91,12 @@ private:
     /// Objects with changes that no batch contains. Either object_store::find_unsent() has found these objects, or a
     /// faulty peer has transferred changes that are in none of its reported batches.
     std::vector<std::size_t> unnumbered_;
-    /// Objects from `unnumbered_` and `places_` that a member would refuse. Published once the limits have changed.
+    /// Objects from `unnumbered_` and `places_` that a member would refuse. Published again once they or the limits have
+    /// changed.
     std::vector<std::size_t> refused_;
+    /// The number of the last change when the first of these was refused, and the earliest time of another attempt.
+    std::uint64_t refused_at_ = 0;
+    net::monotonic_time retry_due_{};
 };
 
 } // namespace phoenix::replication

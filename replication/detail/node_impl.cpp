@@ -8,6 +8,7 @@
 #include <phoenix/net/with_scope.hpp>
 #include <phoenix/replication/core/error.hpp>
 #include <phoenix/replication/core/identity.hpp>
+#include <phoenix/replication/detail/memory_shares.hpp>
 #include <phoenix/replication/detail/status_rows.hpp>
 #include <phoenix/replication/session/mac.hpp>
 
@@ -37,14 +38,6 @@ namespace {
     return {how.id, how.incarnation != 0 ? how.incarnation : wall_us(owner)};
 }
 
-[[nodiscard]] delta_options delta_options_of(const node_options& how) {
-    delta_options chosen = how.delta;
-    if (!how.directory.empty()) {
-        chosen.buffer_bytes_kept = chosen.buffer_bytes_max;
-    }
-    return chosen;
-}
-
 /// A guard that keeps a flag set during its lifetime. Its destructor makes the store refuse changes, since they would
 /// never be sent.
 class running_mark {
@@ -72,28 +65,38 @@ private:
 
 node_impl::node_impl(net::loop& owner, type_registry types, const node_options& how)
     : loop_(owner), cluster_(how.cluster), types_(std::move(types)),
-      objects_(types_, begin_life(owner, how), how.store),
-      delta_(objects_, delta_options_of(how), how.members),
+      objects_(types_, begin_life(owner, how), how.store), delta_(objects_, how.delta, how.members),
       repair_(objects_, delta_.reports(), how.repair, how.delta.frames,
               hmac_sha256(how.secret, "state index", std::as_bytes(std::span(how.cluster)))),
-      durable_(how.delta.frames), writes_(owner, delta_, durable_),
+      timed_repair_(owner, repair_), durable_(how.delta.frames), writes_(owner, delta_, durable_),
       life_(delta_.reports(), how.life, owner.now(), wall_us(owner)),
       mesh_(owner, handshake_of(how, types_, objects_.self()), how.session, *this),
       members_(delta_.reports().members(), how.delta.frames, how.delta.reports.nodes_max,
                [this] { members_changed(); }),
-      protocols_(owner), subscribers_(owner, objects_, protocols_), next_tick_(owner, work_) {
+      barriers_(objects_.self(), delta_.reports(), delta_.lowest_limits(), delta_.options().reports),
+      forgetter_({objects_, delta_, barriers_, how.forgetting,
+                  [this] { return repair_.is_busy() || (disk_ && disk_->is_writing_snapshot()); },
+                  [this] {
+                      return loop_.backend().now();
+                  }}),
+      protocols_(owner), subscribers_(owner, objects_, protocols_), next_tick_(owner, work_),
+      memory_(memory_shares_of(how)) {
     objects_.set_wall_clock([this] { return cluster_time(); });
     delta_.set_corruption_check(
         [this](const stored_object& object) { return repair_.is_corrupt(object.place()); });
     add(members_);
+    add(delta_.marks());
     add(delta_);
-    add(repair_);
+    add(timed_repair_);
     add(durable_);
+    add(barriers_);
+    add(forgetter_);
     publish_abilities();
     if (!how.directory.empty()) {
         disk_.emplace(owner, objects_, delta_, members_, how.cluster, how.directory, how.durability,
                       [this] { work_.set(); });
         durable_.set_own(&disk_->durable());
+        forgetter_.set_disk(*disk_);
     }
     for (const std::string& each : how.peers) {
         mesh_.dial(each);
@@ -117,13 +120,14 @@ void node_impl::add(protocol& added) {
     added.set_host([this] { work_.set(); });
 }
 
-bool node_impl::forget(std::uint64_t node) {
+bool node_impl::forget(std::uint64_t node, departure how) {
     const report_exchange& reports = delta_.reports();
     const bool is_linked_elsewhere = std::ranges::any_of(reports.links(), [&](const auto& each) {
         const known_peer* const peer = reports.peers().find(each.second.peer);
         return peer != nullptr && peer->is_neighbour(node);
     });
-    return !is_linked_elsewhere && members_.forget(node, reports.peers().find(node) != nullptr);
+    return !is_linked_elsewhere &&
+           members_.forget(node, reports.peers().find(node) != nullptr, how == departure::for_good);
 }
 
 void node_impl::publish_abilities() {
@@ -143,6 +147,7 @@ void node_impl::members_changed() {
     const member_list& members = delta_.reports().members();
     objects_.select_versions([&](std::uint64_t type) { return members.find_without(type); });
     objects_.limit_keys(members.lowest_limits(delta_.options().frames).key_bytes_max);
+    forgetter_.members_changed();
     work_.set();
 }
 
@@ -168,7 +173,7 @@ net::task<> node_impl::recover() {
     const std::uint64_t highest = highest_incarnation(objects_.self().node);
     if (highest >= objects_.self().incarnation ||
         (PHOENIX_PLANTED(old_incarnation_continued) && highest > 0)) {
-        begin_incarnation(highest);
+        overtake(highest);
     }
     const auto took = std::chrono::duration_cast<std::chrono::milliseconds>(loop_.now() - began);
     loop_.log(net::log_level::info, node_component, "restored",
@@ -204,7 +209,10 @@ net::task<> node_impl::serve(net::scope& children, node_impl* self) {
 }
 
 net::task<> node_impl::caught_up() {
-    co_await has_loaded_.wait();
+    // The node may have begun to load again before this task resumes.
+    do {
+        co_await has_loaded_.wait();
+    } while (!has_loaded_.is_set());
     if (!delta_.reports().has_opened()) {
         throw_error(errc::stopping, "node " + std::to_string(objects_.self().node) +
                                         " stops before it has caught up with its peers");
@@ -245,6 +253,7 @@ void node_impl::tick() {
     }
     const bool has_sent = protocols_.tick(loop_.now(), close);
     subscribers_.notify(has_sent);
+    advance_reload();
     advance_life();
     next_tick_.set(std::min(protocols_.next_tick(), life_.next()));
     writes_.update();
@@ -311,7 +320,14 @@ node_status node_impl::status() const {
     now.evicted_batches = delta_.log().evicted();
     now.receives_transfer = delta_.is_receiving_transfer();
     now.convergence = repair_.status();
+    now.convergence.busy = timed_repair_.busy();
+    now.forgetting = forgetter_.status(loop_.now());
+    now.forgetting.reloads = reloads_;
+    now.memory = memory_;
+    now.memory.batches.used = delta_.log().bytes();
+    now.memory.forgetting.used = forgetter_.copied_bytes();
     if (disk_) {
+        now.memory.journal.used = disk_->backlog_bytes();
         now.durability = disk_->status();
     }
     now.delta = delta_.counters();

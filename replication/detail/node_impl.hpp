@@ -10,8 +10,11 @@
 #include <phoenix/replication/delta/delta_machine.hpp>
 #include <phoenix/replication/detail/notifier.hpp>
 #include <phoenix/replication/detail/protocol_host.hpp>
+#include <phoenix/replication/detail/timed_protocol.hpp>
 #include <phoenix/replication/detail/write_tracker.hpp>
 #include <phoenix/replication/durability/persistence.hpp>
+#include <phoenix/replication/forgetting/forgetter.hpp>
+#include <phoenix/replication/membership/barriers.hpp>
 #include <phoenix/replication/membership/life_cycle.hpp>
 #include <phoenix/replication/membership/member_exchange.hpp>
 #include <phoenix/replication/node.hpp>
@@ -44,7 +47,7 @@ public:
 
     void add(protocol& added);
 
-    bool forget(std::uint64_t node);
+    bool forget(std::uint64_t node, departure how);
 
     [[nodiscard]] net::task<> until_durable();
 
@@ -83,7 +86,9 @@ private:
     /// Restores the data on disk.
     [[nodiscard]] net::task<> recover();
     /// Continues in an incarnation above `highest`, which another process of this node has used.
-    void begin_incarnation(std::uint64_t highest);
+    void overtake(std::uint64_t highest);
+    /// Continues in a later incarnation, and ends all links.
+    void begin_incarnation(std::uint64_t incarnation);
 
     /// Its destructor wakes the tasks that wait for this node, even if run() ends with an error.
     struct ending_mark {
@@ -106,6 +111,10 @@ private:
     [[nodiscard]] net::task<> synchronize();
     void tick();
     void advance_life();
+    /// Makes this node load again if it is stale.
+    void advance_reload();
+    void begin_handover(std::uint64_t to);
+    void reload();
     void begin_stop();
     void stop_writing(std::uint64_t later);
     void trace(const session& from, const codec::received_frame& frame);
@@ -141,6 +150,7 @@ private:
     object_store objects_;
     delta_machine delta_;
     anti_entropy repair_;
+    timed_protocol timed_repair_;
     durable_vectors durable_;
     write_tracker writes_;
     life_cycle life_;
@@ -148,6 +158,8 @@ private:
     member_exchange members_;
     /// Empty without node_options::directory.
     std::optional<persistence> disk_;
+    barriers barriers_;
+    forgetter forgetter_;
     protocol_host protocols_;
     notifier subscribers_;
     /// Set when tick() is to be called.
@@ -159,6 +171,11 @@ private:
     net::event is_over_;
     /// The number of object_store::skipped_types() when this node last announced them to the members.
     std::size_t skipped_types_ = 0;
+    /// The shares of the buffers; their sizes are 0.
+    memory_status memory_;
+    std::uint64_t reloads_ = 0;
+    /// True while this node is stale, and waits until a peer has all of its changes.
+    bool is_handing_over_ = false;
     bool is_overtaken_ = false;
     bool is_running_ = false;
 };

@@ -138,27 +138,32 @@ void node_impl::overtaken(std::uint64_t highest) {
         stop_writing(highest);
         return;
     }
-    begin_incarnation(highest);
+    overtake(highest);
 }
 
-void node_impl::begin_incarnation(std::uint64_t highest) {
+void node_impl::overtake(std::uint64_t highest) {
     // The clock may have been set back, so the new incarnation must also exceed the highest known one. A random offset
     // makes sure that a second process with the same node id chooses a different incarnation.
     constexpr std::uint64_t spread_us = 10'000'000;
     const std::uint64_t luck = PHOENIX_PLANTED(life_taken_twice) ? 0 : loop_.random() % spread_us;
-    static_cast<void>(writes_.mark());
     const std::uint64_t next = std::max(highest, wall_us(loop_)) + 1 + luck;
-    delta_.begin_incarnation(loop_.now(), PHOENIX_PLANTED(old_incarnation_continued) ? highest : next);
-    publish_abilities();
-    mesh_.set_self(objects_.self());
-    if (disk_) {
-        disk_->update_owner();
-    }
+    begin_incarnation(PHOENIX_PLANTED(old_incarnation_continued) ? highest : next);
     loop_.log(net::log_level::warning, node_component, "new-incarnation",
               "node " + std::to_string(objects_.self().node) + " already ran in incarnation " +
                   std::to_string(highest) +
                   ": the clock may have been set back; the node continues in incarnation " +
                   std::to_string(objects_.self().incarnation));
+}
+
+void node_impl::begin_incarnation(std::uint64_t incarnation) {
+    static_cast<void>(writes_.mark());
+    delta_.begin_incarnation(loop_.now(), incarnation);
+    publish_abilities();
+    mesh_.set_self(objects_.self());
+    if (disk_) {
+        disk_->update_owner();
+    }
+    forgetter_.reset();
 }
 
 void node_impl::stop_writing(std::uint64_t later) {

@@ -18,8 +18,8 @@ std::vector<link_status> link_rows(const delta_machine& delta, const protocol_ho
         row.address = connection->address();
         row.dialled = connection->side() == handshake::side::dialer;
         row.round_trip = connection->round_trip();
-        row.received_bytes = connection->connection().received_bytes();
-        row.sent_bytes = connection->connection().sent_bytes();
+        row.received_bytes = connection->total().received_bytes;
+        row.sent_bytes = connection->total().sent_bytes;
         row.queued_bytes = connection->queued_bytes();
         row.packing = connection->packing();
         row.unacknowledged_bytes = link.sender.window().bytes();

@@ -31,6 +31,7 @@ public:
         const codec::limits limits = any_limits();
         switch (frame.kind()) {
         case codec::frame_kind::members:
+        case codec::frame_kind::watermark:
             if (keeps) {
                 append(members, frame.bytes());
             }

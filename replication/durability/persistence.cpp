@@ -4,14 +4,10 @@
 #include <phoenix/config.hpp>
 #include <phoenix/net/deadline.hpp>
 #include <phoenix/net/error.hpp>
-#include <phoenix/net/file_system.hpp>
-#include <phoenix/net/sleep.hpp>
-#include <phoenix/net/with_scope.hpp>
 #include <phoenix/replication/core/error.hpp>
 #include <phoenix/replication/core/type_id.hpp>
 #include <phoenix/replication/durability/data_directory.hpp>
 #include <phoenix/replication/durability/recovery.hpp>
-#include <phoenix/replication/durability/snapshot_space.hpp>
 
 #include <algorithm>
 #include <array>
@@ -24,10 +20,6 @@ namespace phoenix::replication {
 
 namespace {
 
-constexpr std::string_view disk_component = "replication.durability";
-/// Pause after a failed snapshot. Doubles with each further failure up to the maximum.
-constexpr net::nanoseconds snapshot_pause_min = std::chrono::seconds(1);
-constexpr net::nanoseconds snapshot_pause_max = std::chrono::seconds(15);
 /// Timeouts of finish().
 constexpr net::nanoseconds finish_usual = std::chrono::seconds(5);
 constexpr net::nanoseconds finish_if_full = std::chrono::milliseconds(200);
@@ -160,11 +152,18 @@ void persistence::tick() {
         transfers_seen_ = transfers;
         has_gap_ = true;
     }
-    if (is_damaged_ && !has_gap_ && !is_writing_snapshot_ && is_healed()) {
+    if (is_damaged_ && !has_gap_ && !is_writing_snapshot() && is_healed()) {
         has_gap_ = true; // the next snapshot replaces the damaged data
     }
     if (needs_snapshot()) {
         snapshot_due_.set();
+    } else if (has_gap_ && !is_writing_snapshot() && !delta_.is_receiving_transfer() &&
+               delta_.reports().phase() == codec::node_phase::open &&
+               !std::exchange(has_logged_stranded_, true)) {
+        loop_.log(
+            net::log_level::error, disk_component, "stranded",
+            "after loading again, this node lacks changes that are on its disk, so it writes no snapshots: "
+            "restart it, unless the node that has taken these changes returns");
     }
     objects_.set_disk_full(!accepts_changes());
 }
@@ -180,6 +179,14 @@ void persistence::commit() {
         groups_.push_back(std::exchange(open_group_, nullptr));
         journal_progressed();
     }
+}
+
+persistence::position persistence::save() {
+    if (delta_.reports().members().changes().count() != members_seen_) {
+        append_members();
+    }
+    commit();
+    return {delta_.joined(), journal_->last()};
 }
 
 bool persistence::accepts_changes() const noexcept {
@@ -240,131 +247,6 @@ void persistence::fail_groups() {
 void persistence::close() noexcept {
     is_closed_ = true;
     fail_groups();
-}
-
-// --- Snapshots.
-
-bool persistence::needs_snapshot() const noexcept {
-    if (is_writing_snapshot_ || delta_.is_receiving_transfer()) {
-        return false;
-    }
-    const std::uint64_t grown = journal_->bytes() - std::min(journal_base_, journal_->bytes());
-    return has_gap_ || grown > std::max(options_.snapshot_after_bytes, snapshot_bytes_) ||
-           (journal_->is_full() && grown > 0);
-}
-
-net::task<> persistence::run() {
-    co_await net::with_scope(&persistence::run_both, this);
-}
-
-net::task<> persistence::run_both(net::scope& children, persistence* self) {
-    children.spawn(self->journal_->run());
-    co_await self->write_snapshots();
-}
-
-net::task<> persistence::write_snapshots() {
-    co_await reserve_snapshot();
-    net::nanoseconds pause = snapshot_pause_min;
-    for (;;) {
-        co_await snapshot_due_.wait();
-        is_writing_snapshot_ = true;
-        std::string failure;
-        try {
-            co_await write_snapshot();
-        } catch (const std::system_error& e) {
-            if (net::is_canceled(e.code())) {
-                throw;
-            }
-            failure = e.what();
-        }
-        next_.reset();
-        journal_->use_reserve(false);
-        if (failure.empty()) {
-            pause = snapshot_pause_min;
-            co_await reserve_snapshot();
-        } else {
-            loop_.log(net::log_level::error, disk_component, "snapshot",
-                      "no snapshot was written: " + failure);
-            co_await net::sleep_for(pause);
-            pause = std::min(2 * pause, snapshot_pause_max);
-        }
-        is_writing_snapshot_ = false;
-        snapshot_due_.reset();
-        wake_();
-    }
-}
-
-net::task<> persistence::write_snapshot() {
-    delta_.close_batch(loop_.now());
-    const std::uint64_t transfers = delta_.counters().transfers_joined;
-    snapshot_head head;
-    // Snapshots alternate between two files. A failed one is overwritten, so the last complete one stays intact.
-    head.id = snapshot_id_ + 1;
-    head.next_record = journal_->last() + 1;
-    head.owner = owner();
-    snapshot_content content;
-    content.has = delta_.joined();
-    content.latest = objects_.timestamps().last();
-    for (const auto& [node, row] : delta_.reports().members().rows()) {
-        content.members.push_back(row);
-    }
-    next_ = coverage{content.has, {}};
-    const crdt::version_vector has = content.has;
-    const bool heals = is_damaged_ && is_healed();
-    const snapshot_gate gate = [this] {
-        return end_snapshot();
-    };
-    snapshot_bytes_ =
-        co_await replication::write_snapshot(snapshot_path(directory_, head.id), head, std::move(content),
-                                             objects_, delta_.options().frames, gate);
-    snapshot_id_ = head.id;
-    ++snapshots_;
-    if (next_) {
-        for (const auto& [origin, number] : has) {
-            durable_.advance(origin, number);
-        }
-        present_ = *std::exchange(next_, std::nullopt);
-        is_interrupted_ = false;
-        has_gap_ = delta_.counters().transfers_joined != transfers;
-    }
-    if (heals) {
-        co_await net::remove_file(damage_mark(directory_));
-        co_await net::sync_directory(directory_);
-        is_damaged_ = false;
-    }
-    journal_->forget_before(head.next_record);
-    journal_base_ = journal_->bytes();
-    journal_progressed();
-}
-
-net::task<crdt::version_vector> persistence::end_snapshot() {
-    // The snapshot may contain changes made after its start. The batches of these changes must be durable before the
-    // snapshot is complete: if they were lost, no other node would ever receive the changes.
-    delta_.close_batch(loop_.now());
-    const crdt::version_vector covered = delta_.covered();
-    journal_->use_reserve(true);
-    if (journal_->is_full() && !journal_->fits_reserve()) {
-        // The snapshot would otherwise deadlock: it waits for disk space that is freed only once it is complete.
-        journal_->interrupt("the disk is full");
-    }
-    if (is_interrupted_) {
-        // The journal may have dropped its last record. Without a new one, until_durable() would never return.
-        append_members();
-    }
-    if (!PHOENIX_PLANTED(snapshot_ahead_of_journal)) {
-        co_await journal_->until_durable(journal_->last());
-    }
-    co_return covered;
-}
-
-net::task<> persistence::reserve_snapshot() {
-    const std::uint64_t growth = std::max(options_.snapshot_after_bytes, snapshot_bytes_);
-    const std::string failure = co_await replication::reserve_snapshot(
-        snapshot_path(directory_, snapshot_id_ + 1), snapshot_bytes_, growth);
-    if (!failure.empty()) {
-        loop_.log(net::log_level::warning, disk_component, "reserve",
-                  "there is not enough space in reserve for the next snapshot: " + failure);
-    }
 }
 
 net::task<> persistence::finish() {

@@ -85,6 +85,27 @@ public:
     /// Makes all pending and future calls of until_durable() throw.
     void close() noexcept;
 
+    /// The batches and the member list of a node at some moment.
+    struct position {
+        crdt::version_vector batches;
+        std::uint64_t record = 0;
+    };
+
+    /// Makes the present batches and the member list durable as soon as possible. Call it after recover().
+    [[nodiscard]] position save();
+
+    [[nodiscard]] bool has_saved(const position& saved) const noexcept {
+        return !is_interrupted_ && saved.record <= journal_->durable() &&
+               saved.batches.leq(durable_.entries());
+    }
+
+    [[nodiscard]] std::size_t backlog_bytes() const noexcept {
+        return journal_ ? journal_->backlog_bytes() : 0;
+    }
+
+    /// True from the decision to write a snapshot until it is complete.
+    [[nodiscard]] bool is_writing_snapshot() const noexcept { return snapshot_due_.is_set(); }
+
     /// The batches that this node would have after a crash.
     [[nodiscard]] const tracked_vector& durable() const noexcept { return durable_; }
 
@@ -94,6 +115,8 @@ public:
     [[nodiscard]] durability_status status() const;
 
 private:
+    static constexpr std::string_view disk_component = "replication.durability";
+
     /// Callers of until_durable() whose changes become durable together.
     struct commit_group {
         std::uint64_t record = 0;
@@ -172,7 +195,7 @@ private:
     std::uint64_t snapshots_ = 0;
     /// Size of the journal after the last snapshot.
     std::uint64_t journal_base_ = 0;
-    bool is_writing_snapshot_ = false;
+    bool has_logged_stranded_ = false;
     net::event snapshot_due_;
     /// Reused by batch_joined().
     std::vector<std::span<const std::byte>> pieces_;

@@ -59,6 +59,12 @@ net::task<> recovery::restore_snapshot(const snapshot_head& head) {
     snapshot_content content = co_await read_snapshot(path, head, objects_);
     if (content.is_complete) {
         delta_.restore_vector(content.has);
+        for (crdt::version_vector& each : content.watermarks) {
+            // `phoenix-journal --repair` may have dropped objects, and the batches with them.
+            if (each.leq(content.has)) {
+                delta_.marks().raise(std::move(each));
+            }
+        }
     } else {
         report_damage("a part of " + path + " cannot be read");
     }

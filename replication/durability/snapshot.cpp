@@ -11,6 +11,7 @@
 #include <phoenix/replication/delta/transfer_target.hpp>
 #include <phoenix/replication/durability/data_directory.hpp>
 #include <phoenix/replication/journal/patient_read.hpp>
+#include <phoenix/replication/membership/watermarks.hpp>
 
 #include <algorithm>
 #include <array>
@@ -119,6 +120,12 @@ net::task<std::uint64_t> write_snapshot(std::string path, snapshot_head head, sn
     codec::members members;
     members.rows = std::move(content.members);
     co_await frames.add(codec::encode(members, vectors));
+    for (const crdt::version_vector& mark : content.watermarks) {
+        const std::vector<codec::frame> pages = encode_watermark(mark, vectors);
+        for (const codec::frame& each : pages) {
+            co_await frames.add(each);
+        }
+    }
     codec::transfer_begin begin;
     begin.transfer = head.id;
     begin.has = to_wire(content.has);
@@ -218,6 +225,8 @@ public:
             content.members.insert(content.members.end(), page.rows.begin(), page.rows.end());
             return;
         }
+        case codec::frame_kind::watermark:
+            return take(codec::decode<codec::watermark>(frame, limits_));
         case codec::frame_kind::transfer_begin: {
             const auto begin = codec::decode<codec::transfer_begin>(frame, limits_);
             target_.begin(begin);
@@ -265,6 +274,13 @@ public:
     snapshot_content content;
 
 private:
+    void take(const codec::watermark& page) {
+        if (!std::exchange(continues_watermark_, page.has_more)) {
+            content.watermarks.emplace_back();
+        }
+        content.watermarks.back().merge(from_wire(page.has));
+    }
+
     /// Throws errc::unknown_type if the type is not registered. Skipping the type is not safe: its objects would be
     /// missing from the next snapshot.
     void expect_known(std::uint64_t type) const {
@@ -280,6 +296,7 @@ private:
     const codec::limits& limits_;
     transfer_target target_;
     std::uint64_t total_ = 0;
+    bool continues_watermark_ = false;
     std::vector<std::size_t> changed_;
 };
 

@@ -48,6 +48,8 @@ struct snapshot_content {
     /// The node's latest timestamp when the snapshot was begun.
     crdt::timestamp latest;
     std::vector<codec::member> members;
+    /// The batches whose removals may be missing (membership/watermarks.hpp).
+    std::vector<crdt::version_vector> watermarks;
     /// Batches that contain all changes of the objects. Exceeds `has` if some changes arrived without their batches, or
     /// while the snapshot was written.
     crdt::version_vector covered;
@@ -59,7 +61,7 @@ struct snapshot_content {
 /// snapshot_content::covered.
 using snapshot_gate = std::function<net::task<crdt::version_vector>()>;
 
-/// Replaces the file with a snapshot. Uses `has`, `latest` and `members` of `content`, which describe the node at the
+/// Replaces the file with a snapshot. Uses all but the last two fields of `content`, which describe the node at the
 /// time of the call. Returns the snapshot's size in bytes. Yields to other tasks often. Throws std::system_error, in
 /// which case the file's previous content may be lost.
 [[nodiscard]] net::task<std::uint64_t> write_snapshot(std::string path, snapshot_head head,

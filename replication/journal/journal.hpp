@@ -82,6 +82,9 @@ public:
     /// True if so many records are waiting to be written that appending more may soon interrupt the journal.
     [[nodiscard]] bool is_behind() const noexcept { return queued_bytes_ > options_.backlog_bytes_max / 4; }
 
+    /// The size of the records that are not written yet.
+    [[nodiscard]] std::size_t backlog_bytes() const noexcept { return queued_bytes_; }
+
     /// True if no segment can be allocated, and no suitable one is free. The reserved segment does not count as free.
     [[nodiscard]] bool is_full() const noexcept { return segments_.is_full(); }
 

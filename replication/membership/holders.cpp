@@ -1,7 +1,9 @@
 #include <phoenix/replication/membership/holders.hpp>
 
 #include <algorithm>
+#include <iterator>
 #include <limits>
+#include <ranges>
 
 namespace phoenix::replication {
 
@@ -40,6 +42,17 @@ bool is_held_by_members(const peer_table& peers, const member_list& members, con
     // A member may be configured, known from the member list, or known from reports.
     return std::ranges::all_of(members.configured(), holds) &&
            std::ranges::all_of(members.rows(), row_holds) && std::ranges::all_of(peers.all(), row_holds);
+}
+
+std::vector<std::uint64_t> other_members(const peer_table& peers, const member_list& members) {
+    std::vector<std::uint64_t> all = members.configured();
+    std::ranges::copy(std::views::keys(members.rows()), std::back_inserter(all));
+    std::ranges::copy(std::views::keys(peers.all()), std::back_inserter(all));
+    std::erase_if(all,
+                  [&](std::uint64_t node) { return node == members.self() || !members.is_listed(node); });
+    std::ranges::sort(all);
+    all.erase(std::ranges::unique(all).begin(), all.end());
+    return all;
 }
 
 std::uint64_t earliest_time(const peer_table& peers, const member_list& members,

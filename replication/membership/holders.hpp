@@ -9,6 +9,7 @@
 
 #include <cstddef>
 #include <cstdint>
+#include <vector>
 
 namespace phoenix::replication {
 
@@ -21,6 +22,9 @@ namespace phoenix::replication {
 /// True if all other members have joined the batches of `origin` up to `number`.
 [[nodiscard]] bool is_held_by_members(const peer_table& peers, const member_list& members,
                                       const crdt::replica_id& origin, std::uint64_t number) noexcept;
+
+/// Returns the ids of all other members, ascending.
+[[nodiscard]] std::vector<std::uint64_t> other_members(const peer_table& peers, const member_list& members);
 
 /// Returns the minimum of the field `time` over all other members, or 2^64 - 1 if there are none. Returns 0 if a
 /// configured member was never heard of, since it may have changes that no other node knows of.

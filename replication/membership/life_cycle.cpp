@@ -31,6 +31,15 @@ void life_cycle::begin(net::monotonic_time now) {
     check();
 }
 
+void life_cycle::load_again(net::monotonic_time now) {
+    if (reports_.has_opened()) {
+        peers_ahead_.clear();
+        taken_over_ = {};
+    }
+    reports_.set_phase(node_phase::loading);
+    begin(now);
+}
+
 void life_cycle::check() const noexcept {
     PHOENIX_ASSERT(!loading_ || phase() == node_phase::loading, "a node loads before it opens", phase());
     PHOENIX_ASSERT(handover_.has_value() == (phase() == node_phase::stopping),

@@ -34,6 +34,9 @@ public:
 
     void begin(net::monotonic_time now);
 
+    /// Returns to the phase `loading`, or restarts its time limits. Precondition: the node is not stopping.
+    void load_again(net::monotonic_time now);
+
     /// Applies the cluster time from the last report on a link. `wall_us` is as in the constructor.
     void report_received(link_id link, net::monotonic_time now, std::uint64_t wall_us);
 

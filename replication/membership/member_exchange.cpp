@@ -48,13 +48,13 @@ std::span<const codec::frame_kind> member_exchange::kinds() const noexcept {
     return all;
 }
 
-bool member_exchange::forget(std::uint64_t node, bool is_reported) {
+bool member_exchange::forget(std::uint64_t node, bool is_reported, bool is_for_good) {
     const bool is_linked =
         std::ranges::any_of(links_, [&](const auto& each) { return each.second.node == node; });
     if (!is_linked && is_reported && !members_.rows().contains(node)) {
         members_.merge({.node = node});
     }
-    if (is_linked || !members_.forget(node)) {
+    if (is_linked || !members_.forget(node, is_for_good)) {
         return false;
     }
     changed_();

@@ -37,7 +37,7 @@ public:
     /// Like member_list::forget(), but also returns false if the node is linked to this one. Set `is_reported` if a
     /// peer has reported the node. It can then be forgotten even if it has no row, since peers of the previous release
     /// do not send rows.
-    bool forget(std::uint64_t node, bool is_reported = false);
+    bool forget(std::uint64_t node, bool is_reported = false, bool is_for_good = false);
 
 private:
     struct link_state {

@@ -4,6 +4,7 @@
 
 #include <algorithm>
 #include <iterator>
+#include <tuple>
 #include <utility>
 
 namespace phoenix::replication {
@@ -14,15 +15,29 @@ namespace {
     return row.listing % 2 != 0;
 }
 
-/// Adds `more` to an ascending list. Returns true if anything in `more` was new.
-bool merge_into(std::vector<std::uint64_t>& list, const std::vector<std::uint64_t>& more) {
-    if (std::ranges::includes(list, more)) {
-        return false;
-    }
+void merge_into(std::vector<std::uint64_t>& list, const std::vector<std::uint64_t>& more) {
     std::vector<std::uint64_t> both;
     std::ranges::set_union(list, more, std::back_inserter(both));
     list = std::move(both);
-    return true;
+}
+
+/// Joins two rows of one node. The listing outlasts incarnations, but the abilities do not.
+void join(codec::member& known, const codec::member& row) {
+    const auto listing =
+        std::max(std::pair(known.listing, known.is_dismissed), std::pair(row.listing, row.is_dismissed));
+    if (row.incarnation > known.incarnation) {
+        known = row;
+    } else if (row.incarnation == known.incarnation) {
+        merge_into(known.types, row.types);
+        merge_into(known.skipped, row.skipped);
+        if (known.frame_bytes_max == 0 && row.frame_bytes_max != 0) {
+            known.object_bytes_max = row.object_bytes_max;
+            known.frame_bytes_max = row.frame_bytes_max;
+            known.entries_max = row.entries_max;
+            known.key_bytes_max = row.key_bytes_max;
+        }
+    }
+    std::tie(known.listing, known.is_dismissed) = listing;
 }
 
 template <class Limit>
@@ -48,29 +63,10 @@ member_list::member_list(std::uint64_t self, std::vector<std::uint64_t> configur
 bool member_list::merge(const codec::member& row) {
     const auto [place, is_new] = rows_.try_emplace(row.node, row);
     codec::member& known = place->second;
-    bool has_changed = is_new;
-    if (!is_new && row.incarnation > known.incarnation) {
-        const std::uint64_t listing = std::max(known.listing, row.listing);
-        known = row;
-        known.listing = listing;
-        has_changed = true;
-    } else if (!is_new) {
-        if (row.listing > known.listing) {
-            known.listing = row.listing;
-            has_changed = true;
-        }
-        if (row.incarnation == known.incarnation) {
-            has_changed = merge_into(known.types, row.types) || has_changed;
-            has_changed = merge_into(known.skipped, row.skipped) || has_changed;
-            if (known.frame_bytes_max == 0 && row.frame_bytes_max != 0) {
-                known.object_bytes_max = row.object_bytes_max;
-                known.frame_bytes_max = row.frame_bytes_max;
-                known.entries_max = row.entries_max;
-                known.key_bytes_max = row.key_bytes_max;
-                has_changed = true;
-            }
-        }
-    }
+    const codec::member before = known;
+    join(known, row);
+    const bool has_changed = is_new || known != before;
+    arrivals_ += is_new || known.incarnation != before.incarnation || known.listing != before.listing ? 1 : 0;
     if (has_changed) {
         changes_.note(row.node);
     }
@@ -81,12 +77,18 @@ bool member_list::merge(const codec::member& row) {
     return has_changed;
 }
 
-bool member_list::forget(std::uint64_t node) {
+bool member_list::forget(std::uint64_t node, bool is_for_good) {
     const auto found = rows_.find(node);
-    if (!configured_.empty() || node == self_ || found == rows_.end() || is_forgotten(found->second)) {
+    if (!configured_.empty() || node == self_ || found == rows_.end()) {
         return false;
     }
-    ++found->second.listing;
+    codec::member& row = found->second;
+    if (is_forgotten(row) && (row.is_dismissed || !is_for_good)) {
+        return false;
+    }
+    row.listing |= 1;
+    row.is_dismissed = is_for_good;
+    ++arrivals_;
     changes_.note(node);
     check();
     return true;
@@ -96,6 +98,8 @@ void member_list::restore(std::uint64_t node) {
     const auto found = rows_.find(node);
     if (found != rows_.end() && is_forgotten(found->second)) {
         ++found->second.listing;
+        found->second.is_dismissed = false;
+        ++arrivals_;
         changes_.note(node);
     }
 }
@@ -115,6 +119,12 @@ std::uint64_t member_list::find_without(std::uint64_t type) const noexcept {
         }
     }
     return 0;
+}
+
+std::uint64_t member_list::find_absent() const noexcept {
+    const auto found = std::ranges::find_if(
+        rows_, [](const auto& each) { return is_forgotten(each.second) && !each.second.is_dismissed; });
+    return configured_.empty() && found != rows_.end() ? found->first : 0;
 }
 
 codec::limits member_list::lowest_limits(const codec::limits& own) const noexcept {

@@ -36,8 +36,8 @@ public:
     bool merge(const codec::member& row);
 
     /// Removes a node from the list until it returns. Returns false for the local node, for one that is
-    /// unknown or removed already, and if the members are configured.
-    bool forget(std::uint64_t node);
+    /// unknown or was removed in this way already, and if the members are configured.
+    bool forget(std::uint64_t node, bool is_for_good = false);
 
     void restore(std::uint64_t node);
 
@@ -51,6 +51,12 @@ public:
 
     /// Returns a listed node that does not know a type; 0 if there is none.
     [[nodiscard]] std::uint64_t find_without(std::uint64_t type) const noexcept;
+
+    /// Returns a node that was removed, but not for good; 0 if there is none.
+    [[nodiscard]] std::uint64_t find_absent() const noexcept;
+
+    /// Counts the changes by which a node was added, removed or restored, or got a later incarnation.
+    [[nodiscard]] std::uint64_t arrivals() const noexcept { return arrivals_; }
 
     /// Returns `own`, lowered to the limits of all listed nodes.
     [[nodiscard]] codec::limits lowest_limits(const codec::limits& own) const noexcept;
@@ -74,6 +80,7 @@ private:
     std::vector<std::uint64_t> configured_;
     std::map<std::uint64_t, codec::member> rows_;
     change_log<std::uint64_t> changes_;
+    std::uint64_t arrivals_ = 0;
 };
 
 } // namespace phoenix::replication

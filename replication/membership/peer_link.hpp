@@ -50,6 +50,10 @@ struct peer_link {
 
     std::optional<joined_claim> claim;
 
+    /// True if the peer lacks a watermark of this node, or this node one of the peer (watermarks.hpp).
+    bool lacks_watermark = false;
+    bool has_further_watermark = false;
+
     // --- Reports to the peer.
 
     vector_report own;

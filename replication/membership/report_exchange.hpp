@@ -32,6 +32,7 @@
 #include <phoenix/replication/membership/tracked_vector.hpp>
 #include <phoenix/replication/store/object_store.hpp>
 
+#include <algorithm>
 #include <chrono>
 #include <cstdint>
 #include <map>
@@ -54,6 +55,9 @@ public:
     void link_down(net::monotonic_time now, link_id link);
 
     [[nodiscard]] const std::map<link_id, peer_link>& links() const noexcept { return links_; }
+
+    /// Precondition: the link is up.
+    [[nodiscard]] peer_link& link(link_id id) { return links_.at(id); }
 
     /// The number of links that came up or went down.
     [[nodiscard]] std::uint64_t link_changes() const noexcept { return around_.revision(); }
@@ -98,6 +102,11 @@ public:
 
     [[nodiscard]] net::monotonic_time next_due() const noexcept;
 
+    /// True if the whole vector of this node was sent to the peer.
+    [[nodiscard]] bool has_reported_all(const peer_link& to) const noexcept {
+        return to.own.is_complete(joined_);
+    }
+
     // --- The phase of this node.
 
     /// Sets the phase, which is reported to peers. It is `open` at first.
@@ -141,7 +150,12 @@ public:
 
     [[nodiscard]] std::uint64_t last_change_at(const crdt::replica_id& peer) const noexcept override {
         const known_peer* const known = peers_.find(peer);
-        return known != nullptr ? history_.find(known->has.entries()) : 0;
+        // If one of the two nodes lacks a watermark of the other, copies of objects could bring removed data back.
+        const bool is_apart = std::ranges::any_of(links_, [&](const auto& each) {
+            const peer_link& link = each.second;
+            return link.peer == peer && (link.lacks_watermark || link.has_further_watermark);
+        });
+        return known != nullptr && !is_apart ? history_.find(known->has.entries()) : 0;
     }
 
     [[nodiscard]] change_history& history() noexcept { return history_; }

@@ -79,6 +79,19 @@ public:
 
     [[nodiscard]] const transport& connection() const noexcept { return frames_.connection(); }
 
+    struct traffic {
+        std::uint64_t received_bytes = 0;
+        std::uint64_t sent_bytes = 0;
+    };
+
+    /// The traffic of this session, and of the earlier ones with the same process.
+    [[nodiscard]] traffic total() const noexcept {
+        return {earlier_.received_bytes + connection().received_bytes(),
+                earlier_.sent_bytes + connection().sent_bytes()};
+    }
+
+    void set_earlier(const traffic& earlier) noexcept { earlier_ = earlier; }
+
     /// Round-trip time of the latest ping that was answered before the next one was sent; zero if there was none.
     [[nodiscard]] net::nanoseconds round_trip() const noexcept { return round_trip_; }
 
@@ -144,6 +157,7 @@ private:
     /// Total time for which frames had to wait for the transport.
     net::nanoseconds write_time_{0};
 
+    traffic earlier_;
     std::optional<session_closed> ending_;
     net::event is_ending_;
 

@@ -5,6 +5,7 @@
 #include <phoenix/net/loop.hpp>
 #include <phoenix/replication/core/identity.hpp>
 
+#include <algorithm>
 #include <exception>
 #include <utility>
 
@@ -66,6 +67,7 @@ std::optional<handshake_refused> session_host::admit(session& added) {
         state_.sessions.erase(added, e.what());
         return handshake_refused(close_reason::protocol_violation, e.what());
     }
+    continue_counts(added);
     state_.refusals.erase(peer.node);
     ++state_.counters.sessions;
     state_.loop.log(added.peer().is_visitor() ? net::log_level::debug : net::log_level::info,
@@ -73,6 +75,16 @@ std::optional<handshake_refused> session_host::admit(session& added) {
                     "session with node " + to_text(peer) + " at " + added.address() +
                         (added.side() == handshake::side::dialer ? ", dialled" : ", accepted"));
     return std::nullopt;
+}
+
+void session_host::continue_counts(session& added) noexcept {
+    const auto earlier = std::ranges::find(ended_, added.peer().replica, &ended_session::peer);
+    if (earlier != ended_.end()) {
+        added.set_earlier(earlier->total);
+        state_.counters.ended_received_bytes -= earlier->total.received_bytes;
+        state_.counters.ended_sent_bytes -= earlier->total.sent_bytes;
+        *earlier = {};
+    }
 }
 
 net::task<> session_host::run(owned_session talk, bool is_admitted) {
@@ -83,8 +95,6 @@ net::task<> session_host::run(owned_session talk, bool is_admitted) {
         end = std::current_exception();
     }
     retire(*talk, net::message_of(end));
-    state_.counters.ended_received_bytes += talk->connection().received_bytes();
-    state_.counters.ended_sent_bytes += talk->connection().sent_bytes();
     if (net::loop::is_cancellation(end)) {
         std::rethrow_exception(end);
     }
@@ -110,6 +120,10 @@ void session_host::log_end(const session& gone, const std::exception_ptr& end, b
 
 void session_host::retire(session& gone, const std::string& why) {
     if (state_.sessions.erase(gone, why)) {
+        const session::traffic total = gone.total();
+        ended_[next_ended_++ % ended_.size()] = {gone.peer().replica, total};
+        state_.counters.ended_received_bytes += total.received_bytes;
+        state_.counters.ended_sent_bytes += total.sent_bytes;
         state_.handler.session_down(gone, why);
     }
 }

@@ -15,6 +15,8 @@
 #include <phoenix/replication/session/mesh_state.hpp>
 #include <phoenix/replication/session/session.hpp>
 
+#include <array>
+#include <cstddef>
 #include <cstdint>
 #include <exception>
 #include <optional>
@@ -50,7 +52,19 @@ private:
     void retire(session& gone, const std::string& why);
     void log_end(const session& gone, const std::exception_ptr& end, bool was_admitted) const;
 
+    /// Lets a session continue the byte counts of the last one with the same process. If two nodes dial each other, the
+    /// first session often carries most of the data before the second one replaces it.
+    void continue_counts(session& added) noexcept;
+
+    struct ended_session {
+        crdt::replica_id peer;
+        session::traffic total;
+    };
+
     mesh_state& state_;
+    /// The sessions that ended last. New ones overwrite the oldest.
+    std::array<ended_session, 64> ended_{};
+    std::size_t next_ended_ = 0;
     net::scope* children_ = nullptr;
     std::uint64_t sessions_made_ = 0;
 };

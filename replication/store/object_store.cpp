@@ -1,14 +1,11 @@
 #include <phoenix/replication/store/object_store.hpp>
 
 #include <phoenix/config.hpp>
-#include <phoenix/crdt/core/key_hash.hpp>
 #include <phoenix/crdt/core/prefetch.hpp>
 #include <phoenix/crdt/core/sorted_keys.hpp>
 #include <phoenix/replication/core/error.hpp>
 
 #include <algorithm>
-#include <array>
-#include <limits>
 #include <string>
 
 namespace phoenix::replication {
@@ -45,64 +42,19 @@ struct latest_version {
 
 object_store::object_store(const type_registry& types, const crdt::replica_id& self, const store_options& how)
     : types_(types), self_(self), options_(how), clock_(how.clock), key_bytes_max_(how.key_bytes_max),
-      versions_(types) {}
+      versions_(types) {
+    set_wall_time(0);
+}
 
 object_store::~object_store() = default;
 
-std::uint64_t object_store::hash_of(const object_type& type, std::string_view key) noexcept {
-    return crdt::detail::hash_text(key) ^ type.id();
-}
-
-stored_object* object_store::find_object(const object_type& type, std::string_view key,
-                                         std::uint64_t hash) const noexcept {
-    stored_object* const* const found = by_name_.find(
-        hash, [&](const stored_object* each) { return &each->type() == &type && each->key() == key; });
-    if (found == nullptr) {
-        return nullptr;
-    }
-    recent_ = *found;
-    return recent_;
-}
-
-void object_store::prefetch(const object_type& type, std::span<const std::string_view> keys) const noexcept {
-    std::array<std::uint64_t, prefetched> hashes;
-    const std::size_t count = std::min(keys.size(), hashes.size());
-    for (std::size_t i = 0; i < count; ++i) {
-        hashes[i] = hash_of(type, keys[i]);
-        by_name_.prefetch(hashes[i]);
-    }
-    for (std::size_t i = 0; i < count; ++i) {
-        (void)by_name_.find(hashes[i], [](const stored_object* each) {
-            // Prefetches the cache lines with the key and the beginning of the state.
-            constexpr std::size_t line = 64;
-            const char* const begin = reinterpret_cast<const char*>(each);
-            for (const std::size_t offset : {0 * line, 1 * line, 2 * line, 3 * line}) {
-                crdt::detail::prefetch(begin + offset);
-            }
-            return true;
-        });
-    }
-}
-
 stored_object& object_store::find_or_create(const object_type& type, std::string_view key) {
-    if (is_recent(type, key)) {
-        return *recent_;
+    const auto [object, is_new] = objects_.find_or_create(type, key);
+    if (is_new) {
+        object.is_watched_ = find_watch(type, key) != nullptr;
+        object.start_above(used_);
     }
-    const std::uint64_t hash = hash_of(type, key);
-    if (stored_object* const found = find_object(type, key, hash)) {
-        return *found;
-    }
-    if (objects_.size() >= std::numeric_limits<std::uint32_t>::max()) {
-        throw_error(errc::limit_exceeded, "expected at most 2^32 - 1 objects in one store");
-    }
-    by_name_.make_room();
-    changed_.resize(objects_.size() / places_a_group + 1);
-    objects_.push_back(type.create(key));
-    stored_object& made = *objects_.back();
-    made.place_ = static_cast<std::uint32_t>(objects_.size() - 1);
-    made.is_watched_ = find_watch(type, key) != nullptr;
-    by_name_.insert(hash, &made);
-    return made;
+    return object;
 }
 
 const object_type* object_store::find_or_skip(std::uint64_t id) {
@@ -125,19 +77,6 @@ void object_store::skip_type(std::uint64_t id) {
     skipped_types_.insert(place, id);
 }
 
-std::size_t object_store::find_changed(std::size_t from, std::uint64_t since) const noexcept {
-    while (from < objects_.size()) {
-        if (changed_[from / places_a_group] <= since) {
-            from = (from / places_a_group + 1) * places_a_group;
-        } else if (objects_[from]->changed() <= since) {
-            ++from;
-        } else {
-            break;
-        }
-    }
-    return from;
-}
-
 template <class Change>
 stored_object* object_store::change_from_bytes(const object_type& type, std::string_view key,
                                                Change&& change) {
@@ -148,21 +87,24 @@ stored_object* object_store::change_from_bytes(const object_type& type, std::str
         changed = change(object);
     } catch (...) {
         if (objects_.size() > before) {
-            by_name_.erase(hash_of(object.type(), key), &object);
-            recent_ = nullptr;
-            objects_.pop_back();
+            objects_.erase(object);
         } else {
             // The object may have changed before the exception.
             note_change(object);
+            note_removal(object, object.shows_nothing());
         }
         throw;
     }
     if (!changed) {
+        if (objects_.size() > before) {
+            objects_.erase(object);
+        }
         return nullptr;
     }
     if (!PHOENIX_PLANTED(change_left_out_of_digest)) {
         note_change(object);
     }
+    note_removal(object, object.shows_nothing());
     return &object;
 }
 
@@ -210,7 +152,7 @@ std::size_t object_store::restore(std::uint64_t id, std::string_view key, std::s
     const latest_version latest(*type, id, state);
     return change_from_bytes(*type, key,
                              [&](stored_object& object) {
-                                 object.restore(latest.bytes);
+                                 object.restore(latest.bytes, self_);
                                  return true;
                              })
         ->place();
@@ -219,18 +161,16 @@ std::size_t object_store::restore(std::uint64_t id, std::string_view key, std::s
 void object_store::add_watch(object_watch& added) {
     PHOENIX_ASSERT(find_watch(added.type(), added.key()) == nullptr, "an object has at most one watch",
                    added.key());
-    const std::uint64_t hash = hash_of(added.type(), added.key());
     watches_.make_room();
-    watches_.insert(hash, &added);
-    if (stored_object* const found = find_object(added.type(), added.key(), hash)) {
+    watches_.insert(object_table::hash_of(added.type(), added.key()), &added);
+    if (stored_object* const found = objects_.find(added.type(), added.key())) {
         found->is_watched_ = true;
     }
 }
 
 void object_store::remove_watch(object_watch& gone) noexcept {
-    const std::uint64_t hash = hash_of(gone.type(), gone.key());
-    watches_.erase(hash, &gone);
-    if (stored_object* const found = find_object(gone.type(), gone.key(), hash)) {
+    watches_.erase(object_table::hash_of(gone.type(), gone.key()), &gone);
+    if (stored_object* const found = objects_.find(gone.type(), gone.key())) {
         found->is_watched_ = false;
     }
 }
@@ -239,9 +179,9 @@ object_watch* object_store::find_watch(const object_type& type, std::string_view
     if (watches_.size() == 0) {
         return nullptr;
     }
-    object_watch* const* const found = watches_.find(hash_of(type, key), [&](const object_watch* each) {
-        return &each->type() == &type && each->key() == key;
-    });
+    object_watch* const* const found =
+        watches_.find(object_table::hash_of(type, key),
+                      [&](const object_watch* each) { return &each->type() == &type && each->key() == key; });
     return found != nullptr ? *found : nullptr;
 }
 
@@ -250,11 +190,16 @@ object_news* object_store::watched_news(const stored_object& object) const noexc
     return watch != nullptr ? watch->news_.get() : nullptr;
 }
 
-void object_store::publish(std::size_t place) {
-    stored_object& object = *objects_[place];
+void object_store::publish(std::size_t place, const stored_object& part) {
+    stored_object& object = objects_.at(place);
     note_pending(object);
     note_change(object);
-    object.publish();
+    note_removal(object, object.is_removed());
+    object.publish(part);
+}
+
+void object_store::set_wall_time(std::uint64_t wall_us) {
+    set_wall_clock([wall_us] { return wall_us; });
 }
 
 void object_store::set_self(const crdt::replica_id& self) noexcept {
@@ -264,6 +209,32 @@ void object_store::set_self(const crdt::replica_id& self) noexcept {
     PHOENIX_ASSERT(pending_.empty(), "pending changes are sent in the incarnation that made them",
                    pending_.size());
     self_ = self;
+    used_ = {};
+}
+
+void object_store::freeze(errc why) noexcept {
+    is_frozen_ = true;
+    frozen_by_ = why;
+    update_restriction();
+}
+
+void object_store::set_reloading(bool is_reloading) noexcept {
+    is_reloading_ = is_reloading;
+    update_restriction();
+}
+
+void object_store::set_disk_full(bool is_full) noexcept {
+    is_disk_full_ = is_full;
+    update_restriction();
+}
+
+bool object_store::can_change(const object_type& type, std::string_view key) const noexcept {
+    return !is_frozen_ && !is_reloading_ && !(is_disk_full_ && type.kept() != durability::memory) &&
+           versions_.unknown_to(type) == 0 && key.size() <= key_bytes_max_;
+}
+
+void object_store::update_restriction() noexcept {
+    is_restricted_ = is_frozen_ || is_reloading_ || is_disk_full_ || versions_.is_any_unknown();
 }
 
 void object_store::check_change(const object_type& type, std::string_view key) const {
@@ -275,6 +246,11 @@ void object_store::check_change(const object_type& type, std::string_view key) c
     if (is_frozen_) {
         throw_error(errc::overtaken, "changing an object: another process with the id of " + node +
                                          " has started later, so this process accepts no more changes");
+    }
+    if (is_reloading_) {
+        throw_error(errc::reloading,
+                    "changing an object: " + node +
+                        " was away for too long, and hands over its changes before it loads again");
     }
     if (is_disk_full_ && type.kept() != durability::memory) {
         throw_error(errc::storage_full, "changing an object: the disk of " + node +
@@ -293,6 +269,10 @@ void object_store::check_change(const object_type& type, std::string_view key) c
     }
 }
 
+bool object_store::is_current_everywhere(const object_type& type) const noexcept {
+    return versions_.id_of(type) == type.id() && versions_.unknown_to(type) == 0;
+}
+
 void object_store::select_versions(const wire_versions::member_search& find_without) {
     const std::vector<const object_type*> upgraded = versions_.select(find_without);
     update_restriction();
@@ -309,16 +289,34 @@ void object_store::find_unsent(std::size_t count, std::vector<std::size_t>& plac
     if (upgraded_.empty()) {
         return;
     }
-    const std::size_t end = unchecked_ + std::min(count, objects_.size() - unchecked_);
-    for (; unchecked_ < end; ++unchecked_) {
-        const stored_object& object = *objects_[unchecked_];
-        if (std::ranges::count(upgraded_, &object.type()) > 0 && !object.type().fits_previous(object)) {
+    for (; count > 0 && unchecked_ < objects_.places(); ++unchecked_, --count) {
+        const stored_object* const object = objects_.find_at(unchecked_);
+        if (object != nullptr && std::ranges::count(upgraded_, &object->type()) > 0 &&
+            !object->type().fits_previous(*object)) {
             places.push_back(unchecked_);
         }
     }
-    if (unchecked_ == objects_.size()) {
+    if (unchecked_ >= objects_.places()) {
         upgraded_.clear();
     }
+}
+
+std::uint64_t object_store::write_pending(const stored_object& object, crdt::byte_writer& out) const {
+    return write(object, &stored_object::write_pending, out);
+}
+
+std::uint64_t object_store::write_state(const stored_object& object, crdt::byte_writer& out) const {
+    return write(object, &stored_object::write_state, out);
+}
+
+void object_store::write_state(const stored_object& object, std::uint64_t version, crdt::byte_writer& out) {
+    write(object, &stored_object::write_state, version, out);
+}
+
+std::uint64_t object_store::write(const stored_object& object, writer write, crdt::byte_writer& out) const {
+    const std::uint64_t version = versions_.id_of(object.type());
+    object_store::write(object, write, version, out);
+    return version;
 }
 
 void object_store::write(const stored_object& object, writer write, std::uint64_t version,
@@ -371,6 +369,11 @@ void object_store::settle(stored_object& object) noexcept {
 
 void object_store::set_aside(stored_object& object) noexcept {
     object.is_pending_ = false;
+}
+
+void object_store::resume(std::size_t place) {
+    note_pending(objects_.at(place));
+    note_change(objects_.at(place));
 }
 
 void object_store::sweep_pending() noexcept {

@@ -5,10 +5,10 @@
 //   objects.edit<crdt::pn_counter>("hits", [](auto counter) { counter.increment(3); });
 //   objects.read<crdt::or_set<std::string>>("basket").contains("tea");
 //
-// An object exists from its first change on. Local changes are joined into the object's state and into its pending
+// An object exists from its first change until it is forgotten. Local changes are joined into the object's state and into its pending
 // delta, which is later sent to other nodes in a batch (delta/delta_machine.hpp). Deltas from other nodes are joined
 // only into the state. All changes, local and remote, are numbered in one sequence, so that a transfer can be limited
-// to the latest ones. References into a state are valid until the object changes. Use only on the thread of its node.
+// to the latest ones. References into a state are valid until a change or the next turn. Use only on the thread of its node.
 #pragma once
 
 #include <phoenix/crdt/core/hash_index.hpp>
@@ -16,7 +16,9 @@
 #include <phoenix/crdt/replica.hpp>
 #include <phoenix/replication/core/error.hpp>
 #include <phoenix/replication/store/change_observer.hpp>
+#include <phoenix/replication/store/erasure_observer.hpp>
 #include <phoenix/replication/store/object_order.hpp>
+#include <phoenix/replication/store/object_table.hpp>
 #include <phoenix/replication/store/object_watch.hpp>
 #include <phoenix/replication/store/store_options.hpp>
 #include <phoenix/replication/store/stored_object.hpp>
@@ -68,19 +70,8 @@ public:
         return found != nullptr ? *found : bottom;
     }
 
-    /// Makes the next lookup try the object at this place first, which saves the search in the hash table.
-    /// Any number is allowed.
-    void suggest(std::size_t place) const noexcept {
-        recent_ = place < objects_.size() ? objects_[place].get() : recent_;
-    }
-
-    /// Prefetches the objects of the first `prefetched` keys, so that their cache misses overlap.
-    void prefetch(const object_type& type, std::span<const std::string_view> keys) const noexcept;
-
-    static constexpr std::size_t prefetched = 16;
-
-    /// Calls edit(editor). The methods of the editor change the object. Throws errc::stopping, overtaken, storage_full,
-    /// unsupported_type or limit_exceeded if the node cannot accept a change of this object.
+    /// Calls edit(editor). The methods of the editor change the object. Throws errc::stopping, overtaken, reloading,
+    /// storage_full, unsupported_type or limit_exceeded if the node cannot accept a change of this object.
     template <class T, class Edit>
     void edit(std::string_view key, Edit&& edit) {
         change_object<T>(key, [&](T& state, T& pending) {
@@ -124,10 +115,10 @@ public:
     /// does not count as a change. `stable` is the object's state (stored_object::write_state) at an earlier moment.
     /// Each member must have joined `stable`, and this node must have joined everything that the members wrote before
     /// joining `stable`.
-    void compact(std::size_t place, std::span<const std::byte> stable) { objects_[place]->compact(stable); }
+    void compact(std::size_t place, std::span<const std::byte> stable) { objects_.at(place).compact(stable); }
 
     /// The same, with the object's present state as `stable`.
-    void compact(std::size_t place) { objects_[place]->compact(); }
+    void compact(std::size_t place) { objects_.at(place).compact(); }
 
     /// Returns the ids, ascending, of types whose objects or changes this node has skipped, because the type is not
     /// registered here or because they exceed this node's limits.
@@ -150,30 +141,23 @@ public:
 
     /// True if all members know the latest version of the type. Otherwise, some nodes cannot have the whole content of
     /// the type's objects.
-    [[nodiscard]] bool is_current_everywhere(const object_type& type) const noexcept {
-        return versions_.id_of(type) == type.id() && versions_.unknown_to(type) == 0;
-    }
+    [[nodiscard]] bool is_current_everywhere(const object_type& type) const noexcept;
 
     /// Makes local changes throw errc::limit_exceeded if the object's key is longer than `bytes`.
     void limit_keys(std::size_t bytes) noexcept { key_bytes_max_ = std::min(bytes, options_.key_bytes_max); }
 
     /// Writes the object's pending delta in the selected version (select_versions), and returns that version's id.
-    std::uint64_t write_pending(const stored_object& object, crdt::byte_writer& out) const {
-        return write(object, &stored_object::write_pending, out);
-    }
+    std::uint64_t write_pending(const stored_object& object, crdt::byte_writer& out) const;
 
     /// Writes the object's whole state in the selected version, and returns that version's id.
-    std::uint64_t write_state(const stored_object& object, crdt::byte_writer& out) const {
-        return write(object, &stored_object::write_state, out);
-    }
+    std::uint64_t write_state(const stored_object& object, crdt::byte_writer& out) const;
 
     /// Writes the object's whole state in the version with this id, which must be one of its type.
-    static void write_state(const stored_object& object, std::uint64_t version, crdt::byte_writer& out) {
-        write(object, &stored_object::write_state, version, out);
-    }
+    static void write_state(const stored_object& object, std::uint64_t version, crdt::byte_writer& out);
 
-    /// Makes an object's whole state pending. Used if other nodes might otherwise never get some part of it.
-    void publish(std::size_t place);
+    /// Makes an object's state pending. Used if other nodes might otherwise never get some part of it. `part` is the
+    /// object itself, or a result of its part_of().
+    void publish(std::size_t place, const stored_object& part);
 
     [[nodiscard]] std::size_t pending() const noexcept { return pending_.size(); }
 
@@ -190,10 +174,7 @@ public:
     void set_aside(stored_object& object) noexcept;
 
     /// Makes the changes of an object pending again after set_aside().
-    void resume(std::size_t place) {
-        note_pending(*objects_[place]);
-        note_change(*objects_[place]);
-    }
+    void resume(std::size_t place);
 
     /// Removes objects from sorted_pending() that were settled or set aside.
     void sweep_pending() noexcept;
@@ -212,9 +193,7 @@ public:
     [[nodiscard]] crdt::timestamp stamp() { return clock_.now(wall_time()); }
 
     /// Sets the wall time to a fixed value, in microseconds since 1970 UTC.
-    void set_wall_time(std::uint64_t wall_us) {
-        set_wall_clock([wall_us] { return wall_us; });
-    }
+    void set_wall_time(std::uint64_t wall_us);
 
     /// Takes the wall time from a function, in microseconds since 1970 UTC.
     void set_wall_clock(std::function<std::uint64_t()> wall_us) noexcept { wall_us_ = std::move(wall_us); }
@@ -225,19 +204,15 @@ public:
     void set_self(const crdt::replica_id& self) noexcept;
 
     /// Makes local changes throw `why`: errc::overtaken or errc::stopping. Received deltas are still joined.
-    void freeze(errc why) noexcept {
-        is_frozen_ = true;
-        frozen_by_ = why;
-        update_restriction();
-    }
+    void freeze(errc why) noexcept;
 
     [[nodiscard]] bool is_frozen() const noexcept { return is_frozen_; }
 
+    /// While this is set, local changes throw errc::reloading.
+    void set_reloading(bool is_reloading) noexcept;
+
     /// While this is set, changing objects throws errc::storage_full, except for types with durability::memory.
-    void set_disk_full(bool is_full) noexcept {
-        is_disk_full_ = is_full;
-        update_restriction();
-    }
+    void set_disk_full(bool is_full) noexcept;
 
     /// True after a change of an object with durability::disk, here or elsewhere, until reset_strict_changes().
     [[nodiscard]] bool has_strict_changes() const noexcept { return has_strict_changes_; }
@@ -245,35 +220,63 @@ public:
     void reset_strict_changes() noexcept { has_strict_changes_ = false; }
 
     /// Returns false if changing an object with this type and key would throw.
-    [[nodiscard]] bool can_change(const object_type& type, std::string_view key) const noexcept {
-        return !is_frozen_ && !(is_disk_full_ && type.kept() != durability::memory) &&
-               versions_.unknown_to(type) == 0 && key.size() <= key_bytes_max_;
-    }
+    [[nodiscard]] bool can_change(const object_type& type, std::string_view key) const noexcept;
 
     /// The number of the last change; 0 before the first. Joining a batch and making changes pending count as changes,
     /// even if the object stays equal. So an object's last change is never earlier than the last batch containing it.
     [[nodiscard]] std::uint64_t changes() const noexcept { return changes_; }
 
-    /// Returns the first place >= `from` whose object changed after change number `since`; places() or more if none.
-    [[nodiscard]] std::size_t find_changed(std::size_t from, std::uint64_t since) const noexcept;
+    /// The objects, for searches by place. Only the store may change them.
+    [[nodiscard]] const object_table& table() const noexcept { return objects_; }
 
-    /// Number of places. Objects have places from 0 on, in the order of their creation.
-    [[nodiscard]] std::size_t places() const noexcept { return objects_.size(); }
+    /// One more than the highest place in use. Places below it may be free.
+    [[nodiscard]] std::size_t places() const noexcept { return objects_.places(); }
 
-    [[nodiscard]] const stored_object& at(std::size_t place) const noexcept { return *objects_[place]; }
+    /// Precondition: the place is in use.
+    [[nodiscard]] const stored_object& at(std::size_t place) const noexcept { return objects_.at(place); }
 
+    /// The number of objects, including removed ones that are not forgotten yet.
     [[nodiscard]] std::size_t size() const noexcept { return objects_.size(); }
 
     /// Returns null if there is no such object.
     [[nodiscard]] const stored_object* find_object(const object_type& type, std::string_view key) const {
-        return is_recent(type, key) ? recent_ : find_object(type, key, hash_of(type, key));
+        return objects_.find(type, key);
     }
+
+    // --- Forgetting (crdt/forgetting.hpp). `stable` is an encoded stable state, or empty if the present one is stable.
+
+    /// Removes everything in an object that this node has seen. Throws like edit().
+    void remove(std::size_t place);
+
+    /// The number of the last change that left an object removed.
+    [[nodiscard]] std::uint64_t last_removal() const noexcept { return last_removal_; }
+
+    /// Drops the records of removed data. Erases the object, and returns true, if its present state is stable and nothing
+    /// is left of it. Precondition for that case: its last change is earlier than first_change_in_use().
+    bool forget(std::size_t place, std::span<const std::byte> stable = {});
+
+    [[nodiscard]] std::uint64_t first_change_in_use() const noexcept;
+
+    /// These two make a change that readers cannot see, without notifying observers. They return false if there is
+    /// nothing to change, or if the object cannot be changed now.
+    bool retire(std::size_t place, std::span<const std::byte> stable = {});
+    bool fold(std::size_t place, fold_step step);
+
+    /// Frees memory after many objects were erased.
+    void shrink();
+
+    /// Makes all states bottom, without telling other nodes. Preconditions: nothing is pending, and the present
+    /// incarnation has written nothing.
+    void drop_all();
 
     /// Notifies an observer of all later changes. Observers are called in the order of their addition. Remove
     /// them before they are destroyed, but not during a notification.
     void add_observer(change_observer& added) { observers_.push_back(&added); }
 
     void remove_observer(change_observer& gone) noexcept { std::erase(observers_, &gone); }
+
+    void add_erasure_observer(erasure_observer& added);
+    void remove_erasure_observer(erasure_observer& gone) noexcept;
 
     /// Registers a watch for an object, which need not exist yet. The watch must be removed before it is destroyed.
     /// Precondition: the object has no other watch.
@@ -283,16 +286,21 @@ public:
     [[nodiscard]] object_watch* find_watch(const object_type& type, std::string_view key) const noexcept;
 
 private:
-    /// Its destructor notifies the observers of a local change, even if the change throws.
+    template <crdt::delta_crdt T>
+    friend class object;
+
+    /// Its destructor completes a local change and notifies the observers, even if the change throws.
+    template <class Object>
     struct notification {
         ~notification() {
-            for (change_observer* const each : observers) {
+            store.note_removal(object, object.shows_nothing());
+            for (change_observer* const each : store.observers_) {
                 each->changed_here(object);
             }
         }
 
-        const std::vector<change_observer*>& observers;
-        const stored_object& object;
+        object_store& store;
+        Object& object;
     };
 
     template <class T, class Change>
@@ -305,18 +313,13 @@ private:
         // Recorded before the change: if an edit throws after some of its changes, these must still be sent.
         note_pending(object);
         note_change(object);
-        const notification at_end{observers_, object};
+        const notification<typed_object<T>> at_end{*this, object};
         object.change(std::forward<Change>(change), news_of(object));
     }
 
     using writer = void (stored_object::*)(crdt::byte_writer& out) const;
 
-    std::uint64_t write(const stored_object& object, writer write, crdt::byte_writer& out) const {
-        const std::uint64_t version = versions_.id_of(object.type());
-        object_store::write(object, write, version, out);
-        return version;
-    }
-
+    std::uint64_t write(const stored_object& object, writer write, crdt::byte_writer& out) const;
     static void write(const stored_object& object, writer write, std::uint64_t version,
                       crdt::byte_writer& out);
 
@@ -328,25 +331,23 @@ private:
     [[nodiscard]] object_news* watched_news(const stored_object& object) const noexcept;
     void check_change(const object_type& type, std::string_view key) const;
     void note_pending(stored_object& object);
-
-    void update_restriction() noexcept {
-        is_restricted_ = is_frozen_ || is_disk_full_ || versions_.is_any_unknown();
-    }
+    void update_restriction() noexcept;
 
     void note_change(stored_object& object) noexcept {
-        object.changed_ = ++changes_;
+        objects_.set_changed(object, ++changes_);
         has_strict_changes_ = has_strict_changes_ || object.type().kept() == durability::disk;
-        changed_[object.place_ / places_a_group] = changes_;
     }
 
-    [[nodiscard]] bool is_recent(const object_type& type, std::string_view key) const noexcept {
-        return recent_ != nullptr && &recent_->type() == &type && recent_->key() == key;
+    void note_removal(stored_object& object, bool is_removed) noexcept {
+        objects_.set_removed(object, is_removed);
+        last_removal_ = is_removed ? changes_ : last_removal_;
     }
 
-    [[nodiscard]] static std::uint64_t hash_of(const object_type& type, std::string_view key) noexcept;
-    [[nodiscard]] stored_object* find_object(const object_type& type, std::string_view key,
-                                             std::uint64_t hash) const noexcept;
     [[nodiscard]] stored_object& find_or_create(const object_type& type, std::string_view key);
+
+    /// Calls write(object), which returns true if it has made a pending change.
+    template <class Write>
+    bool write_invisibly(std::size_t place, Write&& write);
     /// If no type has this id, adds it to the skipped types and returns null. Throws errc::limit_exceeded if there are
     /// too many.
     [[nodiscard]] const object_type* find_or_skip(std::uint64_t id);
@@ -360,15 +361,7 @@ private:
     const type_registry& types_;
     crdt::replica_id self_;
     store_options options_;
-    /// Number of places in a group. find_changed() skips groups in which nothing has changed.
-    static constexpr std::size_t places_a_group = 64;
-
-    std::vector<std::unique_ptr<stored_object>> objects_;
-    /// The number of the last change in each group.
-    std::vector<std::uint64_t> changed_;
-    crdt::detail::hash_index<stored_object*> by_name_;
-    /// The object that was found last, or null. Callers often read an object and then change it.
-    mutable stored_object* recent_ = nullptr;
+    object_table objects_;
     std::vector<stored_object*> pending_;
     std::size_t pending_changes_ = 0;
     bool is_kept_together_ = false;
@@ -376,13 +369,12 @@ private:
     std::vector<object_order> order_;
     std::uint64_t changes_ = 0;
     crdt::hybrid_clock clock_;
-    std::function<std::uint64_t()> wall_us_ = [] {
-        return std::uint64_t{0};
-    };
+    std::function<std::uint64_t()> wall_us_;
     /// True if check_change() may throw even if the key is short enough.
     bool is_restricted_ = false;
     bool is_frozen_ = false;
     errc frozen_by_{};
+    bool is_reloading_ = false;
     bool is_disk_full_ = false;
     bool has_strict_changes_ = false;
     /// The maximum length of keys that this node and all members accept.
@@ -393,7 +385,11 @@ private:
     /// The types whose objects find_unsent() checks, and the place from which it continues.
     std::vector<const object_type*> upgraded_;
     std::size_t unchecked_ = 0;
+    std::uint64_t last_removal_ = 0;
+    /// The highest numbers of this replica in the objects that were erased.
+    crdt::used_numbers used_;
     std::vector<change_observer*> observers_;
+    std::vector<erasure_observer*> erasure_observers_;
     crdt::detail::hash_index<object_watch*> watches_;
 };
 

@@ -5,10 +5,12 @@
 #pragma once
 
 #include <phoenix/crdt/bytes.hpp>
+#include <phoenix/crdt/forgetting.hpp>
 #include <phoenix/crdt/short_string.hpp>
 
 #include <cstddef>
 #include <cstdint>
+#include <memory>
 #include <span>
 #include <string_view>
 
@@ -24,6 +26,9 @@ public:
     object_news& operator=(const object_news&) = delete;
     virtual ~object_news() = default;
 };
+
+/// The two writes of a fold (crdt::foldable).
+enum class fold_step : std::uint8_t { prepare, complete };
 
 class stored_object {
 public:
@@ -43,8 +48,9 @@ public:
     /// Joins a state unless all of it is known already. Returns true if it was joined.
     virtual bool join_if_new(std::span<const std::byte> state, object_news* news) = 0;
 
-    /// Replaces the state with the join of `state` and the pending changes, which stay pending.
-    virtual void restore(std::span<const std::byte> state) = 0;
+    /// Replaces the state with the join of `state` and the pending changes, which stay pending. Later writes of `here` reuse no
+    /// number of the replaced state.
+    virtual void restore(std::span<const std::byte> state, const crdt::replica_id& here) = 0;
 
     /// Drops data that is kept only for nodes that lag behind. object_store::compact() describes `stable`.
     virtual void compact(std::span<const std::byte> stable) = 0;
@@ -72,8 +78,44 @@ public:
 
     virtual void clear_pending() noexcept = 0;
 
-    /// Makes the whole state pending, as if it had just been written here.
-    virtual void publish() = 0;
+    /// Makes a state pending, as if it had just been written here. `part` is this object, or a result of part_of().
+    virtual void publish(const stored_object& part) = 0;
+
+    // --- As in crdt/forgetting.hpp. A function does nothing if the type does not support it. `stable` is an encoded
+    // state, or empty for the present one.
+
+    /// The present value of is_removed().
+    [[nodiscard]] virtual bool shows_nothing() const noexcept = 0;
+
+    [[nodiscard]] virtual crdt::used_numbers start() const noexcept = 0;
+    virtual void start_above(const crdt::used_numbers& used) noexcept = 0;
+    [[nodiscard]] virtual bool has_garbage() const = 0;
+
+    /// Returns true if the state is bottom afterwards.
+    virtual bool forget(std::span<const std::byte> stable, const crdt::replica_id& here) = 0;
+
+    /// These two return true if they have made a change, which is then pending.
+    virtual bool retire(const crdt::replica_id& here, std::span<const std::byte> stable) = 0;
+    virtual bool fold(const crdt::replica_id& here, fold_step step) = 0;
+
+    /// Adds the change to `news`, unless null.
+    virtual void remove_all(const crdt::replica_id& here, object_news* news) = 0;
+
+    /// Returns a copy without pending changes that has only the live data of these replicas, and all removals. Returns
+    /// null if the type is not removable.
+    [[nodiscard]] virtual std::unique_ptr<stored_object>
+    part_of(std::span<const crdt::replica_id> writers) const = 0;
+
+    /// Replaces the state with bottom, without a delta.
+    virtual void drop() = 0;
+
+    /// The time at which a crdt::expiring state expires; 2^64 - 1 for never, and for other types.
+    [[nodiscard]] virtual std::uint64_t deadline() const = 0;
+
+    // --- The entry in the store.
+
+    /// True if readers see nothing. The object exists until the node has forgotten it.
+    [[nodiscard]] bool is_removed() const noexcept { return is_removed_; }
 
     /// The object's index in the store, for object_store::at().
     [[nodiscard]] std::size_t place() const noexcept { return place_; }
@@ -85,6 +127,7 @@ public:
 
 private:
     friend class object_store;
+    friend class object_table;
 
     const object_type& type_;
     const crdt::short_string key_;
@@ -92,6 +135,7 @@ private:
     std::uint32_t place_ = 0;
     bool is_pending_ = false;
     bool is_watched_ = false;
+    bool is_removed_ = false;
 };
 
 } // namespace phoenix::replication

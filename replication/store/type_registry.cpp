@@ -14,12 +14,11 @@ constexpr std::size_t name_bytes_max = 200;
 
 } // namespace
 
-object_type::object_type(std::string name, std::uint32_t version, bool has_previous, const void* tag,
-                         durability kept)
+object_type::object_type(std::string name, std::uint32_t version, durability kept, const traits& of)
     : name_(std::move(name)), version_(version), id_(type_id(name_, version_)),
-      previous_id_(has_previous ? type_id(name_, version_ - 1) : 0),
-      fingerprint_(type_fingerprint(name_, version_)), tag_(tag), kept_(kept) {
-    if (version_ == 0 || (has_previous && version_ == 1)) {
+      previous_id_(of.has_previous ? type_id(name_, version_ - 1) : 0),
+      fingerprint_(type_fingerprint(name_, version_)), traits_(of), kept_(kept) {
+    if (version_ == 0 || (of.has_previous && version_ == 1)) {
         throw_error(errc::invalid_options,
                     "registering type " + name_ +
                         ": expected a version of at least 1 (2 if it reads the previous version), found " +
@@ -34,7 +33,7 @@ object_type::object_type(std::string name, std::uint32_t version, bool has_previ
 
 void type_registry::insert(std::unique_ptr<const object_type> added) {
     for (const auto& each : types_) {
-        if (each->name_ == added->name_ || each->tag_ == added->tag_) {
+        if (each->name_ == added->name_ || each->traits_.tag == added->traits_.tag) {
             throw_error(errc::invalid_options,
                         "registering type " + added->name_ + ": it is registered already, as " + each->name_);
         }
@@ -71,7 +70,7 @@ std::vector<std::uint64_t> type_registry::ids() const {
 }
 
 const object_type* type_registry::find_tag(const void* tag) const noexcept {
-    const auto found = std::ranges::find(types_, tag, [](const auto& each) { return each->tag_; });
+    const auto found = std::ranges::find(types_, tag, [](const auto& each) { return each->traits_.tag; });
     return found != types_.end() ? found->get() : nullptr;
 }
 

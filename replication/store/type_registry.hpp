@@ -40,7 +40,17 @@ enum class durability : std::uint8_t {
 
 class object_type {
 public:
-    object_type(std::string name, std::uint32_t version, bool has_previous, const void* tag, durability kept);
+    /// The properties of the C++ type.
+    struct traits {
+        /// An address that identifies the type.
+        const void* tag;
+        std::size_t object_bytes;
+        bool has_previous;
+        bool is_foldable;
+        bool is_expirable;
+    };
+
+    object_type(std::string name, std::uint32_t version, durability kept, const traits& of);
 
     object_type(const object_type&) = delete;
     object_type& operator=(const object_type&) = delete;
@@ -51,6 +61,13 @@ public:
     [[nodiscard]] std::uint32_t version() const noexcept { return version_; }
 
     [[nodiscard]] durability kept() const noexcept { return kept_; }
+
+    /// The memory of an object, without its key and the parts of its state that are on the heap.
+    [[nodiscard]] std::size_t object_bytes() const noexcept { return traits_.object_bytes; }
+
+    [[nodiscard]] bool is_foldable() const noexcept { return traits_.is_foldable; }
+
+    [[nodiscard]] bool is_expirable() const noexcept { return traits_.is_expirable; }
 
     /// The type's number on the wire (core/type_id.hpp).
     [[nodiscard]] std::uint64_t id() const noexcept { return id_; }
@@ -82,7 +99,7 @@ private:
     std::uint64_t id_;
     std::uint64_t previous_id_;
     std::uint64_t fingerprint_;
-    const void* tag_;
+    traits traits_;
     durability kept_;
 };
 
@@ -133,7 +150,9 @@ private:
 
     public:
         type_of(std::string name, std::uint32_t version, durability kept)
-            : object_type(std::move(name), version, has_previous, &tag<T>, kept) {}
+            : object_type(std::move(name), version, kept,
+                          {&tag<T>, sizeof(typed_object<T>), has_previous, crdt::foldable<T>, expirable<T>}) {
+        }
 
         [[nodiscard]] std::vector<std::byte>
         from_previous(std::span<const std::byte> previous) const override {

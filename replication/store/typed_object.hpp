@@ -1,6 +1,7 @@
 // The implementation of stored_object for one C++ type.
 #pragma once
 
+#include <phoenix/crdt/forgetting.hpp>
 #include <phoenix/crdt/lattice.hpp>
 #include <phoenix/net/core/frame_pool.hpp>
 #include <phoenix/replication/store/stored_object.hpp>
@@ -8,6 +9,7 @@
 #include <cstddef>
 #include <cstdint>
 #include <cstring>
+#include <limits>
 #include <memory>
 #include <span>
 #include <type_traits>
@@ -29,6 +31,13 @@ inline constexpr bool has_digests = [] {
     }
     return false;
 }();
+
+/// True for crdt::expiring.
+template <class T>
+concept expirable =
+    crdt::removable<T> && requires(T& state, const crdt::replica_id& here, std::uint64_t time) {
+        { state.expire_at(here, time) } -> std::same_as<T>;
+    };
 
 template <crdt::delta_crdt T>
 class typed_object final : public stored_object {
@@ -72,12 +81,25 @@ public:
         return true;
     }
 
-    void restore(std::span<const std::byte> state) override {
+    [[gnu::cold]] void restore(std::span<const std::byte> state, const crdt::replica_id& here) override {
         T restored = crdt::decode<T>(state);
         if (pending_ != nullptr) {
             restored.join(pending_->state);
         }
-        state_ = std::move(restored);
+        crdt::used_numbers used;
+        if constexpr (crdt::removable<T>) {
+            // The node that sent `state` may have forgotten numbers that other nodes still remember as removed.
+            T old;
+            old.join(state_);
+            (void)old.remove_all(here);
+            old.forget(old, here);
+            // A higher dot is the result of damage, and would leave no room for further ones.
+            constexpr std::uint64_t dots_max = std::uint64_t{1} << 40;
+            used = {.dots = old.start().dots <= dots_max ? old.start().dots : 0,
+                    .totals = old.start().totals};
+        }
+        replace(std::move(restored));
+        start_above(used);
     }
 
     void compact(std::span<const std::byte> stable) override {
@@ -126,14 +148,117 @@ public:
 
     void clear_pending() noexcept override { pending_.reset(); }
 
-    void publish() override { pending().join(state_); }
+    [[gnu::cold]] void publish(const stored_object& part) override {
+        pending().join(static_cast<const typed_object&>(part).state_);
+    }
+
+    [[nodiscard]] bool shows_nothing() const noexcept override {
+        if constexpr (crdt::removable<T>) {
+            return state_.is_removed();
+        } else if constexpr (requires { state_.is_bottom(); }) {
+            return state_.is_bottom();
+        }
+        return false;
+    }
+
+    [[nodiscard]] crdt::used_numbers start() const noexcept override {
+        if constexpr (crdt::removable<T>) {
+            return state_.start();
+        }
+        return {};
+    }
+
+    void start_above(const crdt::used_numbers& used) noexcept override {
+        if constexpr (crdt::removable<T>) {
+            state_.start_above(used);
+        }
+    }
+
+    [[nodiscard]] bool has_garbage() const override {
+        if constexpr (crdt::forgetful<T>) {
+            return state_.has_garbage();
+        }
+        return false;
+    }
+
+    bool forget(std::span<const std::byte> stable, const crdt::replica_id& here) override {
+        if constexpr (crdt::forgetful<T>) {
+            with_state(stable, [&](const T& earlier) { state_.forget(earlier, here); });
+        }
+        return crdt::is_bottom(state_);
+    }
+
+    bool retire(const crdt::replica_id& here, std::span<const std::byte> stable) override {
+        if constexpr (crdt::retiring<T>) {
+            return with_state(stable,
+                              [&](const T& earlier) { return add_pending(state_.retire(here, earlier)); });
+        }
+        return false;
+    }
+
+    bool fold(const crdt::replica_id& here, fold_step step) override {
+        if constexpr (crdt::foldable<T>) {
+            return add_pending(step == fold_step::prepare ? state_.prepare_fold(here)
+                                                          : state_.complete_fold(here));
+        }
+        return false;
+    }
+
+    [[gnu::cold]] void remove_all(const crdt::replica_id& here, object_news* news) override {
+        if constexpr (crdt::removable<T>) {
+            change([&](T& state, T& delta) { delta.join(state.remove_all(here)); }, news);
+        }
+    }
+
+    [[nodiscard, gnu::cold]] std::unique_ptr<stored_object>
+    part_of(std::span<const crdt::replica_id> writers) const override {
+        std::unique_ptr<stored_object> copy;
+        if constexpr (crdt::removable<T>) {
+            copy.reset(new typed_object(type(), key()));
+            T& part = static_cast<typed_object&>(*copy).state_;
+            part.join(state_);
+            part.keep_only(writers);
+        }
+        return copy;
+    }
+
+    [[gnu::cold]] void drop() override { state_ = T(); }
+
+    [[nodiscard]] std::uint64_t deadline() const override {
+        if constexpr (expirable<T>) {
+            return state_.deadline();
+        }
+        return std::numeric_limits<std::uint64_t>::max();
+    }
 
 private:
     struct pending_state;
 
+    /// Replaces the state, but keeps its start.
+    void replace(T&& other) {
+        const crdt::used_numbers used = start();
+        state_ = std::move(other);
+        start_above(used);
+    }
+
+    /// Calls use(state) with the decoded state, or with the present one if `encoded` is empty.
+    template <class Use>
+    auto with_state(std::span<const std::byte> encoded, Use&& use) {
+        return encoded.empty() ? use(state_) : use(crdt::decode<T>(encoded));
+    }
+
+    /// Returns false if the delta is bottom.
+    bool add_pending(const T& delta) {
+        if (crdt::is_bottom(delta)) {
+            return false;
+        }
+        pending().join(delta);
+        return true;
+    }
+
     void join_state(T&& theirs, object_news* news) {
         if (news == nullptr && changed() == 0) {
-            state_ = std::move(theirs); // the object is new
+            replace(std::move(theirs)); // the object is new
         } else if (news == nullptr) {
             state_.join(theirs);
         } else {

@@ -60,6 +60,8 @@ BOOST_AUTO_TEST_CASE(every_message_survives_encoding_and_decoding) {
     expect_same_after_decoding<transfer_cancel>(from);
     expect_same_after_decoding<batch_ack>(from);
     expect_same_after_decoding<report_request>(from);
+    expect_same_after_decoding<barrier>(from);
+    expect_same_after_decoding<watermark>(from);
     expect_same_after_decoding<members>(from);
     expect_same_after_decoding<state_digest>(from);
     expect_same_after_decoding<range_sketches>(from);
@@ -228,7 +230,9 @@ BOOST_AUTO_TEST_CASE(kinds_have_the_numbers_of_the_specification) {
     BOOST_TEST(static_cast<int>(frame_kind::packed_batch) == 141);
     BOOST_TEST(static_cast<int>(frame_kind::packed_objects) == 142);
     BOOST_TEST(static_cast<int>(frame_kind::report_request) == 143);
-    BOOST_TEST(named == 34);
+    BOOST_TEST(static_cast<int>(frame_kind::barrier) == 144);
+    BOOST_TEST(static_cast<int>(frame_kind::watermark) == 145);
+    BOOST_TEST(named == 36);
 }
 
 BOOST_AUTO_TEST_CASE(an_error_names_the_invalid_limit) {

@@ -212,6 +212,16 @@ inline durable_batches some(random_frames& from) {
 }
 
 template <>
+inline barrier some(random_frames& from) {
+    return {from.some_identity(), from.number(), from.number(), from.some_vector(), from.number()};
+}
+
+template <>
+inline watermark some(random_frames& from) {
+    return {from.some_vector(), from.below(2) == 0, from.below(2) == 0};
+}
+
+template <>
 inline transfer_request some(random_frames& from) {
     return {from.number(), from.some_identity(), from.number()};
 }
@@ -259,7 +269,8 @@ inline members some(random_frames& from) {
                       .entries_max = static_cast<std::uint32_t>(from.number()),
                       .key_bytes_max = static_cast<std::uint32_t>(from.number()),
                       .types = from.some_types(),
-                      .skipped = from.some_types()};
+                      .skipped = from.some_types(),
+                      .is_dismissed = from.below(2) == 0};
     }
     members made;
     for (const auto& [node, row] : rows) {
@@ -405,7 +416,7 @@ inline raft_snapshot_ack some(random_frames& from) {
 }
 
 [[nodiscard]] inline frame some_frame(random_frames& from) {
-    switch (from.below(29)) {
+    switch (from.below(31)) {
     case 0:
         return encode(some<hello>(from));
     case 1:
@@ -462,6 +473,10 @@ inline raft_snapshot_ack some(random_frames& from) {
         return encode(some<raft_snapshot_ack>(from));
     case 27:
         return encode(some<report_request>(from));
+    case 28:
+        return encode(some<barrier>(from));
+    case 29:
+        return encode(some<watermark>(from));
     default:
         return some_batch(from, 20);
     }

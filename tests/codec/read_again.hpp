@@ -43,6 +43,10 @@ inline void copy_entries(entries_writer& to, const entries_view& from) {
         return encode(decode<batch_part>(payload, reading), writing);
     case frame_kind::durable_batches:
         return encode(decode<durable_batches>(payload, reading), writing);
+    case frame_kind::barrier:
+        return encode(decode<barrier>(payload, reading), writing);
+    case frame_kind::watermark:
+        return encode(decode<watermark>(payload, reading), writing);
     case frame_kind::behind:
         return encode(decode<behind>(payload, reading), writing);
     case frame_kind::transfer_request:

@@ -5,6 +5,7 @@
 #define BOOST_TEST_MODULE phoenix.compatibility
 #include <phoenix/codec/crc32c.hpp>
 #include <phoenix/codec/messages.hpp>
+#include <phoenix/replication/core/type_id.hpp>
 #include <phoenix/replication/delta/delta_machine.hpp>
 #include <phoenix/replication/session/handshake.hpp>
 
@@ -122,7 +123,7 @@ const recording& recorded() {
 const replication::type_registry& types() {
     static const replication::type_registry made = [] {
         replication::type_registry all;
-        all.add<resp::redis_value>("redis_value");
+        resp::add_redis_value(all);
         return all;
     }();
     return made;
@@ -157,6 +158,12 @@ void meet(side mine, const std::vector<codec::type_entry>& my_types) {
     how.cluster = recorded().cluster;
     how.secret = recorded().secret;
     how.types = my_types;
+    for (const auto& each : types().all()) {
+        if (each->previous_id() != 0) {
+            how.previous_types.push_back(
+                {each->name(), replication::type_fingerprint(each->name(), each->version() - 1)});
+        }
+    }
     handshake greeting(mine, how, {replaced.wall_us, replaced.nonce}, [](std::uint64_t) { return 0; });
     const codec::frame& their_hello = recorded().first(theirs, frame_kind::hello);
     const codec::frame& dialers = mine == side::dialer ? greeting.hello() : their_hello;

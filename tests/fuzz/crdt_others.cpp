@@ -7,7 +7,9 @@
 #include <phoenix/crdt/conflict/resource_allocation.hpp>
 #include <phoenix/crdt/conflict/value.hpp>
 #include <phoenix/crdt/conflict/versioned.hpp>
+#include <phoenix/crdt/expiring.hpp>
 #include <phoenix/crdt/extreme_register.hpp>
+#include <phoenix/crdt/folding_counter.hpp>
 #include <phoenix/crdt/grow_counter.hpp>
 #include <phoenix/crdt/grow_set.hpp>
 #include <phoenix/crdt/hybrid_clock.hpp>
@@ -35,7 +37,7 @@ using namespace phoenix::crdt;
 using fuzz::read_all;
 using fuzz::read_value_only;
 
-constexpr std::array<fuzz::reader, 26> readers{{
+constexpr std::array<fuzz::reader, 28> readers{{
     {"grow_counter", read_all<grow_counter>},
     {"pn_counter", read_all<pn_counter>},
     {"bounded_counter", read_all<bounded_counter<0>>},
@@ -64,6 +66,8 @@ constexpr std::array<fuzz::reader, 26> readers{{
     {"conflict_resolution", read_value_only<conflict::resolution<conflict::value>>},
     {"conflict_metric", read_value_only<conflict::metric>},
     {"conflict_claims", read_value_only<conflict::claims>},
+    {"folding_counter", read_all<folding_counter>},
+    {"expiring", read_value_only<expiring<folding_counter>>},
 }};
 
 } // namespace

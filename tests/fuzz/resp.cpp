@@ -52,7 +52,11 @@ struct no_cluster final : cluster {
 
     void heal(std::uint64_t /*node*/) override {}
 
-    bool forget(std::uint64_t /*node*/) override { return false; }
+    bool forget(std::uint64_t /*node*/, replication::departure /*how*/) override { return false; }
+
+    [[nodiscard]] bool is_loading() const noexcept override { return false; }
+
+    [[nodiscard]] std::size_t used_memory() override { return 0; }
 
     void repair_now() override {}
 
@@ -186,7 +190,7 @@ struct peer {
 
     replication::type_registry types = [] {
         replication::type_registry made;
-        made.add<redis_value>("redis_value");
+        add_redis_value(made);
         return made;
     }();
     running_clock clock;

@@ -23,6 +23,7 @@ REPLICATION = (
     ("membership",),
     ("delta", "anti_entropy", "causal", "events"),
     ("durability",),
+    ("forgetting",),
     ("raft",),
     ("state",),
 )

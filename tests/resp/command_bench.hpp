@@ -45,7 +45,10 @@ struct fake_cluster final : cluster {
 
     void heal(std::uint64_t node) override { cut_nodes.erase(node); }
 
-    bool forget(std::uint64_t node) override { return node != 2 && forgotten.insert(node).second; }
+    bool forget(std::uint64_t node, replication::departure how) override {
+        last_departure = how;
+        return node != 2 && forgotten.insert(node).second;
+    }
 
     void repair_now() override { ++repairs; }
 
@@ -59,6 +62,13 @@ struct fake_cluster final : cluster {
 
     [[nodiscard]] net::nanoseconds uptime() const override { return net::nanoseconds(0); }
 
+    [[nodiscard]] bool is_loading() const noexcept override { return loads; }
+
+    [[nodiscard]] std::size_t used_memory() override { return memory; }
+
+    bool loads = false;
+    std::size_t memory = 0;
+    replication::departure last_departure{};
     std::set<std::uint64_t> cut_nodes;
     std::set<std::uint64_t> forgotten;
     std::set<std::string> dialled;
@@ -84,15 +94,15 @@ inline std::string_view skip_value(std::string_view replies) {
 }
 
 struct bench {
-    explicit bench(const crdt::replica_id& self = {1, 10})
-        : objects(types(), self), keys(objects, clock), run(keys, around) {
+    explicit bench(const crdt::replica_id& self = {1, 10}, const executor_options& how = {})
+        : objects(types(), self), keys(objects, clock), run(keys, around, how) {
         run.add(client);
     }
 
     static const replication::type_registry& types() {
         static const replication::type_registry all = [] {
             replication::type_registry made;
-            made.add<redis_value>("redis_value");
+            add_redis_value(made);
             return made;
         }();
         return all;

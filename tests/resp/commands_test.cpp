@@ -374,7 +374,7 @@ BOOST_AUTO_TEST_CASE(phoenix_link_accepts_only_ids_of_known_peers) {
     BOOST_TEST(run({"PHOENIX.LINK", "UP", "0"}) == "-ERR the id of a peer is at least 1\r\n");
     run({"HELLO", "3"});
     const std::string status = run({"PHOENIX.STATUS"});
-    BOOST_TEST(status.starts_with("%28\r\n$2\r\nid\r\n:1\r\n"));
+    BOOST_TEST(status.starts_with("%31\r\n$2\r\nid\r\n:1\r\n"));
     BOOST_TEST(status.find("$12\r\nhidden_slots\r\n:0\r\n") != std::string::npos);
 }
 
@@ -382,6 +382,10 @@ BOOST_AUTO_TEST_CASE(phoenix_forget_removes_a_node_from_the_members) {
     bench run;
     BOOST_TEST(run({"PHOENIX.FORGET", "3"}) == ok);
     BOOST_TEST(run({"PHOENIX.FORGET", "3"}).starts_with("-ERR expected the id of a member that has left"));
+    BOOST_TEST((run.around.last_departure == replication::departure::for_now));
+    BOOST_TEST(run({"PHOENIX.FORGET", "4", "forever"}) == ok);
+    BOOST_TEST((run.around.last_departure == replication::departure::for_good));
+    BOOST_TEST(run({"PHOENIX.FORGET", "5", "now"}) == "-ERR syntax error\r\n");
     BOOST_TEST(run({"PHOENIX.FORGET", "0"}) == "-ERR the id of a peer is at least 1\r\n");
 }
 
@@ -460,10 +464,46 @@ BOOST_AUTO_TEST_CASE(glob_patterns_match_as_in_redis) {
     BOOST_TEST(!matches_glob(stars + "b", std::string(5000, 'a')));
 }
 
+BOOST_AUTO_TEST_CASE(above_the_memory_limit_only_commands_that_add_data_are_refused) {
+    constexpr const char* full = "-OOM command not allowed when used memory > 'maxmemory'.\r\n";
+    bench run({1, 10}, {.memory_max = 1000});
+    BOOST_TEST(run({"MSET", "a", "1", "b", "2"}) == ok);
+    run.around.memory = 1001;
+    BOOST_TEST(run({"SET", "a", "2"}) == full);
+    BOOST_TEST(run({"SADD", "s", "x"}) == full);
+    BOOST_TEST(run({"GET", "a"}) == "$1\r\n1\r\n");
+    BOOST_TEST(run({"EXPIRE", "a", "10"}) == ":1\r\n");
+    BOOST_TEST(run({"DEL", "b"}) == ":1\r\n");
+    BOOST_TEST(run({"MULTI"}) == ok);
+    BOOST_TEST(run({"INCR", "a"}) == full);
+    BOOST_TEST(run({"EXEC"}).starts_with("-EXECABORT "));
+    BOOST_TEST(run({"CONFIG", "GET", "maxmemory"}).ends_with("\r\n1000\r\n"));
+    run.around.memory = 1000;
+    BOOST_TEST(run({"SET", "a", "2"}) == ok);
+}
+
+BOOST_AUTO_TEST_CASE(scan_skips_deleted_keys_before_they_are_forgotten) {
+    bench run;
+    for (int i = 0; i < 1000; ++i) {
+        BOOST_TEST_REQUIRE(run({"SET", std::to_string(i), "x"}) == ok);
+    }
+    BOOST_TEST(run({"FLUSHALL"}) == ok);
+    BOOST_TEST(run({"SET", "left", "x"}) == ok);
+    BOOST_TEST(run({"SCAN", "0"}) == "*2\r\n$1\r\n0\r\n*1\r\n$4\r\nleft\r\n");
+}
+
+BOOST_AUTO_TEST_CASE(a_block_does_not_run_once_the_peer_loads_again) {
+    bench run;
+    BOOST_TEST(run({"MULTI"}) == ok);
+    BOOST_TEST(run({"SETNX", "a", "1"}) == "+QUEUED\r\n");
+    run.around.loads = true;
+    BOOST_TEST(run({"EXEC"}).starts_with("-EXECABORT "));
+}
+
 BOOST_AUTO_TEST_CASE(trap_ready_while_empty) {
     constexpr const char* loading = "-LOADING Redis is loading the dataset in memory\r\n";
     bench run;
-    run.run.set_loading(true);
+    run.around.loads = true;
     BOOST_TEST(run({"PING"}) == loading);
     BOOST_TEST(run({"GET", "a"}) == loading);
     BOOST_TEST(run({"DEL", "a"}) == loading);
@@ -477,7 +517,7 @@ BOOST_AUTO_TEST_CASE(trap_ready_while_empty) {
     BOOST_TEST(run({"MULTI"}) == ok);
     BOOST_TEST(run({"SET", "a", "1"}) == loading);
     BOOST_TEST(run({"EXEC"}).starts_with("-EXECABORT "));
-    run.run.set_loading(false);
+    run.around.loads = false;
     BOOST_TEST(run({"PING"}) == "+PONG\r\n");
     BOOST_TEST(run({"INFO", "persistence"}).find("\r\nloading:0\r\n") != std::string::npos);
 }

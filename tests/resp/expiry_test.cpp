@@ -500,7 +500,7 @@ BOOST_AUTO_TEST_CASE(keys_reappear_when_the_time_is_corrected_backwards) {
 }
 
 BOOST_AUTO_TEST_CASE(a_key_that_is_refreshed_often_has_one_entry_in_the_index) {
-    deadline_index index;
+    phoenix::replication::deadline_index index;
     for (unix_milliseconds time = 1; time < 100'000; ++time) {
         index.set(7, time + 1000);
         index.erase(8);

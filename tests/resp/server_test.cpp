@@ -34,7 +34,7 @@ public:
 
     void heal(std::uint64_t node) override { self_.heal(node); }
 
-    bool forget(std::uint64_t node) override { return self_.forget(node); }
+    bool forget(std::uint64_t node, replication::departure how) override { return self_.forget(node, how); }
 
     void repair_now() override { self_.repair_now(); }
 
@@ -48,13 +48,19 @@ public:
 
     [[nodiscard]] net::nanoseconds uptime() const override { return 0ns; }
 
+    [[nodiscard]] bool is_loading() const noexcept override { return loads; }
+
+    [[nodiscard]] std::size_t used_memory() override { return 0; }
+
+    bool loads = false;
+
 private:
     replication::node& self_;
 };
 
 replication::type_registry redis_types() {
     replication::type_registry types;
-    types.add<redis_value>("redis_value");
+    add_redis_value(types);
     return types;
 }
 
@@ -225,12 +231,12 @@ net::task<> is_one_too_many(bench& here) {
 }
 
 net::task<> is_silent_after_a_refusal(bench& here) {
-    here.run.set_loading(true);
+    here.around.loads = true;
     net::stream refused = co_await net::connect(here.door.local_endpoint());
     co_await refused.write("PING\r\n");
     const std::string why = co_await read_to(refused, "in memory\r\n");
     BOOST_TEST(why.starts_with("-LOADING "));
-    here.run.set_loading(false);
+    here.around.loads = false;
     net::stream served = co_await net::connect(here.door.local_endpoint());
     co_await served.write("PING\r\n");
     const std::string before = co_await read_to(served, "+PONG\r\n");
@@ -242,7 +248,7 @@ net::task<> is_silent_after_a_refusal(bench& here) {
 }
 
 net::task<> asks_before_the_peer_opens(bench& here) {
-    here.run.set_loading(true);
+    here.around.loads = true;
     net::stream early = co_await net::connect(here.door.local_endpoint());
     co_await early.write("PING\r\n");
     co_await until_clients(here, 1);
@@ -255,7 +261,7 @@ net::task<> asks_before_the_peer_opens(bench& here) {
         is_refused = false;
     }
     BOOST_TEST(!is_refused);
-    here.run.set_loading(false);
+    here.around.loads = false;
     const std::string served = co_await read_to(early, "+PONG\r\n");
     BOOST_TEST(served == "+PONG\r\n");
 }

@@ -140,7 +140,7 @@ BOOST_AUTO_TEST_CASE(one_changed_counter_of_10000_is_repaired_with_less_than_3_k
 
 BOOST_AUTO_TEST_CASE(trap_ttl_in_digest) {
     replication::type_registry types;
-    types.add<redis_value>("redis_value");
+    add_redis_value(types);
     replication::object_store first(types, first_peer);
     replication::object_store second(types, second_peer);
     first.edit<redis_value>("session", [](auto& value) {

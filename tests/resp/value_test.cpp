@@ -133,7 +133,7 @@ redis_value random_change(redis_value& state, const crdt::replica_id& here, laws
 BOOST_AUTO_TEST_CASE(the_lattice_laws_hold) {
     laws::options how;
     how.cases = 200;
-    how.seed = net::testing::random_seed();
+    how.seed = phoenix::net::testing::random_seed();
     const auto report = laws::check_all(laws::subject<redis_value>{.mutate = random_change}, how);
     BOOST_TEST(report.all_hold(), laws::to_string(report));
 }
@@ -452,9 +452,10 @@ BOOST_AUTO_TEST_CASE(a_value_that_never_had_a_deadline_is_encoded_without_one) {
     // The encoding: version, parts, context (6 bytes), field, count, dot (2), time (2), text (2).
     BOOST_TEST(crdt::encode(set(value, here, "5")).size() == 16U);
     redis_value counter;
-    // The encoding: version, parts, count, replica (2 bytes), flags, total.
+    // The encoding: version, parts, count, replica (2 bytes), flags, total, amount.
     incr(counter, here);
-    BOOST_TEST(crdt::encode(incr(counter, here)).size() == 7U);
+    BOOST_TEST(crdt::encode(incr(counter, here)).size() == 8U);
+    BOOST_TEST(crdt::encode(counter).size() == 7U);
     // start_anew() sets the deadline to "never", which adds one byte: how often this replica has set the deadline.
     redis_value fresh;
     const redis_value started = change(fresh, here, [](auto& editor) {

@@ -19,7 +19,7 @@ constexpr std::uint64_t judge_id = 1'000'000;
 
 replication::type_registry make_types() {
     replication::type_registry types;
-    types.add<redis_value>("redis_value");
+    resp::add_redis_value(types);
     return types;
 }
 
@@ -124,6 +124,30 @@ std::string cluster_shape::describe() const {
     return text;
 }
 
+replication::node_options cluster_shape::options_of(std::uint64_t id,
+                                                    const std::vector<std::size_t>& dialled) const {
+    replication::node_options how;
+    how.id = id;
+    how.cluster = "simulated";
+    how.secret = "a secret of some length";
+    how.listen = {net::endpoint::any_v4(port)};
+    for (const std::size_t other : dialled) {
+        // The simulator gives machine 7 the address 10.0.0.7.
+        how.peers.push_back("10.0.0." + std::to_string(other + 1) + ":" + std::to_string(port));
+    }
+    how.session = session;
+    how.delta = delta;
+    how.repair = repair;
+    if (durability) {
+        how.directory = "/";
+        how.durability = *durability;
+    }
+    how.store.key_bytes_max = delta.frames.key_bytes_max;
+    // The checks of class cluster compare whole states, which differ while nodes forget.
+    how.forgetting.is_enabled = false;
+    return how;
+}
+
 cluster::cluster(std::uint64_t seed, const net::sim::plan& how, cluster_shape shape)
     : shape_(std::move(shape)), types_(make_types()), must_stay_(types_, {judge_id + 1, 1}),
       world_(seed, how, shape_.journal) {
@@ -146,27 +170,6 @@ void cluster::begin(member& own) {
 }
 
 cluster::~cluster() = default;
-
-replication::node_options cluster::options_of(std::uint64_t id, const std::vector<std::size_t>& dials) const {
-    replication::node_options how;
-    how.id = id;
-    how.cluster = "simulated";
-    how.secret = "a secret of some length";
-    how.listen = {net::endpoint::any_v4(port)};
-    for (const std::size_t other : dials) {
-        // The simulator gives machine 7 the address 10.0.0.7.
-        how.peers.push_back("10.0.0." + std::to_string(other + 1) + ":" + std::to_string(port));
-    }
-    how.session = shape_.session;
-    how.delta = shape_.delta;
-    how.repair = shape_.repair;
-    if (shape_.durability) {
-        how.directory = "/";
-        how.durability = *shape_.durability;
-    }
-    how.store.key_bytes_max = shape_.delta.frames.key_bytes_max;
-    return how;
-}
 
 net::task<> cluster::serve(net::sim::node& self, member& own) {
     replication::node peer(self.here(), types_, options_of(own.id, own.dials));

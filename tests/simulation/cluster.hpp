@@ -61,6 +61,10 @@ struct cluster_shape {
     [[nodiscard]] static cluster_shape orderly_from(net::sim::random_source& random);
 
     [[nodiscard]] std::string describe() const;
+
+    /// Returns the options of a node that dials these machines.
+    [[nodiscard]] replication::node_options options_of(std::uint64_t id,
+                                                       const std::vector<std::size_t>& dialled) const;
 };
 
 class cluster {
@@ -114,7 +118,9 @@ public:
 
     /// Returns the options for a node that a scenario runs itself.
     [[nodiscard]] replication::node_options options_of(std::uint64_t id,
-                                                       const std::vector<std::size_t>& dials) const;
+                                                       const std::vector<std::size_t>& dials) const {
+        return shape_.options_of(id, dials);
+    }
 
     [[nodiscard]] const replication::type_registry& types() const noexcept { return types_; }
 

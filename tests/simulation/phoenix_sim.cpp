@@ -28,6 +28,9 @@ int main(int count, char** arguments) {
           "nodes keep their objects on disks that fail, and lose power, also all at once: no durable write "
           "is lost",
           &run_durable},
+         {"forgetting",
+          "nodes restart, leave and return while keys are deleted: none comes back, and all are forgotten",
+          &run_forgetting},
          {"raft", "a Raft group under all kinds of faults, with clients on every node, and changing members",
           &run_raft},
          {"streams", "echo servers, and clients that check the answers", &run_streams},

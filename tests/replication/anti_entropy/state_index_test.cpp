@@ -37,7 +37,7 @@ const type_registry& types() {
     return made;
 }
 
-state_index::totals totals_of(const object_store& objects) {
+state_index::totals totals_of(object_store& objects) {
     state_index all(objects, key);
     BOOST_TEST(all.update());
     return all.summary();
@@ -94,7 +94,8 @@ BOOST_AUTO_TEST_CASE(objects_without_content_do_not_affect_the_totals) {
     objects.edit<text_set>("basket", [](auto&& set) { set.remove("tea"); });
     objects.edit<ban_list>("bans", [](auto&& set) { set.remove("bob"); });
     objects.edit<prices>("prices", [&](auto map) { map.remove("tea", objects.stamp()); });
-    BOOST_TEST((totals_of(objects) == totals_of(object_store(types(), {1, 10}))));
+    object_store empty(types(), {1, 10});
+    BOOST_TEST((totals_of(objects) == totals_of(empty)));
 }
 
 BOOST_AUTO_TEST_CASE(compaction_does_not_change_the_totals) {

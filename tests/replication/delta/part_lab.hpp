@@ -61,7 +61,8 @@ struct part_lab {
     protocol_output out;
     delta_counters counters;
     report_exchange reports{objects, joined.vector, options.reports, lowest, out, {}};
-    delta_context context{objects, options, lowest, joined, reports, out, counters};
+    watermarks marks{reports, joined.sources, lowest};
+    delta_context context{objects, options, lowest, joined, reports, marks, out, counters};
 };
 
 /// Returns a batch of node `origin` that adds `element` to the set `key`.

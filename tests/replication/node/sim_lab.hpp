@@ -31,6 +31,8 @@ public:
 
     /// Options for the next start of the machine's process.
     node_options how;
+    /// Registers further types at each start, unless null.
+    void (*add_types)(type_registry&) = nullptr;
     /// The log lines of this machine's processes, from level info on.
     std::vector<std::string> said;
     /// Number of these lines that were warnings or worse.
@@ -78,6 +80,9 @@ private:
         types.add<crdt::grow_counter>("counter");
         types.add<crdt::or_set<std::string>>("set");
         types.add<crdt::pn_counter>("note", 1, durability::memory);
+        if (peer.add_types != nullptr) {
+            peer.add_types(types);
+        }
         node self(machine.here(), types, peer.how);
         const presence here(peer, self);
         co_await self.run();

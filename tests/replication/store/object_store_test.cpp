@@ -266,8 +266,8 @@ BOOST_AUTO_TEST_CASE(restoring_an_object_replaces_its_state_without_sending_it_o
     BOOST_TEST(crdt::decode<text_set>(pending_of(objects, "basket")).size() == 1U);
     BOOST_TEST(hears.told.empty());
     // Restored states count as changes, so a peer that later asks for everything it has missed gets them, too.
-    BOOST_TEST(objects.find_changed(0, before) == 0U);
-    BOOST_TEST(objects.find_changed(1, before) == 1U);
+    BOOST_TEST(objects.table().find_changed(0, before) == 0U);
+    BOOST_TEST(objects.table().find_changed(1, before) == 1U);
     BOOST_CHECK_THROW(objects.restore(sets().id(), "none", std::vector<std::byte>(9, std::byte{0xee})),
                       crdt::decode_error);
     BOOST_TEST(objects.size() == 2U);
@@ -279,8 +279,8 @@ BOOST_AUTO_TEST_CASE(publishing_makes_the_whole_state_pending) {
     const std::size_t place = *objects.join(sets().id(), "basket", set_of({"tea", "milk"}));
     const std::uint64_t before = objects.changes();
     BOOST_TEST(objects.pending() == 0U);
-    objects.publish(place);
-    objects.publish(place);
+    objects.publish(place, objects.at(place));
+    objects.publish(place, objects.at(place));
     BOOST_TEST(objects.pending() == 1U);
     BOOST_TEST(objects.changes() > before);
     BOOST_TEST((crdt::decode<text_set>(pending_of(objects, "basket")) == objects.read<text_set>("basket")));
@@ -322,17 +322,17 @@ BOOST_AUTO_TEST_CASE(objects_that_changed_after_a_given_change_are_found) {
         add(objects, std::to_string(i), "tea");
     }
     const std::uint64_t since = objects.changes();
-    BOOST_TEST(objects.find_changed(0, 0) == 0U);
-    BOOST_TEST(objects.find_changed(7, 0) == 7U);
-    BOOST_TEST(objects.find_changed(0, since) >= objects.places());
+    BOOST_TEST(objects.table().find_changed(0, 0) == 0U);
+    BOOST_TEST(objects.table().find_changed(7, 0) == 7U);
+    BOOST_TEST(objects.table().find_changed(0, since) >= objects.places());
     add(objects, "130", "milk");
     objects.join(sets().id(), "131", set_of({"milk"}));
     add(objects, "299", "milk");
-    BOOST_TEST(objects.find_changed(0, since) == 130U);
-    BOOST_TEST(objects.find_changed(131, since) == 131U);
-    BOOST_TEST(objects.find_changed(132, since) == 299U);
-    BOOST_TEST(objects.find_changed(0, since + 2) == 299U);
-    BOOST_TEST(objects.find_changed(300, since) >= objects.places());
+    BOOST_TEST(objects.table().find_changed(0, since) == 130U);
+    BOOST_TEST(objects.table().find_changed(131, since) == 131U);
+    BOOST_TEST(objects.table().find_changed(132, since) == 299U);
+    BOOST_TEST(objects.table().find_changed(0, since + 2) == 299U);
+    BOOST_TEST(objects.table().find_changed(300, since) >= objects.places());
 }
 
 BOOST_AUTO_TEST_CASE(stamps_follow_the_given_wall_time_and_never_go_back) {

@@ -1,0 +1,181 @@
+// A state of any removable type (forgetting.hpp) with a deadline, after which readers no longer see it.
+//
+//   expiring<or_set<std::string>> basket;
+//   auto delta = basket.change(here, now, [&](auto& set) { return set.add(here, "tea"); });
+//   delta.join(basket.expire_at(here, now + hour));
+//   basket.at(now + hour).contains("tea");  // false
+//
+// The deadline covers the whole state. A new deadline replaces those that its writer has seen. Of concurrent deadlines,
+// the latest holds, and `never` is later than any. A change of a state that is new, removed or expired first removes
+// everything in it, and sets the deadline to `never`. Additions that were made elsewhere before the expiry, and arrive
+// after such a change, are visible. The type reads no clock; times may have any unit.
+#pragma once
+
+#include <phoenix/crdt/forgetting.hpp>
+#include <phoenix/crdt/mv_register.hpp>
+
+#include <algorithm>
+#include <cstdint>
+#include <limits>
+#include <span>
+#include <utility>
+
+namespace phoenix::crdt {
+
+template <removable T>
+class expiring {
+public:
+    using value_type = T;
+
+    static constexpr std::uint64_t never = std::numeric_limits<std::uint64_t>::max();
+
+    /// Returns the state that readers see at this time: bottom from the deadline on.
+    [[nodiscard]] const T& at(std::uint64_t now) const {
+        static const T bottom;
+        return now < deadline() ? value_ : bottom;
+    }
+
+    /// True if readers see anything at this time.
+    [[nodiscard]] bool exists(std::uint64_t now) const { return !is_removed() && now < deadline(); }
+
+    [[nodiscard]] std::uint64_t deadline() const {
+        std::uint64_t latest = deadline_.is_removed() ? never : 0;
+        for (const std::uint64_t each : deadline_.values()) {
+            latest = std::max(latest, each);
+        }
+        return latest;
+    }
+
+    /// Calls change(state), which changes the state and returns its delta.
+    template <class Change>
+    expiring change(const replica_id& here, std::uint64_t now, Change&& change) {
+        expiring delta;
+        update(here, now, delta, [&](T& state, T& told) { told.join(std::forward<Change>(change)(state)); });
+        return delta;
+    }
+
+    /// Calls update(state, its_delta), which changes the state and joins the effect into its delta, a part of `delta`.
+    template <class Update>
+    void update(const replica_id& here, std::uint64_t now, expiring& delta, Update&& update) {
+        if (!exists(now)) {
+            delta.join(remove_all(here));
+            delta.join(expire_at(here, never));
+        }
+        std::forward<Update>(update)(value_, delta.value_);
+    }
+
+    /// Sets the deadline; `never` removes it. Precondition: exists(). Otherwise, expired data would return.
+    expiring expire_at(const replica_id& here, std::uint64_t time) {
+        expiring delta;
+        delta.deadline_ = deadline_.set(here, time);
+        return delta;
+    }
+
+    // --- The requirements of removable, retiring and foldable (forgetting.hpp).
+
+    /// The deadline stays, so that it hides data that arrives late.
+    expiring remove_all(const replica_id& here) {
+        expiring delta;
+        delta.value_ = value_.remove_all(here);
+        return delta;
+    }
+
+    [[nodiscard]] bool is_removed() const noexcept { return value_.is_removed(); }
+
+    [[nodiscard]] used_numbers start() const noexcept {
+        used_numbers both = value_.start();
+        both.raise(deadline_.start());
+        return both;
+    }
+
+    void start_above(const used_numbers& used) noexcept {
+        value_.start_above(used);
+        deadline_.start_above(used);
+    }
+
+    [[nodiscard]] bool has_garbage() const { return value_.has_garbage() || deadline_.has_garbage(); }
+
+    void forget(const expiring& stable, const replica_id& here) {
+        value_.forget(stable.value_, here);
+        deadline_.forget(stable.deadline_, here);
+    }
+
+    expiring retire(const replica_id& here, const expiring& stable) {
+        expiring delta;
+        if (is_removed() && *this == stable) {
+            delta.deadline_ = deadline_.remove_all(here);
+        }
+        if constexpr (retiring<T>) {
+            delta.value_ = value_.retire(here, stable.value_);
+        }
+        return delta;
+    }
+
+    void keep_only(std::span<const replica_id> writers) {
+        value_.keep_only(writers);
+        deadline_.keep_only(writers);
+    }
+
+    expiring prepare_fold(const replica_id& here)
+        requires foldable<T>
+    {
+        expiring delta;
+        delta.value_ = value_.prepare_fold(here);
+        return delta;
+    }
+
+    expiring complete_fold(const replica_id& here)
+        requires foldable<T>
+    {
+        expiring delta;
+        delta.value_ = value_.complete_fold(here);
+        return delta;
+    }
+
+    // --- The requirements of delta_crdt (lattice.hpp).
+
+    void join(const expiring& theirs) {
+        value_.join(theirs.value_);
+        deadline_.join(theirs.deadline_);
+    }
+
+    [[nodiscard]] expiring delta_and_merge(const expiring& theirs) {
+        expiring fresh;
+        fresh.value_ = crdt::delta_and_merge(value_, theirs.value_);
+        fresh.deadline_ = deadline_.delta_and_merge(theirs.deadline_);
+        return fresh;
+    }
+
+    [[nodiscard]] bool leq(const expiring& theirs) const {
+        return value_.leq(theirs.value_) && deadline_.leq(theirs.deadline_);
+    }
+
+    [[nodiscard]] bool is_bottom() const { return crdt::is_bottom(value_) && deadline_.is_bottom(); }
+
+    friend bool operator==(const expiring&, const expiring&) = default;
+
+    void write(byte_writer& out) const {
+        write_value(out, value_);
+        deadline_.write(out);
+    }
+
+    void write_content(byte_writer& out) const {
+        if (!is_removed()) {
+            crdt::write_content(out, value_);
+            out.write_varint(deadline());
+        }
+    }
+
+    [[nodiscard]] static expiring read(byte_reader& in) {
+        expiring made;
+        made.value_ = read_value<T>(in);
+        made.deadline_ = mv_register<std::uint64_t>::read(in);
+        return made;
+    }
+
+private:
+    T value_;
+    mv_register<std::uint64_t> deadline_;
+};
+
+} // namespace phoenix::crdt

@@ -1,0 +1,109 @@
+// A counter whose size does not grow with restarts, and that can be removed and forgotten.
+//
+//   folding_counter hits;
+//   auto delta = hits.increment(here, 3);
+//   other.join(delta);                      // counts once, however often it arrives
+//   other.remove_all(there);                // removes these 3, but no concurrent increment
+//
+// Like a pn_counter, it has a share for each replica that has counted. But a node folds the shares of its former
+// incarnations into one, and forgets shares that were reset (forgetting.hpp). Prefer it to pn_counter for counters that
+// live through many restarts, or that are removed. A share takes 64 bytes in memory, and about 12 when serialized.
+//
+// Negative amounts throw errc::negative_amount. A total above 2^64 - 1 throws errc::counter_overflow. value() saturates.
+// Incarnations must be below 2^63. core/share_table.hpp describes the representation.
+#pragma once
+
+#include <phoenix/crdt/core/share_table.hpp>
+#include <phoenix/crdt/core/state_editor.hpp>
+#include <phoenix/crdt/forgetting.hpp>
+
+#include <cstddef>
+#include <cstdint>
+#include <span>
+#include <vector>
+
+namespace phoenix::crdt {
+
+extern template class detail::share_table<2>;
+
+class folding_counter {
+public:
+    class editor;
+
+    using digest_type = folding_counter;
+
+    folding_counter increment(const replica_id& here, std::int64_t amount = 1);
+    folding_counter decrement(const replica_id& here, std::int64_t amount = 1);
+
+    [[nodiscard]] std::int64_t value() const noexcept;
+
+    // --- The requirements of foldable and retiring (forgetting.hpp).
+
+    folding_counter remove_all(const replica_id& here);
+
+    [[nodiscard]] bool is_removed() const noexcept { return !shares_.is_present(); }
+
+    [[nodiscard]] used_numbers start() const noexcept { return {.totals = above_}; }
+
+    void start_above(const used_numbers& used) noexcept { above_ = std::max(above_, used.totals); }
+
+    [[nodiscard]] bool has_garbage() const noexcept { return shares_.has_garbage(); }
+
+    void forget(const folding_counter& stable, const replica_id& here);
+
+    void keep_only(std::span<const replica_id> writers) { shares_.keep_only(writers); }
+
+    folding_counter prepare_fold(const replica_id& here);
+    folding_counter complete_fold(const replica_id& here);
+    /// Removes an incomplete fold from a counter that was reset.
+    folding_counter retire(const replica_id& here, const folding_counter& stable);
+
+    // --- The requirements of delta_crdt and decomposable (lattice.hpp).
+
+    void join(const folding_counter& theirs) { shares_.join(theirs.shares_); }
+
+    [[nodiscard]] folding_counter delta_and_merge(const folding_counter& theirs);
+
+    [[nodiscard]] bool leq(const folding_counter& theirs) const noexcept {
+        return shares_.leq(theirs.shares_);
+    }
+
+    [[nodiscard]] bool is_bottom() const noexcept { return shares_.is_bottom(); }
+
+    [[nodiscard]] folding_counter digest() const { return *this; }
+
+    [[nodiscard]] folding_counter delta_since(const folding_counter& theirs) const;
+    [[nodiscard]] std::vector<folding_counter> decompose() const;
+
+    friend bool operator==(const folding_counter& a, const folding_counter& b) noexcept {
+        return a.shares_ == b.shares_;
+    }
+
+    void write(byte_writer& out) const { shares_.write(out); }
+
+    void write_content(byte_writer& out) const { shares_.write_content(out); }
+
+    [[nodiscard]] static folding_counter read(byte_reader& in);
+
+private:
+    using shares = detail::share_table<2>;
+
+    folding_counter count(const char* call, const replica_id& here, std::size_t lane, std::int64_t amount);
+
+    shares shares_;
+    /// A new share of this replica starts at this total.
+    std::uint64_t above_ = 0;
+};
+
+class folding_counter::editor : public detail::state_editor<folding_counter> {
+public:
+    using state_editor::state_editor;
+
+    void increment(std::int64_t amount = 1) { call(&folding_counter::increment, amount); }
+
+    void decrement(std::int64_t amount = 1) { call(&folding_counter::decrement, amount); }
+
+    void reset() { call(&folding_counter::remove_all); }
+};
+
+} // namespace phoenix::crdt

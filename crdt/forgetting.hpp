@@ -1,0 +1,85 @@
+// Concepts for types whose data can be removed and then forgotten, so that an object costs only what it holds.
+//
+//   theirs.join(mine.remove_all(here));     // readers see nothing, but the state remembers what was removed
+//   const T stable = mine;
+//   ...                                     // `stable` becomes stable, as defined below
+//   mine.forget(stable, here);              // the state is bottom again
+//   T again;
+//   again.start_above(mine.start());        // its writes get numbers that `here` has never used for this object
+//
+// An earlier state of an object is stable once every replica that may write again has joined it, and the object
+// contains everything that these replicas wrote before that. A node (replication/node.hpp) finds stable states and calls
+// the functions below by itself. All of these concepts are optional.
+#pragma once
+
+#include <phoenix/crdt/lattice.hpp>
+#include <phoenix/crdt/replica.hpp>
+
+#include <algorithm>
+#include <concepts>
+#include <cstdint>
+#include <span>
+
+namespace phoenix::crdt {
+
+/// Upper bounds for the dot counters and counter totals that a replica has used in forgotten data. Other replicas may
+/// still remember these numbers as removed, so new writes must get higher ones.
+struct used_numbers {
+    std::uint64_t dots = 0;
+    std::uint64_t totals = 0;
+
+    void raise(const used_numbers& other) noexcept {
+        dots = std::max(dots, other.dots);
+        totals = std::max(totals, other.totals);
+    }
+
+    friend bool operator==(const used_numbers&, const used_numbers&) = default;
+};
+
+/// `forget(stable, here)` drops the records of removed data that `stable` contains. Readers see no difference, and other
+/// replicas need not do the same. `has_garbage()` is false if neither forget() nor retire() would drop anything.
+template <class T>
+concept forgetful = delta_crdt<T> && requires(T& mine, const T& stable, const replica_id& here) {
+    { stable.has_garbage() } -> std::same_as<bool>;
+    mine.forget(stable, here);
+};
+
+/// Some data is invisible, but still affects later writes: the deadline of a removed object, for example. All replicas
+/// must drop it alike. `retire(here, stable)` therefore removes it with an ordinary write, and returns the delta.
+template <class T>
+concept retiring = forgetful<T> && requires(T& mine, const replica_id& here, const T& stable) {
+    { mine.retire(here, stable) } -> std::same_as<T>;
+};
+
+/// A type whose objects can be removed, and created again.
+///
+/// - `remove_all(here)` removes everything that this replica has seen, and returns the delta. Concurrent writes survive.
+/// - `is_removed()` is true if readers see nothing. It must take constant time.
+/// - `start_above(numbers)` makes the first dot and the first total of this replica exceed `numbers`. forget() raises
+///   `start()` to the numbers of this replica that it drops. The start is local: it is neither compared nor encoded.
+/// - `keep_only(writers)` leaves out the live data of all other replicas, as if it had never arrived. Removals stay.
+///   `writers` is sorted.
+template <class T>
+concept removable =
+    forgetful<T> && requires(T& mine, const T& value, const replica_id& here, const used_numbers& numbers,
+                             std::span<const replica_id> writers) {
+        { mine.remove_all(here) } -> std::same_as<T>;
+        { value.is_removed() } -> std::same_as<bool>;
+        { value.start() } -> std::same_as<used_numbers>;
+        mine.start_above(numbers);
+        mine.keep_only(writers);
+    };
+
+/// A type with counters whose shares can be folded: the counts of a node's former incarnations move into one share.
+///
+/// A concurrent reset would miss that share, so folding takes two writes, which both return their delta.
+/// `prepare_fold(here)` creates the share, which does not count yet. Each replica that has joined it resets it together
+/// with the others. `complete_fold(here)` makes it count instead of the former shares, unless these have changed. Call it
+/// only once all replicas have joined the first delta, and this one has joined all their earlier writes.
+template <class T>
+concept foldable = removable<T> && requires(T& mine, const replica_id& here) {
+    { mine.prepare_fold(here) } -> std::same_as<T>;
+    { mine.complete_fold(here) } -> std::same_as<T>;
+};
+
+} // namespace phoenix::crdt

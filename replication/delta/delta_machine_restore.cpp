@@ -1,0 +1,95 @@
+// The functions of delta_machine that restore a node's state from disk, or drop it.
+#include <phoenix/config.hpp>
+#include <phoenix/replication/core/identity.hpp>
+#include <phoenix/replication/delta/batch_frames.hpp>
+#include <phoenix/replication/delta/delta_machine.hpp>
+
+#include <algorithm>
+#include <utility>
+
+namespace phoenix::replication {
+
+void delta_machine::restore_vector(const crdt::version_vector& has) {
+    joined_.sources.add_origins(has);
+    for (const auto& [origin, number] : has) {
+        joined_.vector.advance(origin, number);
+    }
+}
+
+void delta_machine::restore_batch(net::monotonic_time now, std::vector<codec::frame> frames) {
+    const codec::batch_head head = head_of(frames.front(), options_.frames);
+    const crdt::replica_id origin = from_wire(head.origin);
+    const std::uint64_t joined = joined_.vector.at(origin);
+    if (head.last <= joined) {
+        return;
+    }
+    objects_.timestamps().restore({head.latest.wall_us, head.latest.logical});
+    std::vector<std::size_t> changed;
+    join_frames(objects_, frames, options_.frames, changed);
+    if (head.first <= joined + 1) {
+        joined_.append(origin, {head.first, head.last, std::move(frames), 0, now, objects_.self().node});
+    } else {
+        crdt::version_vector whole;
+        whole.advance(origin, head.last);
+        restore_leftovers(now, changed, whole);
+    }
+}
+
+void delta_machine::restore_leftovers(net::monotonic_time now, const std::vector<std::size_t>& places,
+                                      const crdt::version_vector& has) {
+    joined_.sources.add_origins(has);
+    uncovered_.add(places);
+    uncovered_.cover_by(has, now);
+}
+
+void delta_machine::end_restore(std::uint64_t changes, const crdt::version_vector& has) {
+    // An entry in the history states that certain batches contain all changes so far. That is not true while a batch is
+    // open, or while some changes have arrived without their batches (`uncovered_`).
+    if (uncovered_.is_empty() && !own_.is_open() && changes > 0) {
+        reports_.history().add(changes, has);
+        if (objects_.changes() > changes) {
+            reports_.history().add(objects_.changes(), joined());
+        }
+    }
+}
+
+crdt::version_vector delta_machine::covered() const {
+    crdt::version_vector all = joined();
+    all.merge(uncovered_.covered_by());
+    for (const auto& [id, link] : links_) {
+        if (incoming_.is_active()) {
+            all.merge(link.peer.has);
+        }
+    }
+    return all;
+}
+
+bool delta_machine::hand_over(net::monotonic_time now) {
+    if (incoming_.is_active()) {
+        return false;
+    }
+    publish_leftovers(now);
+    const auto has_all = [all = covered()](const auto& each) {
+        const peer_link& peer = each.second;
+        return !peer.has_further_watermark || peer.phase != codec::node_phase::open || all.leq(peer.has);
+    };
+    return !own_.is_open() && !own_.has_set_aside() && !uncovered_.has_refused() &&
+           std::ranges::all_of(reports_.links(), has_all);
+}
+
+void delta_machine::drop_state() {
+    PHOENIX_ASSERT(links_.empty() && joined_.vector.at(self()) == 0,
+                   "a node drops its state before its new incarnation has links or batches", links_.size(),
+                   joined_.vector.at(self()));
+    objects_.drop_all();
+    joined_.vector.assign({});
+    joined_.log.clear();
+    joined_.sources = {};
+    marks_.clear();
+    reports_.history() = {};
+    uncovered_.reset();
+    incoming_.reset();
+    interrupted_ = {};
+}
+
+} // namespace phoenix::replication

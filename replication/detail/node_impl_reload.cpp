@@ -1,0 +1,57 @@
+// A node that has returned too late hands over its changes, drops its state, and loads again (membership/watermarks.hpp).
+#include <phoenix/replication/detail/node_impl.hpp>
+
+#include <algorithm>
+#include <string>
+#include <utility>
+
+namespace phoenix::replication::detail {
+
+void node_impl::advance_reload() {
+    const peer_link* const source =
+        life_.phase() != codec::node_phase::stopping ? delta_.marks().find_source() : nullptr;
+    if (source == nullptr) {
+        if (std::exchange(is_handing_over_, false)) {
+            objects_.set_reloading(false);
+        }
+        return;
+    }
+    if (!std::exchange(is_handing_over_, true)) {
+        begin_handover(source->peer.node);
+    }
+    // An overtaken process keeps its state, since a new incarnation would overtake its successor. A snapshot claims the
+    // batches that the node had at its beginning.
+    if (delta_.hand_over(loop_.now()) && !is_overtaken_ && !(disk_ && disk_->is_writing_snapshot())) {
+        reload();
+    }
+}
+
+void node_impl::begin_handover(std::uint64_t to) {
+    objects_.set_reloading(true);
+    has_loaded_.reset();
+    life_.load_again(loop_.now());
+    delta_.close_batch(loop_.now());
+    delta_.request_reports();
+    work_.set();
+    loop_.log(
+        net::log_level::warning, node_component, "stale",
+        "node " + std::to_string(to) +
+            " has forgotten removals that this node has missed: this node hands over its changes, and then " +
+            (is_overtaken_ ? "must be restarted with an id of its own" : "loads again"));
+}
+
+void node_impl::reload() {
+    // The time limits of loading begin anew. This comes first, so that the node waits for the links that end now.
+    life_.load_again(loop_.now());
+    begin_incarnation(std::max(objects_.self().incarnation + 1, wall_us(loop_)));
+    delta_.drop_state();
+    is_handing_over_ = false;
+    objects_.set_reloading(false);
+    ++reloads_;
+    work_.set();
+    loop_.log(net::log_level::info, node_component, "reload",
+              "a peer has all changes of this node: loading again in incarnation " +
+                  std::to_string(objects_.self().incarnation));
+}
+
+} // namespace phoenix::replication::detail

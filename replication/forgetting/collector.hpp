@@ -1,0 +1,91 @@
+// Forgets removed objects, and the records of removed data inside other objects.
+//
+// A collection notes the number of the last change, and passes two barriers (membership/barriers.hpp). After the first,
+// all members have the removals, and this node has all writes that are concurrent with them. After the second, all
+// members have these writes too. The batches that this node had in between become its watermark. Then it erases the
+// removed objects that have not changed since the collection began.
+//
+// An object that still exists may change at any time. So a search copies its state before the first barrier, and the
+// object later forgets the records that are in this copy. Not thread-safe.
+#pragma once
+
+#include <phoenix/crdt/version_vector.hpp>
+#include <phoenix/net/time.hpp>
+#include <phoenix/replication/forgetting/forgetting_context.hpp>
+#include <phoenix/replication/forgetting/forgetting_status.hpp>
+
+#include <cstddef>
+#include <cstdint>
+#include <vector>
+
+namespace phoenix::replication {
+
+class collector {
+public:
+    explicit collector(forgetting_context& with) noexcept : with_(with) {}
+
+    /// Does a small part of the work. Returns when to call again if no event comes earlier.
+    net::monotonic_time serve(net::monotonic_time now);
+
+    /// Abandons the present collection.
+    void reset();
+
+    [[nodiscard]] std::size_t copied_bytes() const noexcept { return copied_bytes_; }
+
+    void describe(net::monotonic_time now, forgetting_status& status) const;
+
+private:
+    enum class step : std::uint8_t { idle, searching, first_barrier, second_barrier, erasing };
+
+    struct copied_state {
+        std::size_t place;
+        std::vector<std::byte> state;
+    };
+
+    net::monotonic_time begin_if_due(net::monotonic_time now);
+    /// Returns true once the search has ended, or has copied as much as one collection can hold.
+    bool search(net::monotonic_time now);
+    void ask(net::monotonic_time now);
+    /// True if the first step of the two-step rule is complete.
+    [[nodiscard]] bool is_known_to_all() const;
+    /// Returns true once all copies were used and all removed objects were visited.
+    bool erase(net::monotonic_time now);
+    void end_erasing(net::monotonic_time now);
+    /// Returns when removed objects need the next collection.
+    [[nodiscard]] net::monotonic_time removals_due() const noexcept;
+    [[nodiscard]] bool may_erase() const;
+
+    forgetting_context& with_;
+    step step_ = step::idle;
+    net::monotonic_time began_{};
+    net::monotonic_time collection_due_{};
+    std::uint64_t request_ = 0;
+    /// The number of the last change that this collection covers, and that the previous one covered.
+    std::uint64_t changes_ = 0;
+    std::uint64_t collected_ = 0;
+    crdt::version_vector stable_;
+    /// The next place that erase() visits.
+    std::size_t erased_until_ = 0;
+    /// The first member usually retires removed objects for all. Those up to this change number that are still left at
+    /// `revisit_due_` are retired by this node.
+    std::uint64_t left_until_ = 0;
+    net::monotonic_time revisit_due_ = net::no_deadline;
+    bool has_left_any_ = false;
+    std::uint64_t forgotten_ = 0;
+
+    net::monotonic_time search_due_ = net::no_deadline;
+    /// No search continues or begins before this time, so that searches take little of the processor's time.
+    net::monotonic_time rest_until_{};
+    net::nanoseconds search_time_{0};
+    /// The present search has reached this place, or no_place if there is none. It checks the objects that have changed
+    /// after change number `searched_`, and began after change number `search_changes_`.
+    std::size_t search_place_ = no_place;
+    std::uint64_t searched_ = 0;
+    std::uint64_t search_changes_ = 0;
+    /// The value of barriers::folds_heard() when the last search began.
+    std::uint64_t folds_seen_ = 0;
+    std::vector<copied_state> copies_;
+    std::size_t copied_bytes_ = 0;
+};
+
+} // namespace phoenix::replication

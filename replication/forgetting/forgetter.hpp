@@ -1,0 +1,75 @@
+// Forgets removed data (collector.hpp), the counter shares of former incarnations (folder.hpp), and
+// expired objects (expiry_sweeper.hpp).
+//
+//   forgetter forgetting({objects, delta, barrier, options, is_copying, clock});
+//   self.add(forgetting);                           // after the other protocols of the context
+//
+// The forgetter sends no frames of its own. It also answers the barriers of other nodes, once all changes of this node
+// are in batches and on its disk. Nothing is forgotten because of its age, so an absent member delays all of this.
+// tests/models/forgetting.py is a model of the rules. Not thread-safe.
+#pragma once
+
+#include <phoenix/codec/delta_messages.hpp>
+#include <phoenix/replication/core/protocol.hpp>
+#include <phoenix/replication/durability/persistence.hpp>
+#include <phoenix/replication/forgetting/collector.hpp>
+#include <phoenix/replication/forgetting/expiry_sweeper.hpp>
+#include <phoenix/replication/forgetting/folder.hpp>
+#include <phoenix/replication/forgetting/forgetting_context.hpp>
+#include <phoenix/replication/forgetting/forgetting_status.hpp>
+
+#include <optional>
+#include <span>
+
+namespace phoenix::replication {
+
+class forgetter final : public protocol {
+public:
+    /// Throws errc::invalid_options.
+    explicit forgetter(forgetting_context with);
+
+    /// `disk` must outlive the forgetter.
+    void set_disk(persistence& disk) noexcept { disk_ = &disk; }
+
+    [[nodiscard]] std::span<const codec::frame_kind> kinds() const noexcept override { return {}; }
+
+    void link_up(net::monotonic_time /*now*/, link_id /*link*/, const link_peer& /*peer*/) override {}
+
+    void link_down(net::monotonic_time /*now*/, link_id /*link*/) noexcept override {}
+
+    void receive(net::monotonic_time /*now*/, link_id /*link*/,
+                 const codec::received_frame& /*frame*/) override {}
+
+    void tick(net::monotonic_time now, protocol_output& out) override;
+
+    [[nodiscard]] net::monotonic_time next_tick() const noexcept override { return next_tick_; }
+
+    /// Must be called when the member list has changed.
+    void members_changed();
+
+    /// Must be called when the node has a new incarnation.
+    void reset();
+
+    /// The size of the states that the present collection has copied.
+    [[nodiscard]] std::size_t copied_bytes() const noexcept { return collector_.copied_bytes(); }
+
+    [[nodiscard]] forgetting_status status(net::monotonic_time now) const;
+
+private:
+    /// Seals and publishes the rows of this node.
+    void answer(net::monotonic_time now);
+    /// True if objects of this node may lack removals from batches that it counts as joined.
+    [[nodiscard]] bool has_skipped_changes() const;
+
+    forgetting_context with_;
+    persistence* disk_ = nullptr;
+    collector collector_;
+    folder folder_;
+    expiry_sweeper expiry_;
+    /// A row that waits until `unsaved_` is on disk.
+    std::optional<codec::barrier> draft_;
+    persistence::position unsaved_;
+    net::monotonic_time next_tick_ = net::no_deadline;
+};
+
+} // namespace phoenix::replication

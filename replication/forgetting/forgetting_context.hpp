@@ -1,0 +1,36 @@
+// The state that the parts of the forgetter share.
+#pragma once
+
+#include <phoenix/replication/delta/delta_machine.hpp>
+#include <phoenix/replication/forgetting/forgetting_options.hpp>
+#include <phoenix/replication/membership/barriers.hpp>
+#include <phoenix/replication/store/object_store.hpp>
+
+#include <chrono>
+#include <cstdint>
+#include <functional>
+#include <vector>
+
+namespace phoenix::replication {
+
+struct forgetting_context {
+    /// Work on objects of unknown size is interrupted after this time, so that the loop can serve others.
+    static constexpr net::nanoseconds turn_max = std::chrono::milliseconds(1);
+
+    object_store& objects;
+    delta_machine& delta;
+    barriers& barrier;
+    forgetting_options options;
+    /// Returns true while copies of objects are on their way from a repair, or to a snapshot.
+    std::function<bool()> is_copying;
+    /// Returns a time that advances during a turn of the event loop, too.
+    std::function<net::monotonic_time()> clock;
+
+    /// True if this node has the lowest id of all members. It makes the changes that are needed only once.
+    [[nodiscard]] bool is_first_member() const {
+        const std::vector<std::uint64_t> others = barrier.participants();
+        return others.empty() || objects.self().node < others.front();
+    }
+};
+
+} // namespace phoenix::replication

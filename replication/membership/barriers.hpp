@@ -1,0 +1,133 @@
+// Barriers: a node finds out that all members have its batches, and that it has theirs.
+//
+//   const std::uint64_t request = all.ask();
+//   if (all.needs_seal()) {                         // in each turn
+//       ... put all local changes into batches ...
+//       codec::barrier draft = all.seal();
+//       ... wait until these batches are on disk ...
+//       all.publish(std::move(draft));
+//   }
+//   if (all.has_passed(request)) { ... }
+//
+// A request has passed once every member has joined everything that this node had when it asked, and this node has
+// joined everything that each member had after that. Nodes that are linked to this one count as members.
+//
+// Each node has a row with its last request, and its answers to the requests of others. A node accepts a row, and relays
+// it, only after it has joined all batches of the peer that sent it. Rows are sent once. Instead of repeating them, a
+// node repeats its request at intervals. Not thread-safe.
+#pragma once
+
+#include <phoenix/codec/delta_messages.hpp>
+#include <phoenix/codec/limits.hpp>
+#include <phoenix/crdt/version_vector.hpp>
+#include <phoenix/replication/core/protocol.hpp>
+#include <phoenix/replication/membership/report_exchange.hpp>
+
+#include <cstdint>
+#include <map>
+#include <set>
+#include <span>
+#include <vector>
+
+namespace phoenix::replication {
+
+class barriers final : public protocol {
+public:
+    /// The first three arguments must outlive the protocol. `frames` are limits that all members accept. Add the
+    /// protocol to a node after the delta machine.
+    barriers(const crdt::replica_id& self, report_exchange& reports, const codec::limits& frames,
+             const report_options& how) noexcept
+        : self_(self), reports_(reports), frames_(frames), options_(how) {}
+
+    [[nodiscard]] std::span<const codec::frame_kind> kinds() const noexcept override;
+    void link_up(net::monotonic_time now, link_id link, const link_peer& peer) override;
+    void link_down(net::monotonic_time now, link_id link) noexcept override;
+    void receive(net::monotonic_time now, link_id link, const codec::received_frame& frame) override;
+    void tick(net::monotonic_time now, protocol_output& out) override;
+
+    [[nodiscard]] net::monotonic_time next_tick() const noexcept override { return repeat_due_; }
+
+    /// Returns the number of a new request.
+    [[nodiscard]] std::uint64_t ask() noexcept;
+
+    /// A request that has passed stays so, even if the members change.
+    [[nodiscard]] bool has_passed(std::uint64_t request) const noexcept { return request <= passed_; }
+
+    /// Returns the first node that has not answered a request; this node if it has not published the request yet. Returns 0
+    /// if the request has passed.
+    [[nodiscard]] std::uint64_t find_blocker(std::uint64_t request) const;
+
+    /// Returns the other nodes that must answer, ascending.
+    [[nodiscard]] std::vector<std::uint64_t> participants() const;
+
+    /// Tells all nodes that this one has folded counters.
+    void announce_fold() noexcept {
+        ++own_folds_;
+        ++folds_heard_;
+        needs_seal_ = true;
+    }
+
+    /// Increases after a fold by any node, once this node has joined its changes.
+    [[nodiscard]] std::uint64_t folds_heard() const noexcept { return folds_heard_; }
+
+    /// True if there are requests or answers that seal() has not returned yet.
+    [[nodiscard]] bool needs_seal() const noexcept { return needs_seal_; }
+
+    /// Returns the next row of this node. Precondition: the joined batches contain all changes of this node's objects.
+    [[nodiscard]] codec::barrier seal();
+
+    /// Sends a row from seal(). Precondition: the node would still have these batches after a crash, if it has a disk.
+    void publish(codec::barrier row);
+
+private:
+    using rows = std::map<std::uint64_t, codec::barrier>;
+
+    struct accepted_row {
+        codec::barrier row;
+        net::monotonic_time arrived;
+    };
+
+    struct link_state {
+        /// Rows that are accepted once this node has joined the batches in `until`, and those that arrived after them.
+        /// If `until` rose with each row, no row would be accepted under constant load.
+        rows claimed = {};
+        crdt::version_vector until = {};
+        rows waiting = {};
+        /// The nodes whose rows the peer needs.
+        std::set<std::uint64_t> unsent = {};
+    };
+
+    void accept_rows(net::monotonic_time now, const peer_link& from, link_state& link);
+    void accept(net::monotonic_time now, const peer_link& from, codec::barrier row);
+    void send_rows(net::monotonic_time now, const peer_link& to, link_state& link, protocol_output& out);
+    /// True unless a later incarnation of the node is known.
+    [[nodiscard]] bool is_current(const codec::identity& replica) const noexcept;
+    /// Returns the last request of this node that another node has answered.
+    [[nodiscard]] std::uint64_t answer_of(std::uint64_t node) const noexcept;
+    void update_passed(net::monotonic_time now);
+
+    const crdt::replica_id& self_;
+    report_exchange& reports_;
+    const codec::limits& frames_;
+    const report_options& options_;
+    std::map<link_id, link_state> links_;
+    std::map<std::uint64_t, accepted_row> others_;
+    /// The last published row of this node.
+    codec::barrier own_;
+    /// passed_ <= own_.asks <= asked_. Callers wait for requests up to `awaited_`; later ones are repetitions.
+    std::uint64_t passed_ = 0;
+    std::uint64_t asked_ = 0;
+    std::uint64_t awaited_ = 0;
+    std::uint64_t versions_ = 0;
+    std::uint64_t own_folds_ = 0;
+    std::uint64_t folds_heard_ = 0;
+    bool needs_seal_ = false;
+    /// True if rows wait to be accepted or sent.
+    bool is_busy_ = false;
+    /// The changes of rows, links and members, and their number at the last update of `passed_`.
+    std::uint64_t changes_ = 0;
+    std::uint64_t changes_seen_ = 0;
+    net::monotonic_time repeat_due_ = net::no_deadline;
+};
+
+} // namespace phoenix::replication

@@ -1,0 +1,43 @@
+// The origins of a node's data. They show whether the node may hold data that other nodes have removed and forgotten.
+//
+// A node is stale for a watermark (watermarks.hpp) if it lacks some of its batches, but has data from others of them.
+// One of the missing batches may remove that data, and no node could tell this node so any more. Data from a state
+// transfer is harmless if the sender had the whole watermark. Not thread-safe.
+#pragma once
+
+#include <phoenix/crdt/replica.hpp>
+#include <phoenix/crdt/version_vector.hpp>
+
+#include <vector>
+
+namespace phoenix::replication {
+
+class state_sources {
+public:
+    /// Records data of this origin that may be of any age: its first batch, or data from disk.
+    void add_origin(const crdt::replica_id& origin) { origins_.advance(origin, 1); }
+
+    void add_origins(const crdt::version_vector& all);
+
+    /// Records a transfer that is about to begin. Its sender has the batches in `source`, and this node those in `joined`.
+    void add_transfer(crdt::version_vector source, const crdt::version_vector& joined);
+
+    /// Records that objects may contain changes from these batches, although the batches were not joined.
+    void add_leftovers(const crdt::version_vector& batches) { leftovers_.merge(batches); }
+
+    [[nodiscard]] bool is_stale_for(const crdt::version_vector& watermark,
+                                    const crdt::version_vector& joined) const;
+
+    /// Returns the replicas, sorted, of which this node may have changes that are not in the batches `theirs`.
+    [[nodiscard]] std::vector<crdt::replica_id> writers_beyond(const crdt::version_vector& theirs,
+                                                               crdt::version_vector joined) const;
+
+private:
+    /// Only the replicas matter, not their numbers.
+    crdt::version_vector origins_;
+    /// The vectors of the senders of recent transfers.
+    std::vector<crdt::version_vector> transfers_;
+    crdt::version_vector leftovers_;
+};
+
+} // namespace phoenix::replication

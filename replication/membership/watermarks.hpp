@@ -1,0 +1,103 @@
+// The batches whose removals a node has forgotten, and the protocol that tells peers who lack them.
+//
+//   watermarks marks(reports, sources, frames);
+//   self.add(marks);                                // before the delta machine
+//   marks.raise(stable);                            // before anything is forgotten
+//   if (const peer_link* const source = marks.find_source()) { ... }    // this node must load again
+//
+// A watermark is a version vector that all members had joined. A peer that lacks it is new, or was not a member at that
+// time. It gets no batches, but the watermark and then a state transfer. A stale node (state_sources.hpp) takes no such
+// transfer, since the join would keep removed data. It hands over its own changes, drops its state, and loads again.
+//
+// A node usually has one watermark. It has several after clusters were merged that had forgotten things separately.
+// Their join would make nodes of both sides look stale. Not thread-safe.
+#pragma once
+
+#include <phoenix/codec/delta_messages.hpp>
+#include <phoenix/codec/limits.hpp>
+#include <phoenix/crdt/version_vector.hpp>
+#include <phoenix/replication/core/protocol.hpp>
+#include <phoenix/replication/membership/report_exchange.hpp>
+#include <phoenix/replication/membership/state_sources.hpp>
+
+#include <cstdint>
+#include <map>
+#include <optional>
+#include <span>
+#include <vector>
+
+namespace phoenix::replication {
+
+/// Returns the frames of one watermark.
+[[nodiscard]] std::vector<codec::frame> encode_watermark(const crdt::version_vector& mark,
+                                                         const codec::limits& frames);
+
+class watermarks final : public protocol {
+public:
+    /// All arguments must outlive the protocol. `frames` are limits that all members accept.
+    watermarks(report_exchange& reports, const state_sources& sources, const codec::limits& frames) noexcept
+        : reports_(reports), sources_(sources), frames_(frames) {}
+
+    [[nodiscard]] std::span<const codec::frame_kind> kinds() const noexcept override;
+    void link_up(net::monotonic_time now, link_id link, const link_peer& peer) override;
+    void link_down(net::monotonic_time now, link_id link) noexcept override;
+    void receive(net::monotonic_time now, link_id link, const codec::received_frame& frame) override;
+    /// Also updates peer_link::lacks_watermark and peer_link::has_further_watermark.
+    void tick(net::monotonic_time now, protocol_output& out) override;
+
+    /// Adds a watermark, and drops those that it covers. Precondition: this node has joined its batches.
+    void raise(crdt::version_vector mark);
+
+    /// Drops all watermarks. Precondition: the node has no links.
+    void clear() noexcept { own_.clear(); }
+
+    [[nodiscard]] const std::vector<crdt::version_vector>& all() const noexcept { return own_; }
+
+    /// True if a watermark contains this batch.
+    [[nodiscard]] bool covers(const crdt::replica_id& origin, std::uint64_t number) const noexcept;
+
+    /// False if this node is stale for a watermark of the peer. If both are stale for each other, neither could load from
+    /// the other. They then exchange their changes, and removals that only one of them has forgotten are lost.
+    [[nodiscard]] bool accepts_transfer(link_id from) const;
+
+    /// Returns the watermarks of the peer that this node lacks, joined with `has`.
+    [[nodiscard]] crdt::version_vector with_marks_of(link_id link, crdt::version_vector has) const;
+
+    /// If this node is stale for a peer, returns the replicas whose changes the peer may lack. This node must send no
+    /// live data of other replicas, since it may have been removed. Without `link`, considers all peers.
+    [[nodiscard]] std::optional<std::vector<crdt::replica_id>>
+    writers_to_hand_over(std::optional<link_id> link = {}) const;
+
+    /// Returns an open peer from which this node must load again; null if there is none. This is not necessary while
+    /// another peer still has the missing removals.
+    [[nodiscard]] const peer_link* find_source() const;
+
+private:
+    struct link_state {
+        bool takes_part = false;
+        /// The value of `revision_` when the peer was last told the watermarks that it lacks.
+        std::uint64_t told = 0;
+        /// The watermarks of the peer that this node lacks, and the beginning of the next one.
+        std::vector<crdt::version_vector> theirs = {};
+        crdt::version_vector partial = {};
+        bool is_peer_stale = false;
+        bool has_told_stale = false;
+    };
+
+    [[nodiscard]] bool is_stale_for(const link_state& link) const;
+    [[nodiscard]] bool can_catch_up_with(const crdt::version_vector& mark) const;
+    /// Returns true if the link needs another tick once any vector has changed.
+    bool serve(peer_link& peer, link_state& link, protocol_output& out);
+
+    report_exchange& reports_;
+    const state_sources& sources_;
+    const codec::limits& frames_;
+    /// None of them covers another, and this node has joined all of them.
+    std::vector<crdt::version_vector> own_;
+    std::uint64_t revision_ = 1;
+    std::map<link_id, link_state> links_;
+    /// False while this node and all its peers have each other's watermarks.
+    bool is_unsettled_ = false;
+};
+
+} // namespace phoenix::replication

@@ -1,0 +1,37 @@
+// An index of objects by the time at which each must be checked next, for expiry or for deletion.
+//
+// An index takes about 130 bytes for each of its objects, which are identified by their places in the store. An
+// object whose time becomes later need not be moved: pop() still returns it at the earlier time, and the caller
+// then adds it again. So an object whose deadline is often extended causes little work. Not thread-safe.
+#pragma once
+
+#include <cstddef>
+#include <cstdint>
+#include <optional>
+#include <set>
+#include <unordered_map>
+#include <utility>
+
+namespace phoenix::replication {
+
+class deadline_index {
+public:
+    /// Schedules a check of the object at this time, unless an earlier check is already scheduled.
+    void set(std::size_t place, std::uint64_t at);
+
+    void erase(std::size_t place) noexcept;
+
+    /// Removes the object with the earliest time and returns it, if that time has come.
+    [[nodiscard]] std::optional<std::size_t> pop(std::uint64_t now);
+
+    [[nodiscard]] std::size_t size() const noexcept { return times_.size(); }
+
+private:
+    void shrink() noexcept;
+
+    /// The time of each object. Never iterated, since the order is arbitrary.
+    std::unordered_map<std::size_t, std::uint64_t> times_;
+    std::set<std::pair<std::uint64_t, std::size_t>> order_;
+};
+
+} // namespace phoenix::replication

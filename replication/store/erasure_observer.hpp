@@ -1,0 +1,25 @@
+// Notifications about objects that are erased from a store after they were removed and forgotten.
+#pragma once
+
+#include <phoenix/replication/store/stored_object.hpp>
+
+#include <cstdint>
+#include <limits>
+
+namespace phoenix::replication {
+
+/// An observer that keeps the places or addresses of objects. It must not change the store.
+class erasure_observer {
+public:
+    virtual ~erasure_observer() = default;
+
+    /// Called before an object is erased. Another object may get its place afterwards.
+    virtual void erasing(const stored_object& /*object*/) noexcept {}
+
+    /// Objects whose last change has this number or a higher one are not erased yet.
+    [[nodiscard]] virtual std::uint64_t first_change_in_use() const noexcept {
+        return std::numeric_limits<std::uint64_t>::max();
+    }
+};
+
+} // namespace phoenix::replication

@@ -1,0 +1,146 @@
+#include <phoenix/replication/store/object_table.hpp>
+
+#include <phoenix/crdt/core/key_hash.hpp>
+#include <phoenix/crdt/core/prefetch.hpp>
+#include <phoenix/replication/core/error.hpp>
+
+#include <algorithm>
+#include <bit>
+#include <utility>
+
+namespace phoenix::replication {
+
+std::uint64_t object_table::hash_of(const object_type& type, std::string_view key) noexcept {
+    return crdt::detail::hash_text(key) ^ type.id();
+}
+
+std::size_t object_table::places() const noexcept {
+    return groups_.empty() ? 0
+                           : groups_.size() * group_size -
+                                 static_cast<std::size_t>(std::countl_zero(groups_.back().used));
+}
+
+stored_object* object_table::find(const object_type& type, std::string_view key,
+                                  std::uint64_t hash) const noexcept {
+    stored_object* const* const found = by_name_.find(
+        hash, [&](const stored_object* each) { return &each->type() == &type && each->key() == key; });
+    if (found == nullptr) {
+        return nullptr;
+    }
+    recent_ = *found;
+    return recent_;
+}
+
+void object_table::prefetch(const object_type& type, std::span<const std::string_view> keys) const noexcept {
+    std::array<std::uint64_t, prefetched> hashes;
+    const std::size_t count = std::min(keys.size(), hashes.size());
+    for (std::size_t i = 0; i < count; ++i) {
+        hashes[i] = hash_of(type, keys[i]);
+        by_name_.prefetch(hashes[i]);
+    }
+    for (std::size_t i = 0; i < count; ++i) {
+        (void)by_name_.find(hashes[i], [](const stored_object* each) {
+            // Prefetches the cache lines with the key and the beginning of the state.
+            constexpr std::size_t line = 64;
+            const char* const begin = reinterpret_cast<const char*>(each);
+            for (const std::size_t offset : {0 * line, 1 * line, 2 * line, 3 * line, 4 * line}) {
+                crdt::detail::prefetch(begin + offset);
+            }
+            return true;
+        });
+    }
+}
+
+object_table::found_object object_table::search_or_create(const object_type& type, std::string_view key) {
+    const std::uint64_t hash = hash_of(type, key);
+    if (stored_object* const found = find(type, key, hash)) {
+        return {*found, false};
+    }
+    if (size() >= std::numeric_limits<std::uint32_t>::max()) {
+        throw_error(errc::limit_exceeded, "expected at most 2^32 - 1 objects in one store");
+    }
+    by_name_.make_room();
+    std::unique_ptr<stored_object> made = type.create(key);
+    while (first_free_ < groups_.size() && ~groups_[first_free_].used == 0) {
+        ++first_free_;
+    }
+    if (first_free_ == groups_.size() || groups_[first_free_].objects == nullptr) {
+        auto objects = std::make_unique<decltype(group::objects)::element_type>();
+        groups_.resize(std::max(groups_.size(), first_free_ + 1));
+        groups_[first_free_].objects = std::move(objects);
+    }
+    group& home = groups_[first_free_];
+    const auto index = static_cast<std::size_t>(std::countr_one(home.used));
+    made->place_ = static_cast<std::uint32_t>(first_free_ * group_size + index);
+    home.used |= bit_of(index);
+    recent_ = made.get();
+    by_name_.insert(hash, recent_);
+    (*home.objects)[index] = std::move(made);
+    return {*recent_, true};
+}
+
+void object_table::erase(stored_object& gone) noexcept {
+    const std::size_t place = gone.place();
+    set_removed(gone, false);
+    by_name_.erase(hash_of(gone.type(), gone.key()), &gone);
+    recent_ = nullptr;
+    group& home = groups_[place / group_size];
+    (*home.objects)[place % group_size].reset();
+    home.used &= ~bit_of(place);
+    if (home.used == 0) {
+        home.objects.reset();
+    }
+    first_free_ = std::min(first_free_, place / group_size);
+    while (!groups_.empty() && groups_.back().used == 0) {
+        groups_.pop_back();
+    }
+    first_free_ = std::min(first_free_, groups_.size());
+}
+
+void object_table::shrink() {
+    by_name_.shrink();
+    if (groups_.size() < groups_.capacity() / 4) {
+        groups_.shrink_to_fit();
+    }
+}
+
+void object_table::toggle_removed(stored_object& object) noexcept {
+    const std::size_t bytes = object.type().object_bytes() + object.key().size();
+    object.is_removed_ = !object.is_removed_;
+    groups_[object.place_ / group_size].removed ^= bit_of(object.place_);
+    removed_ = object.is_removed_ ? removed_ + 1 : removed_ - 1;
+    removed_bytes_ = object.is_removed_ ? removed_bytes_ + bytes : removed_bytes_ - bytes;
+}
+
+template <class Bits>
+std::size_t object_table::find_bit(std::size_t from, Bits bits_of) const noexcept {
+    std::uint64_t wanted = ~(bit_of(from) - 1);
+    for (std::size_t index = from / group_size; index < groups_.size(); ++index) {
+        if (const std::uint64_t bits = bits_of(groups_[index]) & wanted; bits != 0) {
+            return index * group_size + static_cast<std::size_t>(std::countr_zero(bits));
+        }
+        wanted = ~std::uint64_t{0};
+    }
+    return no_place;
+}
+
+std::size_t object_table::find_changed(std::size_t from, std::uint64_t since) const noexcept {
+    const auto candidates = [since](const group& each) {
+        return each.changed > since ? each.used : 0;
+    };
+    std::size_t place = find_bit(from, candidates);
+    while (place != no_place && at(place).changed() <= since) {
+        place = find_bit(place + 1, candidates);
+    }
+    return place;
+}
+
+std::size_t object_table::find_present(std::size_t from) const noexcept {
+    return find_bit(from, [](const group& each) { return each.used & ~each.removed; });
+}
+
+std::size_t object_table::find_removed(std::size_t from) const noexcept {
+    return find_bit(from, [](const group& each) { return each.removed; });
+}
+
+} // namespace phoenix::replication

@@ -1,0 +1,153 @@
+// The objects of a store, by name and by place.
+//
+// A place is a small number that an object keeps as long as it exists. A new object gets the lowest free place. Places
+// form groups of 64, so that searches can skip whole groups, and empty groups take almost no memory. Not thread-safe.
+#pragma once
+
+#include <phoenix/crdt/core/hash_index.hpp>
+#include <phoenix/replication/store/stored_object.hpp>
+#include <phoenix/replication/store/type_registry.hpp>
+
+#include <array>
+#include <cstddef>
+#include <cstdint>
+#include <limits>
+#include <memory>
+#include <span>
+#include <string_view>
+#include <vector>
+
+namespace phoenix::replication {
+
+/// The result of a search for a place that has found nothing.
+inline constexpr std::size_t no_place = std::numeric_limits<std::size_t>::max();
+
+class object_table {
+public:
+    /// Maximum number of keys that prefetch() handles.
+    static constexpr std::size_t prefetched = 16;
+
+    [[nodiscard]] std::size_t size() const noexcept { return by_name_.size(); }
+
+    /// One more than the highest place in use.
+    [[nodiscard]] std::size_t places() const noexcept;
+
+    /// Precondition: the place is in use.
+    [[nodiscard]] stored_object& at(std::size_t place) const noexcept {
+        return *(*groups_[place / group_size].objects)[place % group_size];
+    }
+
+    /// Returns null if the place is free. Any number is allowed.
+    [[nodiscard]] stored_object* find_at(std::size_t place) const noexcept {
+        const std::size_t group = place / group_size;
+        return group < groups_.size() && (groups_[group].used & bit_of(place)) != 0 ? &at(place) : nullptr;
+    }
+
+    /// Returns null if there is no such object.
+    [[nodiscard]] stored_object* find(const object_type& type, std::string_view key) const noexcept {
+        return is_named(recent_, type, key) ? recent_ : find(type, key, hash_of(type, key));
+    }
+
+    /// Tries the place `hint` first, and updates it. A later find() of the same object needs no search.
+    void locate(const object_type& type, std::string_view key, std::size_t& hint) const noexcept {
+        recent_ = find_at(hint);
+        if (const stored_object* const found = find(type, key)) {
+            hint = found->place();
+        }
+    }
+
+    /// Prefetches the objects of the first keys, so that their cache misses overlap.
+    void prefetch(const object_type& type, std::span<const std::string_view> keys) const noexcept;
+
+    struct found_object {
+        stored_object& object;
+        bool is_new;
+    };
+
+    /// Throws errc::limit_exceeded if there are 2^32 - 1 objects already.
+    [[nodiscard]] found_object find_or_create(const object_type& type, std::string_view key) {
+        return is_named(recent_, type, key) ? found_object{*recent_, false} : search_or_create(type, key);
+    }
+
+    void erase(stored_object& gone) noexcept;
+
+    /// Frees memory after many objects were erased.
+    void shrink();
+
+    /// Records the number of an object's change. Numbers must not decrease.
+    void set_changed(stored_object& object, std::uint64_t number) noexcept {
+        object.changed_ = groups_[object.place_ / group_size].changed = number;
+    }
+
+    /// Records whether readers see nothing of an object.
+    void set_removed(stored_object& object, bool is_removed) noexcept {
+        if (object.is_removed_ != is_removed) {
+            toggle_removed(object);
+        }
+    }
+
+    /// Records that a state may have moved its contents in memory without any change.
+    void note_rebuild() noexcept { ++rebuilds_; }
+
+    /// References into a state stay valid while both this number and stored_object::changed() are the same.
+    [[nodiscard]] std::uint64_t rebuilds() const noexcept { return rebuilds_; }
+
+    [[nodiscard]] std::size_t removed() const noexcept { return removed_; }
+
+    /// The memory of the removed objects, without the parts of their states that are on the heap.
+    [[nodiscard]] std::size_t removed_bytes() const noexcept { return removed_bytes_; }
+
+    // --- Each of these searches returns the first matching place from `from` on, or no_place.
+
+    /// Searches for an object that has changed after change number `since`.
+    [[nodiscard]] std::size_t find_changed(std::size_t from, std::uint64_t since) const noexcept;
+    /// Searches for an object that is not removed.
+    [[nodiscard]] std::size_t find_present(std::size_t from) const noexcept;
+    [[nodiscard]] std::size_t find_removed(std::size_t from) const noexcept;
+
+    [[nodiscard]] static std::uint64_t hash_of(const object_type& type, std::string_view key) noexcept;
+
+private:
+    static constexpr std::size_t group_size = 64;
+
+    struct group {
+        /// The number of the last change of any object in the group.
+        std::uint64_t changed = 0;
+        /// A bit for each place that is in use, and for each whose object is removed.
+        std::uint64_t used = 0;
+        std::uint64_t removed = 0;
+        /// Null while no place is in use.
+        std::unique_ptr<std::array<std::unique_ptr<stored_object>, group_size>> objects;
+    };
+
+    [[nodiscard]] static std::uint64_t bit_of(std::size_t place) noexcept {
+        return std::uint64_t{1} << place % group_size;
+    }
+
+    [[nodiscard]] static bool is_named(const stored_object* object, const object_type& type,
+                                       std::string_view key) noexcept {
+        return object != nullptr && &object->type() == &type && object->key() == key;
+    }
+
+    [[nodiscard]] stored_object* find(const object_type& type, std::string_view key,
+                                      std::uint64_t hash) const noexcept;
+    [[nodiscard]] found_object search_or_create(const object_type& type, std::string_view key);
+    void toggle_removed(stored_object& object) noexcept;
+
+    /// Returns the first place from `from` on whose bit is set in bits_of(group), or no_place.
+    template <class Bits>
+    [[nodiscard]] std::size_t find_bit(std::size_t from, Bits bits_of) const noexcept;
+
+    /// The last group is not empty.
+    std::vector<group> groups_;
+    /// All groups before this one are full.
+    std::size_t first_free_ = 0;
+    crdt::detail::hash_index<stored_object*> by_name_;
+    /// The object that was found last, or null. Callers often read an object and then change it.
+    mutable stored_object* recent_ = nullptr;
+    std::uint64_t rebuilds_ = 0;
+    std::size_t removed_ = 0;
+    std::size_t removed_bytes_ = 0;
+};
+
+} // namespace phoenix::replication

@@ -1,0 +1,174 @@
+#!/usr/bin/env python3
+"""A cluster costs what it holds, not what it ever held.
+
+  forgetting.py PHOENIX_PEER [--restarts N] [--seed N] [--short]
+
+Three peers go through 30 rolling restarts. Between them, clients increment counters and overwrite strings, sets and
+hashes at all peers, and create and delete a million other keys. A second million is created all at once and deleted after
+the last restart. Then the memory of each peer, the size of a state transfer and the duration of a SCAN must be within
+10 % of those of a fresh cluster with the same content. Further parts check a peer that returns after it was forgotten,
+and the memory limit.
+"""
+
+import math
+import statistics
+import time
+
+import judge
+from judge import expect, say
+from peers.contents import until_equal
+from peers.processes import Cluster, within
+from peers.resp import ReplyError
+
+DRIVERS = ("uring", "asio", "auto")
+TOLERANCE = 1.10
+
+
+def refusal(client, commands):
+    """Sends commands, and returns the first error; None if there was none."""
+    try:
+        client.pipeline(commands)
+    except ReplyError as error:
+        return str(error)
+    return None
+
+
+def write_content(peers, keys, version, amount):
+    """Gives all keys that stay new values, and adds `amount` to each counter at each peer."""
+    for number, peer in enumerate(peers):
+        commands = [("INCRBY", f"hits:{key}", amount) for key in range(keys // 10)]
+        for key in range((number + version) % len(peers), keys, len(peers)):
+            commands.append(("SET", f"text:{key}", f"{version:0100}"))
+            if key < keys // 10:
+                commands += [("HSET", f"hash:{key}", "field", f"{version:020}"), ("SADD", f"set:{key}", "member")]
+        with peer.client() as client:
+            client.pipeline(commands)
+            expect(client("WAIT", len(peers) - 1, 20_000) == len(peers) - 1, "expected all peers to get the writes")
+
+
+def create_and_delete(peer, name, count):
+    """Creates strings, counters and keys with a deadline, and then deletes all of them."""
+    kinds = (("SET", "v" * 100), ("INCRBY", 7), ("SET", "v" * 100, "EX", 3600), ("SET", "v" * 100))
+    keys = [f"{name}:{number}" for number in range(count)]
+    with peer.client() as client:
+        client.pipeline([(kinds[number % 4][0], key, *kinds[number % 4][1:]) for number, key in enumerate(keys)])
+        client.pipeline([("DEL", *keys[first:first + 100]) for first in range(0, count, 100)])
+
+
+def restart(peer):
+    expect(peer.stop() == 0, f"expected {peer.name} to stop in order")
+    peer.start()
+    peer.ready()
+
+
+def settle(peers):
+    def is_settled():
+        found = [peer.status() for peer in peers]
+        return all(each["deleted_keys"] == 0 and each["forgetting"]["blocked_by"] == 0 and
+                   each["forgetting"]["fold_blocked_by"] == 0 for each in found)
+
+    within(60, is_settled, "all deleted keys are forgotten")
+
+
+def allocated(peers):
+    return max(peer.status()["memory"]["used"] for peer in peers)
+
+
+def until_memory_is_steady(peers, seconds):
+    """Records inside of keys are forgotten once a minute, so this waits until no memory was freed for that long."""
+    before = math.inf
+    while (found := allocated(peers)) < 0.99 * before:
+        before = found
+        time.sleep(seconds)
+
+
+def scan_seconds(client):
+    begun, cursor = time.perf_counter(), "0"
+    while True:
+        cursor, _ = client("SCAN", cursor, "COUNT", 1000, "MATCH", "no such key")
+        if cursor == "0":
+            return time.perf_counter() - begun
+
+
+def transfer_bytes(peer):
+    """Restarts a peer, and returns the bytes that it receives."""
+    restart(peer)
+    return sum(link["received_bytes"] for link in peer.status()["links"])
+
+
+def judge_costs(given):
+    keys, gone = (3_000, 30_000) if given.short else (100_000, 1_000_000)
+    options = {"options": ("--compression", "none", "--repair-interval", 0), "level": "warning"}
+    with Cluster(given.program) as aged, Cluster(given.program) as young:
+        old = aged.mesh(DRIVERS, **options)
+        for number in range(given.restarts):
+            write_content(old, keys, number, 1)
+            create_and_delete(old[number % len(old)], f"gone:{number}", gone // given.restarts)
+            for peer in old:
+                restart(peer)
+        create_and_delete(old[0], "last", gone)
+        settle(old)
+        new = young.mesh(DRIVERS, **options)
+        write_content(new, keys, given.restarts - 1, given.restarts)
+        until_equal([old[0].client(), new[0].client()], 60)
+        until_memory_is_steady(old, 1 if given.short else 65)
+        with old[0].client() as ours, new[0].client() as theirs:
+            scans = [(scan_seconds(ours), scan_seconds(theirs)) for _ in range(101)]
+        figures = {"allocated memory, bytes": [allocated(each) for each in (old, new)],
+                   "resident memory, bytes": [max(peer.memory_bytes() for peer in each) for each in (old, new)],
+                   "SCAN, microseconds": [round(1e6 * statistics.median(each)) for each in zip(*scans)],
+                   "transfer, bytes": [transfer_bytes(each[-1]) for each in (old, new)]}
+        for name, (found, fresh) in figures.items():
+            say(f"{name}: {found:,} after {given.restarts} rolling restarts, {fresh:,} in a fresh cluster: {found / fresh:.2f}")
+        # In a short run, times are too noisy, and the memory is mostly that of the program.
+        for name, (found, fresh) in figures.items():
+            expect(found <= TOLERANCE * fresh or (given.short and name != "transfer, bytes"),
+                   f"expected {name} to be within 10 % of a fresh cluster")
+
+
+def judge_return(given):
+    with Cluster(given.program) as cluster:
+        peers = cluster.mesh(DRIVERS)
+        one, two, away = (peer.client() for peer in peers)
+        away("SET", "deleted", "x")
+        away("INCRBY", "hits", 5)
+        expect(away("WAIT", 2, 10_000) == 2, "expected all peers to get the writes")
+        for other in (1, 2):
+            away("PHOENIX.LINK", "DOWN", other)
+        one("DEL", "deleted", "hits")
+        within(10, lambda: peers[0].status()["forgetting"]["blocked_by"] == 3, "the status names the absent peer")
+        within(10, lambda: not refusal(one, [("PHOENIX.FORGET", 3)]), "the peer can be forgotten")
+        settle(peers[:2])
+        away("INCRBY", "hits", 2)
+        for other in (1, 2):
+            away("PHOENIX.LINK", "UP", other)
+        within(20, lambda: peers[2].status()["forgetting"]["reloads"] == 1 and peers[2].answers(), "the peer loads again")
+        until_equal([one, two, away], 10)
+        found = away("MGET", "deleted", "hits")
+        expect(found == [None, "2"], f"expected only the increment that the deletion had not seen, found {found}")
+        say("a peer that was forgotten hands over its writes, and brings no deleted key back")
+
+
+def judge_limit(given):
+    limit = 32 << 20
+    with Cluster(given.program) as cluster:
+        peers = cluster.mesh(DRIVERS[:2], options=("--memory-max", "32MiB"))
+        client, written = peers[0].client(), 0
+        while not (error := refusal(client, [("SET", f"key:{written + each}", "v" * 1000) for each in range(100)])):
+            written += 100
+            expect(written * 1000 < limit, "expected -OOM before the values alone reach the limit")
+        used = peers[0].status()["memory"]["used"]
+        expect(error.startswith("OOM") and used < 1.1 * limit, f"expected -OOM at the limit, found {error} at {used}")
+        client("FLUSHALL")
+        within(20, lambda: not refusal(client, [("SET", "one more", "v")]), "writes are accepted again")
+        say(f"-OOM after {written:,} values of 1,000 bytes, at {used:,} of {limit:,} bytes")
+
+
+def judge_forgetting(given, _):
+    judge_return(given)
+    judge_limit(given)
+    judge_costs(given)
+
+
+if __name__ == "__main__":
+    judge.run(judge_forgetting, __doc__, rounds=30, short_rounds=3, unit="restarts")

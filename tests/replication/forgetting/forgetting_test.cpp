@@ -1,0 +1,397 @@
+// Nodes forget removed objects and former incarnations, but only once no member can bring them back.
+#include <phoenix/crdt/expiring.hpp>
+#include <phoenix/crdt/folding_counter.hpp>
+#include <phoenix/crdt/lww_map.hpp>
+#include <phoenix/replication/core/error.hpp>
+
+#include "../node/sim_lab.hpp"
+
+#include <boost/test/unit_test.hpp>
+
+#include <algorithm>
+#include <chrono>
+#include <cstdint>
+#include <string>
+#include <system_error>
+#include <vector>
+
+namespace phoenix::replication::testing {
+
+BOOST_AUTO_TEST_SUITE(forgetting_test)
+
+namespace {
+
+using namespace std::chrono_literals;
+using names = crdt::or_set<std::string>;
+using tally = crdt::folding_counter;
+using timed_tally = crdt::expiring<tally>;
+using price_list = crdt::lww_map<std::string, int>;
+
+void add(const sim_peer& peer, const std::string& key, const std::string& name = "tea") {
+    peer->open<names>(key).edit([&](auto set) { set.add(name); });
+}
+
+void count(const sim_peer& peer, std::int64_t amount = 1) {
+    peer->open<tally>("hits").edit([&](auto counter) { counter.increment(amount); });
+}
+
+[[nodiscard]] std::int64_t counted(const sim_peer& peer) {
+    return peer->open<tally>("hits")->value();
+}
+
+[[nodiscard]] std::size_t shares(const sim_peer& peer) {
+    // The encoding begins with its version and the number of shares.
+    return std::to_integer<std::size_t>(crdt::encode(*peer->open<tally>("hits")).at(1));
+}
+
+/// Three open nodes that dial each other.
+struct trio : sim_lab {
+    explicit trio(void (*adjust)(node_options&) = [](node_options&) {}) {
+        for (const std::uint64_t id : {1, 2, 3}) {
+            node_options how = options(id, {"10.0.0.1:7000", "10.0.0.2:7000", "10.0.0.3:7000"});
+            adjust(how);
+            peers.push_back(&add(how));
+            peers.back()->add_types = [](type_registry& types) {
+                types.add<tally>("tally");
+                types.add<timed_tally>("timed tally");
+                types.add<price_list>("price list");
+            };
+        }
+        all.run_for(1s);
+    }
+
+    [[nodiscard]] sim_peer& operator[](std::uint64_t id) const { return *peers[id - 1]; }
+
+    void restart(std::uint64_t id) {
+        all.kill((*this)[id].machine());
+        all.start((*this)[id].machine());
+        all.run_for(4s);
+    }
+
+    /// Cuts off node 3, and removes it from the members.
+    void send_away(departure how = departure::for_now) {
+        all.run_for(1s);
+        all.isolate((*this)[3].machine());
+        all.run_for(7s);
+        BOOST_TEST((*this)[1]->forget(3, how));
+    }
+
+    void let_return() {
+        all.run_for(5s);
+        all.rejoin((*this)[3].machine());
+        all.run_for(15s);
+    }
+
+    [[nodiscard]] bool all_have(std::size_t objects) const {
+        return std::ranges::all_of(
+            peers, [&](const sim_peer* each) { return (*each)->status().objects == objects; });
+    }
+
+    std::vector<sim_peer*> peers;
+};
+
+void with_disk(node_options& how) {
+    how.directory = "/";
+    how.durability.journal.segment_bytes = 16'384;
+    how.durability.snapshot_after_bytes = 4096;
+}
+
+} // namespace
+
+BOOST_AUTO_TEST_CASE(trap_gone_members_cost_nothing) {
+    trio here;
+    for (int life = 0; life < 10; ++life) {
+        count(here[1]);
+        add(here[1], "kept");
+        add(here[1], "gone " + std::to_string(life));
+        BOOST_TEST(here[1]->open<names>("gone " + std::to_string(life)).remove());
+        here.all.run_for(100ms);
+        here.restart(1);
+    }
+    BOOST_TEST(here.all_have(2));
+    for (const sim_peer* const each : here.peers) {
+        BOOST_TEST(counted(*each) == 10);
+        BOOST_TEST(shares(*each) == 1U);
+        BOOST_TEST((*each)->open<names>("kept")->context().count() == 1U);
+    }
+}
+
+BOOST_AUTO_TEST_CASE(trap_timed_tombstone_gc) {
+    trio here;
+    add(here[1], "basket");
+    here.all.run_for(1s);
+    here.all.isolate(here[3].machine());
+    here[1]->open<names>("basket").remove();
+    here.all.run_for(10min);
+    const forgetting_status blocked = here[1]->status().forgetting;
+    BOOST_TEST(blocked.blocked_by == 3U);
+    BOOST_TEST(blocked.removed_objects == 1U);
+    BOOST_TEST(blocked.pinned_bytes > 100U);
+    BOOST_TEST(blocked.watermark.empty());
+    here.let_return();
+    BOOST_TEST(here.all_have(0));
+    BOOST_TEST(here[1]->status().forgetting.blocked_by == 0U);
+    BOOST_TEST(here[3]->status().forgetting.reloads == 0U);
+}
+
+BOOST_AUTO_TEST_CASE(a_counter_that_changes_all_the_time_is_folded_too) {
+    trio here;
+    for (int life = 0; life < 3; ++life) {
+        count(here[1]);
+        here.all.run_for(100ms);
+        here.all.kill(here[1].machine());
+        here.all.start(here[1].machine());
+        for (int step = 0; step < 5000; ++step) {
+            count(here[2]);
+            here.all.run_for(200us);
+        }
+    }
+    BOOST_TEST(counted(here[2]) == 15'003);
+    BOOST_TEST(shares(here[2]) == 2U);
+}
+
+BOOST_AUTO_TEST_CASE(trap_collected_below_vector) {
+    trio here;
+    add(here[3], "basket", "old");
+    count(here[3], 5);
+    here.send_away();
+    here[1]->open<names>("basket").remove();
+    here[1]->open<tally>("hits").remove();
+    add(here[3], "basket", "new");
+    count(here[3], 2);
+    here.all.run_for(2s);
+    BOOST_TEST(here[2]->status().objects == 0U);
+    const crdt::replica_id before = here[3]->self();
+    here.let_return();
+    for (const sim_peer* const each : here.peers) {
+        BOOST_TEST((*each)->open<names>("basket")->size() == 1U);
+        BOOST_TEST((*each)->open<names>("basket")->contains("new"));
+        BOOST_TEST(counted(*each) == 2);
+    }
+    BOOST_TEST(here[3]->status().forgetting.reloads == 1U);
+    BOOST_TEST((here[3]->self() > before && !here[3]->is_loading()));
+}
+
+BOOST_AUTO_TEST_CASE(a_node_whose_batches_were_evicted_hands_over_only_its_own_data) {
+    trio here([](node_options& how) { how.delta.buffer_batches_max = 2; });
+    add(here[1], "basket", "old");
+    add(here[1], "untouched");
+    here.send_away();
+    here[1]->open<names>("basket").remove();
+    here[1]->open<names>("untouched").remove();
+    for (int i = 0; i < 10; ++i) {
+        add(here[3], "basket", std::to_string(i));
+        here.all.run_for(100ms);
+    }
+    here.let_return();
+    BOOST_TEST(here[3].has_said("hands over whole objects"));
+    BOOST_TEST(here.all_have(1));
+    BOOST_TEST(here[2]->open<names>("basket")->size() == 10U);
+    BOOST_TEST(here[3]->open<names>("basket")->size() == 10U);
+}
+
+BOOST_AUTO_TEST_CASE(a_stale_directory_is_recognized_after_all_nodes_have_restarted) {
+    trio here(with_disk);
+    add(here[1], "basket");
+    here.send_away();
+    here[1]->open<names>("basket").remove();
+    here.all.run_for(3s);
+    // These changes cause snapshots, which no longer contain the removal.
+    for (int i = 0; i < 400; ++i) {
+        add(here[1], "other", std::string(100, 'x'));
+        here.all.run_for(20ms);
+    }
+    for (const std::uint64_t id : {1, 2, 3}) {
+        here.all.lose_power(here[id].machine());
+    }
+    for (const std::uint64_t id : {1, 2, 3}) {
+        here.all.start(here[id].machine());
+    }
+    here.let_return();
+    BOOST_TEST(here.all_have(1));
+    BOOST_TEST(here[3]->status().forgetting.reloads == 1U);
+    here.restart(3);
+    BOOST_TEST(here.all_have(1));
+    BOOST_TEST(here[3]->status().forgetting.reloads == 0U);
+}
+
+BOOST_AUTO_TEST_CASE(trap_stability_from_volatile_ack) {
+    trio here(with_disk);
+    add(here[1], "basket");
+    here.all.run_for(2s);
+    here.all.stall_disk(here[3].machine(), 4s);
+    here[1]->open<names>("basket").remove();
+    here.all.run_for(3s);
+    BOOST_TEST(here[1]->status().forgetting.blocked_by == 3U);
+    here.all.run_for(3s);
+    BOOST_TEST(here.all_have(0));
+}
+
+BOOST_AUTO_TEST_CASE(folds_wait_for_a_node_that_may_return_with_a_removal) {
+    for (const departure how : {departure::for_now, departure::for_good}) {
+        trio here;
+        count(here[1]);
+        here.all.run_for(100ms);
+        here.restart(1);
+        count(here[1]);
+        here.send_away(how);
+        here.all.run_for(100ms);
+        here.restart(1);
+        BOOST_TEST(shares(here[2]) == (how == departure::for_now ? 2U : 1U));
+        if (how == departure::for_now) {
+            BOOST_TEST(here[1]->status().forgetting.fold_blocked_by == 3U);
+            here[3]->open<tally>("hits").remove();
+            here.let_return();
+            BOOST_TEST(here.all_have(0));
+        }
+    }
+}
+
+BOOST_AUTO_TEST_CASE(the_counts_of_an_overtaken_process_arrive_after_its_share_was_folded) {
+    trio here;
+    count(here[3], 1);
+    here.all.run_for(100ms);
+    here.restart(3);
+    count(here[3], 10);
+    here.all.run_for(100ms);
+    here.all.isolate(here[3].machine());
+    count(here[3], 100);
+    sim_peer& successor = here.add(here.options(3, {"10.0.0.1:7000", "10.0.0.2:7000"}));
+    successor.add_types = here[3].add_types;
+    here.all.run_for(10s);
+    BOOST_TEST(shares(here[1]) == 1U);
+    here.let_return();
+    BOOST_TEST(counted(successor) == 111);
+    BOOST_TEST(!successor->is_overtaken());
+    // The overtaken process cannot follow the others any more, so it must not serve its old data.
+    BOOST_TEST(here[3]->is_loading());
+    add(here[1], "basket");
+    here[1]->open<names>("basket").remove();
+    here.all.run_for(3s);
+    BOOST_TEST(here[1]->status().objects == 1U);
+}
+
+BOOST_AUTO_TEST_CASE(a_node_that_has_forgotten_things_alone_makes_no_other_node_load_again) {
+    trio here;
+    add(here[1], "gone");
+    here[1]->open<names>("gone").remove();
+    sim_peer& alone = here.add(here.options(4));
+    here.all.run_for(4s);
+    add(alone, "kept");
+    add(alone, "gone too");
+    alone->open<names>("gone too").remove();
+    here.all.run_for(2s);
+    BOOST_TEST(alone->status().objects == 1U);
+    here.peers.push_back(&alone);
+    here.all.after(0s, [&] { alone.machine().here().post([&] { alone->dial("10.0.0.1:7000"); }); });
+    here.all.run_for(10s);
+    BOOST_TEST(here.all_have(1));
+    for (const sim_peer* const each : here.peers) {
+        BOOST_TEST((*each)->status().forgetting.reloads == 0U);
+    }
+}
+
+BOOST_AUTO_TEST_CASE(an_object_is_hidden_at_its_deadline_and_forgotten_later) {
+    trio here;
+    auto visits = here[2]->open<timed_tally>("visits");
+    std::vector<std::int64_t> seen;
+    const subscription watching = visits.on_change([&](const tally& all) { seen.push_back(all.value()); });
+    BOOST_TEST(!visits.expire_after(1s));
+    visits.edit([](auto counter) { counter.increment(3); });
+    BOOST_TEST(visits.expire_after(1s));
+    here.all.run_for(990ms);
+    BOOST_TEST(here[3]->open<timed_tally>("visits")->value() == 3);
+    BOOST_TEST((here[3]->open<timed_tally>("visits").deadline() == visits.deadline()));
+    here.all.run_for(20ms);
+    BOOST_TEST(here[3]->open<timed_tally>("visits")->value() == 0);
+    BOOST_TEST((!visits.persist() && !visits.remove() && !visits.deadline()));
+    here.all.run_for(30s);
+    BOOST_TEST(here.all_have(0));
+    seen.erase(std::ranges::unique(seen).begin(), seen.end());
+    BOOST_TEST(seen == (std::vector<std::int64_t>{3, 0}), boost::test_tools::per_element());
+    visits.edit([](auto counter) { counter.increment(); });
+    BOOST_TEST(visits->value() == 1);
+}
+
+BOOST_AUTO_TEST_CASE(a_deadline_that_was_extended_on_an_absent_member_still_holds) {
+    trio here;
+    here[1]->open<timed_tally>("visits").edit([](auto counter) { counter.increment(3); });
+    here[1]->open<timed_tally>("visits").expire_after(2s);
+    here.all.run_for(1s);
+    here.all.isolate(here[3].machine());
+    BOOST_TEST(here[3]->open<timed_tally>("visits").persist());
+    here.all.run_for(1min);
+    here.let_return();
+    BOOST_TEST(here[1]->open<timed_tally>("visits")->value() == 3);
+}
+
+BOOST_AUTO_TEST_CASE(a_map_whose_last_key_was_removed_is_forgotten) {
+    trio here;
+    auto prices = here[1]->open<price_list>("prices");
+    prices.change([&](price_list& all, const auto& self) {
+        return all.put(self, "tea", 3, here[1]->objects().stamp());
+    });
+    prices.change([&](price_list& all, const auto& self) {
+        return all.remove(self, "tea", here[1]->objects().stamp());
+    });
+    here.all.run_for(70s);
+    BOOST_TEST(here.all_have(0));
+}
+
+BOOST_AUTO_TEST_CASE(forgetting_inside_of_an_object_tells_paused_readers) {
+    trio here;
+    add(here[1], "basket", "tea");
+    add(here[2], "basket", "rum");
+    here.all.run_for(1s);
+    here[1]->open<names>("basket").edit([](auto set) { set.remove("rum"); });
+    const std::uint64_t before = here[1]->objects().table().rebuilds();
+    here.all.run_for(70s);
+    BOOST_TEST(here[1]->open<names>("basket")->context().count() == 1U);
+    BOOST_TEST(here[1]->objects().table().rebuilds() > before);
+}
+
+BOOST_AUTO_TEST_CASE(a_copy_from_a_node_that_has_forgotten_more_causes_no_reuse_of_numbers) {
+    trio here([](node_options& how) { how.forgetting.is_enabled = false; });
+    add(here[1], "basket", "old");
+    count(here[1], 5);
+    here[1]->open<names>("basket").remove();
+    here[1]->open<tally>("hits").remove();
+    here.all.run_for(1s);
+    object_store& objects = here[1]->objects();
+    objects.restore(objects.types().at<names>().id(), "basket", crdt::encode(names()));
+    objects.restore(objects.types().at<tally>().id(), "hits", crdt::encode(tally()));
+    add(here[1], "basket", "new");
+    count(here[1], 2);
+    here.all.run_for(1s);
+    BOOST_TEST(here[2]->open<names>("basket")->contains("new"));
+    BOOST_TEST(counted(here[2]) == 2);
+}
+
+BOOST_AUTO_TEST_CASE(a_node_that_has_skipped_objects_keeps_others_from_forgetting) {
+    trio here;
+    add(here[1], "basket");
+    here[3]->objects().skip_type(here[3]->objects().types().at<names>().id());
+    here[1]->open<names>("basket").remove();
+    here.all.run_for(5s);
+    BOOST_TEST(here[1]->status().forgetting.blocked_by == 3U);
+}
+
+BOOST_AUTO_TEST_CASE(the_memory_limit_is_divided_among_the_buffers) {
+    constexpr std::size_t limit = 64UL * 1024 * 1024;
+    const trio here([](node_options& how) {
+        with_disk(how);
+        how.memory_max = limit;
+    });
+    const memory_status memory = here[1]->status().memory;
+    BOOST_TEST(memory.batches.share == limit / 8);
+    BOOST_TEST(memory.journal.share == limit / 8);
+    BOOST_TEST(memory.batches.share + memory.journal.share + memory.forgetting.share + memory.objects_share ==
+               limit);
+    node_options tiny = sim_lab::options(1);
+    tiny.memory_max = 1000;
+    BOOST_CHECK_THROW(tiny.validate(), std::system_error);
+}
+
+BOOST_AUTO_TEST_SUITE_END()
+
+} // namespace phoenix::replication::testing

@@ -1,0 +1,96 @@
+// Deleted keys and former incarnations leave nothing behind in a redis_value.
+#include <boost/test/unit_test.hpp>
+
+#include <cstdint>
+#include <string>
+
+#include <resp/redis_value.hpp>
+
+namespace resp {
+
+BOOST_AUTO_TEST_SUITE(value_forgetting_test)
+
+namespace {
+
+template <class Edit>
+redis_value change(redis_value& state, const crdt::replica_id& here, Edit&& edit) {
+    redis_value delta;
+    state.edit(here, delta, std::forward<Edit>(edit));
+    return crdt::decode<redis_value>(crdt::encode(delta));
+}
+
+void start_counting(redis_value::editor& value) {
+    value.start_anew();
+    BOOST_TEST(value.count(1));
+}
+
+} // namespace
+
+BOOST_AUTO_TEST_CASE(a_key_that_returns_gets_the_same_deadline_where_it_was_forgotten_and_where_not) {
+    const crdt::replica_id creator{1, 10};
+    const crdt::replica_id here{2, 10};
+    redis_value mine;
+    change(mine, creator, start_counting);
+    mine.remove_all(here);
+    mine.forget(mine, here);
+    // The deadline "never" is still there, and would override a later deadline at peers that have not forgotten it.
+    BOOST_TEST(!mine.is_bottom());
+    redis_value theirs = mine;
+    theirs.join(mine.retire(here, mine));
+    mine.forget(mine, here);
+    BOOST_TEST(mine.is_bottom());
+    theirs.join(change(mine, here, start_counting));
+    theirs.join(change(mine, here, [](auto& value) { value.set_deadline(500); }));
+    BOOST_TEST(theirs.deadline() == 500U);
+}
+
+BOOST_AUTO_TEST_CASE(a_hash_and_a_counter_keep_their_size_over_many_incarnations) {
+    redis_value hash;
+    redis_value counter;
+    change(counter, {1, 1}, start_counting);
+    std::size_t early = 0;
+    for (std::uint64_t life = 2; life <= 100; ++life) {
+        const crdt::replica_id here{1, life};
+        for (redis_value* const each : {&hash, &counter}) {
+            each->prepare_fold(here);
+            each->complete_fold(here);
+        }
+        change(counter, here, [](auto& value) { BOOST_TEST(value.count(1)); });
+        change(hash, here, [&](auto& value) {
+            value.set_field("name", "x", {life, 0});
+            value.set_deadline(500);
+            BOOST_TEST(value.count_field("kept", 1));
+            BOOST_TEST(value.count_field(std::to_string(life), 1));
+            value.remove_field(std::to_string(life));
+        });
+        for (redis_value* const each : {&hash, &counter}) {
+            each->forget(redis_value(*each), here);
+            BOOST_TEST(!each->has_garbage());
+        }
+        early = life == 4 ? crdt::encode(hash).size() + crdt::encode(counter).size() : early;
+    }
+    BOOST_TEST(counter.string().number().value() == 100);
+    BOOST_TEST(hash.field("kept").number().value() == 99);
+    BOOST_TEST(hash.deadline() == 500U);
+    BOOST_TEST(crdt::encode(hash).size() + crdt::encode(counter).size() <= early + 8);
+}
+
+BOOST_AUTO_TEST_CASE(the_previous_version_gets_whole_totals_and_no_incomplete_fold) {
+    phoenix::replication::type_registry types;
+    add_redis_value(types);
+    const auto in_version_1 = [&](const redis_value& value) {
+        return crdt::decode<redis_value>(types.at<redis_value>().to_previous(crdt::encode(value)));
+    };
+    redis_value counter;
+    change(counter, {1, 1}, start_counting);
+    const redis_value second = change(counter, {1, 1}, [](auto& value) { BOOST_TEST(value.count(4)); });
+    BOOST_TEST(second.string().number().value() == 4);
+    BOOST_TEST(in_version_1(second).string().number().value() == 5);
+    change(counter, {1, 2}, [](auto& value) { BOOST_TEST(value.count(1)); });
+    BOOST_TEST(!counter.prepare_fold({1, 3}).is_bottom());
+    BOOST_TEST(in_version_1(counter).string().number().value() == 6);
+}
+
+BOOST_AUTO_TEST_SUITE_END()
+
+} // namespace resp
