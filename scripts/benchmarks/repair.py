@@ -1,9 +1,11 @@
 """The suite repair: two nodes with a million keys find those in which they differ, compared with range-based set reconciliation.
 
-Also measures the CPU time that comparisons add to writes. For this, each write command runs twice against
-two linked phoenix-peers: with comparisons of all keys every 30 s, and without. This takes two minutes for each round."""
+Also measures the CPU time that comparisons add to writes. For this, clients write to one of two linked phoenix-peers at full speed,
+and the peer reports the time that it spends on comparisons. Two separate runs would differ by more than that time. This takes up
+to six minutes, and is not repeated."""
 
 import subprocess
+import time
 
 from benchmarks.against import Step
 from benchmarks.programs import ProgramFailed, Programs, by_measure, measure_lines, progress
@@ -18,10 +20,11 @@ AIMS = {"repair: heartbeat": "<= 96", "repair, 1 differing keys: bytes": "<= 1,2
         "repair, 10,000 differing keys: bytes": "<= 400,000",
         "repair: bytes for a node that missed 1 % of the changes, of those for a new node": "<= 3"}
 
-# For each scene: the command, the number of different keys or members, and the number of requests.
-# The requests take more than 30 s, so that at least one comparison happens meanwhile.
-WRITES = {"SET among a million keys": (("SET", "key:__rand_int__", "value"), 1_000_000, 24_000_000),
-          "SADD to a set of 100,000 members": (("SADD", "basket", "member:__rand_int__"), 100_000, 30_000_000)}
+# For each scene: the command, the number of different keys or members, and the longest duration in seconds.
+WRITES = {"SET among a million keys": (("SET", "key:__rand_int__", "value"), 1_000_000, 300),
+          "SADD to a set of 100,000 members": (("SADD", "basket", "member:__rand_int__"), 100_000, 65)}
+# A peer is hashing if its comparisons take more than this share of a second.
+HASHING = 0.01
 
 
 def options(given):
@@ -38,36 +41,55 @@ def result(name, unit, rival, lines):
                      label=label, aim=aim)
 
 
-def cost_of_writes(program, command, different, requests, interval):
-    """Returns the processor time per request of the peer that is written to, in microseconds."""
+def sample_times(server, seconds):
+    """Returns the CPU time of a peer and the part of it that comparisons took, in seconds.
+
+    A peer hashes the changed keys all at once, and then pauses for a time that depends on their number. So the result covers
+    one such cycle, from the beginning of one hashing to that of the next; or all the time, if there is no whole cycle."""
+    samples, beginnings, was_hashing = [], [], True
+    while len(samples) <= seconds and len(beginnings) < 2:
+        samples.append((cpu_seconds(server.process), server.status()["repair_us"] / 1e6))
+        if len(samples) > 1:
+            is_hashing = samples[-1][1] - samples[-2][1] > HASHING
+            beginnings += [samples[-2]] if is_hashing and not was_hashing else []
+            was_hashing = is_hashing
+        time.sleep(1)
+    first, last = beginnings if len(beginnings) == 2 else (samples[0], samples[-1])
+    return last[0] - first[0], last[1] - first[1]
+
+
+def time_writes(program, command, different, seconds):
+    """Returns sample_times() of a peer to which clients write."""
     first, second = free_ports(2)
     with Cluster(program) as cluster:
-        options = ("--repair-interval", interval)
-        server = on(SERVER_CPU, cluster.add(1, first, [second], level="warning", options=options))
-        on(OTHER_CPU, cluster.add(2, second, [first], level="warning", options=options))
+        server = on(SERVER_CPU, cluster.add(1, first, [second], level="warning"))
+        on(OTHER_CPU, cluster.add(2, second, [first], level="warning"))
         cluster.start()
         words = pinned(OTHER_CPU, ["redis-benchmark", "-p", str(server.port), "-r", str(different), "-P", "32", "-c", "4", "-q"])
-        for count in (2 * different, requests): # the first writes create the keys
-            before = cpu_seconds(server.process)
-            done = subprocess.run([*words, "-n", str(count), *command], stdout=subprocess.PIPE, stderr=subprocess.STDOUT, text=True)
-            if done.returncode != 0:
-                raise ProgramFailed(f"redis-benchmark: status {done.returncode}: {done.stdout.strip()[-300:]}")
-        return (cpu_seconds(server.process) - before) * 1e6 / requests
+        # These writes create the keys.
+        done = subprocess.run([*words, "-n", str(2 * different), *command], stdout=subprocess.PIPE, stderr=subprocess.STDOUT, text=True)
+        if done.returncode != 0:
+            raise ProgramFailed(f"redis-benchmark: status {done.returncode}: {done.stdout.strip()[-300:]}")
+        with subprocess.Popen([*words, "-n", "1000000000", *command], stdout=subprocess.DEVNULL) as clients:
+            try:
+                times = sample_times(server, seconds)
+                if clients.poll() is not None:
+                    raise ProgramFailed(f"redis-benchmark has ended early, with status {clients.returncode}")
+                return times
+            finally:
+                clients.terminate()
 
 
 def measure_writes(program, given):
-    """Returns the cost of writes while peers compare their keys, relative to that without comparisons."""
+    """Returns the CPU time of a peer that is written to, relative to that time without its comparisons."""
     results = []
-    for name, (command, different, requests) in WRITES.items():
+    for name, (command, different, seconds) in WRITES.items():
         if given.only and given.only not in name:
             continue
-        found = {30: [], 0: []}
-        for number in range(given.repeat):
-            for interval, costs in found.items():
-                progress(f"{name}: round {number + 1} of {given.repeat}")
-                costs.append(cost_of_writes(program, command, different, requests // (80 if given.quick else 1), interval))
-        results.append(of_ratios(f"{name} / without comparisons", found[30], "us", "without comparisons", found[0],
-                                 scene="CPU time per request", label=name, aim="<= 1.02"))
+        progress(name)
+        whole, comparing = time_writes(program, command, different, 2 if given.quick else seconds)
+        results.append(of_ratios(f"{name} / without comparisons", [whole], "s", "without comparisons", [whole - comparing],
+                                 scene="CPU time", label=name, aim="<= 1.02"))
     return results
 
 
