@@ -28,10 +28,9 @@
 #include <concepts>
 #include <cstddef>
 #include <cstdint>
+#include <functional>
 #include <limits>
-#include <map>
 #include <optional>
-#include <set>
 #include <span>
 #include <string>
 #include <string_view>
@@ -284,6 +283,12 @@ struct value_bytes<std::array<T, N>> {
 
 namespace detail {
 
+/// True for std::set and std::map in ascending order. They are recognized by their members, which saves two includes.
+template <class T>
+concept ordered_container = requires { typename T::insert_return_type; } &&
+                            std::same_as<typename T::key_compare, std::less<typename T::key_type>> &&
+                            byte_value<typename T::key_type> && std::totally_ordered<typename T::key_type>;
+
 /// Reads a std::set or std::map, whose keys must be in ascending order. Refuses NaN, which cannot be ordered.
 template <class Container, class Key, class ReadEntry>
 [[nodiscard]] Container read_ascending(byte_reader& in, ReadEntry&& read_entry) {
@@ -302,27 +307,31 @@ template <class Container, class Key, class ReadEntry>
 
 } // namespace detail
 
-template <byte_value T>
-    requires std::totally_ordered<T>
-struct value_bytes<std::set<T>> {
-    static void write(byte_writer& out, const std::set<T>& values) {
+template <detail::ordered_container Set>
+    requires std::same_as<typename Set::key_type, typename Set::value_type>
+struct value_bytes<Set> {
+    using key_type = typename Set::key_type;
+
+    static void write(byte_writer& out, const Set& values) {
         out.write_varint(values.size());
-        for (const T& each : values) {
+        for (const key_type& each : values) {
             write_value(out, each);
         }
     }
 
-    static std::set<T> read(byte_reader& in) {
-        return detail::read_ascending<std::set<T>, T>(in, [](std::set<T>& values, T value) -> const T& {
-            return *values.insert(values.end(), std::move(value));
+    static Set read(byte_reader& in) {
+        return detail::read_ascending<Set, key_type>(in, [](Set& values, key_type key) -> const key_type& {
+            return *values.insert(values.end(), std::move(key));
         });
     }
 };
 
-template <byte_value Key, byte_value T>
-    requires std::totally_ordered<Key>
-struct value_bytes<std::map<Key, T>> {
-    static void write(byte_writer& out, const std::map<Key, T>& values) {
+template <detail::ordered_container Map>
+    requires byte_value<typename Map::mapped_type>
+struct value_bytes<Map> {
+    using key_type = typename Map::key_type;
+
+    static void write(byte_writer& out, const Map& values) {
         out.write_varint(values.size());
         for (const auto& [key, value] : values) {
             write_value(out, key);
@@ -330,11 +339,12 @@ struct value_bytes<std::map<Key, T>> {
         }
     }
 
-    static std::map<Key, T> read(byte_reader& in) {
-        return detail::read_ascending<std::map<Key, T>, Key>(
-            in, [&in](std::map<Key, T>& values, Key key) -> const Key& {
-                return values.emplace_hint(values.end(), std::move(key), read_value<T>(in))->first;
-            });
+    static Map read(byte_reader& in) {
+        return detail::read_ascending<Map, key_type>(in, [&in](Map& values, key_type key) -> const key_type& {
+            return values
+                .emplace_hint(values.end(), std::move(key), read_value<typename Map::mapped_type>(in))
+                ->first;
+        });
     }
 };
 

@@ -10,6 +10,7 @@
 #include <array>
 #include <limits>
 #include <numeric>
+#include <set>
 #include <string>
 #include <vector>
 
