@@ -276,8 +276,9 @@ void run_phoenix_forget(call& c) {
     }
     using enum replication::departure;
     if (!c.owner.peers().forget(node, c.count() == 3 ? for_good : for_now)) {
-        refuse("ERR expected the id of a member that has left the cluster and is not linked, found " +
-               std::to_string(node));
+        refuse("ERR expected the id of a member that has left the cluster, found " + std::to_string(node) +
+               ". It must be known, linked to no peer, and not forgotten yet. If the members are listed with "
+               "--member, restart the peers without this id instead");
     }
     c.reply.ok();
 }

@@ -146,9 +146,8 @@ parsed_options parse_options(int argc, char** argv) {
                    "the library's default")
         ->capture_default_str();
     app.add_option("--memory-max", made.memory_max,
-                   "Limit on the memory of this peer, such as 512MiB; at least 16MiB. Above it, commands "
-                   "that add data "
-                   "are refused with -OOM. 0 for no limit")
+                   "Limit on the memory of this peer, a whole number such as 512MiB; at least 16MiB. Above "
+                   "it, commands that add data are refused with -OOM. 0 for no limit")
         ->transform(CLI::AsSizeValue(true))
         ->capture_default_str();
     std::int64_t repair_interval = made.repair_interval.count();
@@ -209,6 +208,11 @@ parsed_options parse_options(int argc, char** argv) {
             check_peer(each);
         }
         if (made.memory_max != 0) {
+            // A negative number arrives here as a huge one.
+            if (made.memory_max < std::size_t{16} << 20 || made.memory_max > std::size_t{1} << 60) {
+                throw std::invalid_argument("--memory-max: expected 0 or at least 16MiB (16777216), found " +
+                                            std::to_string(static_cast<std::int64_t>(made.memory_max)));
+            }
             server_options& all = made.clients;
             all.total_backlog_bytes_max = std::min(all.total_backlog_bytes_max, made.memory_max / 4);
             all.backlog_bytes_max = std::min(all.backlog_bytes_max, all.total_backlog_bytes_max);
