@@ -24,8 +24,8 @@ struct peer_report {
     bool tells_neighbours = false;
     /// Numbers of nodes, ascending, without duplicates.
     std::vector<std::uint64_t> neighbours = {};
-    /// The sender has joined everything that `about` had at this cluster time (the clock that all nodes share, in
-    /// microseconds since 1970). In the sender's own row, this is the current time. 0 if not reported.
+    /// A time on the clock that all nodes share (cluster time), in microseconds since 1970. The sender has joined
+    /// everything that `about` had at that time. In the sender's own row, this is the current time. 0 if not reported.
     std::uint64_t joined_us = 0;
     /// The node `about` has joined everything that any node had at this cluster time. 0 if not reported.
     std::uint64_t settled_us = 0;
@@ -74,8 +74,8 @@ struct report_request {
     friend bool operator==(const report_request&, const report_request&) = default;
 };
 
-/// Advice to request a transfer. The receiver lacks batches that the sender no longer keeps, or that the receiver
-/// cannot accept.
+/// Advice to request a transfer. The receiver lacks some batches, and either the sender no longer keeps them or the
+/// receiver cannot accept them.
 struct behind {
     static constexpr frame_kind kind = frame_kind::behind;
 
@@ -95,7 +95,8 @@ struct durable_batches {
     friend bool operator==(const durable_batches&, const durable_batches&) = default;
 };
 
-/// The value of transfer_request::since with which a node requests all objects, even those that its version vector covers.
+/// A special value of transfer_request::since. It requests all objects, even those that the requester's version vector
+/// covers.
 inline constexpr std::uint64_t since_ever = ~std::uint64_t{0};
 
 struct transfer_request {
@@ -105,8 +106,8 @@ struct transfer_request {
     std::uint64_t transfer = 0;
     /// The identity of the node that receives this request.
     identity since_of = {};
-    /// The token in the last transfer_end from `since_of`; 0 if there was none. Only objects that have changed since
-    /// then are sent, except for those that the requester's version vector covers.
+    /// The token in the last transfer_end from `since_of`; 0 if there was none. An object is sent only if it has
+    /// changed since then and the requester's version vector does not cover all its changes.
     std::uint64_t since = 0;
 
     friend bool operator==(const transfer_request&, const transfer_request&) = default;
@@ -160,8 +161,8 @@ struct transfer_cancel {
     friend bool operator==(const transfer_cancel&, const transfer_cancel&) = default;
 };
 
-/// The requests and answers of one node, by which nodes find out that all members have the same batches. The sender has
-/// joined and reported everything that `about` had when it made this version.
+/// The barrier requests and answers of the node `about`. Nodes exchange them to confirm that all members have the same
+/// batches (WIRE.md). The sender has joined and reported everything that `about` had when `about` made this version.
 struct barrier {
     static constexpr frame_kind kind = frame_kind::barrier;
 
@@ -170,22 +171,24 @@ struct barrier {
     std::uint64_t version = 0;
     /// The number of the last request of `about`; 0 if it has made none.
     std::uint64_t asks = 0;
-    /// For each other replica, its last request after which `about` has joined everything that the replica had.
+    /// For each other replica, the last of its requests that `about` has answered. An answer means that `about` has
+    /// joined everything that the replica had when it asked.
     std::vector<vector_entry> answers = {};
-    /// The number of times that `about` has folded counters. Receivers then look for shares that they can forget.
+    /// The number of times that `about` has folded counters, that is, merged the shares of its former incarnations into
+    /// one. When this number rises, receivers look for shares that they can forget.
     std::uint64_t folds = 0;
 
     friend bool operator==(const barrier&, const barrier&) = default;
 };
 
-/// A part of a version vector. The sender has forgotten removals that were made in these batches.
+/// A part of a watermark: a version vector that covers the batches whose removals the sender has forgotten.
 struct watermark {
     static constexpr frame_kind kind = frame_kind::watermark;
 
     std::vector<vector_entry> has = {};
     /// True if the vector continues in the next frame.
     bool has_more = false;
-    /// True if the sender lacks a watermark of the receiver, and may hold data that was removed.
+    /// True if the sender lacks batches that a watermark of the receiver covers, and may still hold removed data.
     bool is_stale = false;
 
     friend bool operator==(const watermark&, const watermark&) = default;

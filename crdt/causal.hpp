@@ -101,7 +101,7 @@ public:
 
     [[nodiscard]] bool has_garbage() const;
 
-    /// Drops from the context each replica whose dots were all removed in `stable`, unless it has written since.
+    /// Drops a replica from the context if all its dots are removed in `stable` and it has not written since.
     void forget(const Derived& stable, const replica_id& here);
 
     /// Removes the same dots as compact(), and returns this change as a delta.
@@ -197,8 +197,8 @@ private:
         }
     }
 
-    /// Joins the most common delta, whose context is one unseen dot. It removes nothing, so it needs no join_scope.
-    /// Returns false, and adds no dot, if `theirs` is any other state.
+    /// Joins the most common kind of delta: a single unseen dot. Such a delta removes nothing, so it needs no
+    /// join_scope. Returns false, and adds no dot, if `theirs` is any other state.
     [[nodiscard]] bool take_new_dot(const causal& theirs) {
         if (theirs.context_.slot_count() != 1 || theirs.context_.known(0).count() != 1) {
             return false;

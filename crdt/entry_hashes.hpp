@@ -8,8 +8,8 @@
 // Used in the digests of types without dots (replica.hpp), such as lww_map. There are three rows of buckets. The hash
 // of an entry's key assigns the entry to one bucket in each row. Each bucket has the sum of the hashes of its entries.
 // An entry counts as different if the sums differ in all three of its buckets. For n entries, a row has sqrt(2n)
-// buckets, so the hashes of 100,000 entries take 5 kB. There are false positives: among 100,000 entries, about 1 if 10
-// entries differ, and about 800 if 100 differ.
+// buckets, so the hashes of 100,000 entries take 5 kB. Some equal entries also count as different. Among 100,000
+// entries, there is about 1 such false positive if 10 entries differ, and there are about 800 if 100 differ.
 //
 // A difference goes unnoticed if the sums of a bucket are equal by chance. The probability is below 2^-30. Hashes with
 // another seed then show the difference.
@@ -93,7 +93,7 @@ private:
     [[nodiscard]] bool differs(const entry_hashes& other, const buckets& of) const noexcept;
 
     std::uint64_t seed_ = 0;
-    /// The sums of the first bucket of each row, then those of the second one, and so on; modulo 2^32.
+    /// sums_[i][r] is the sum of the hashes in bucket i of row r, modulo 2^32.
     std::vector<sums> sums_;
 };
 

@@ -1,14 +1,15 @@
-// A state of any removable type (forgetting.hpp) with a deadline, after which readers no longer see it.
+// A wrapper that adds a deadline to any removable type (forgetting.hpp). After the deadline, readers see an empty
+// state.
 //
 //   expiring<or_set<std::string>> basket;
 //   auto delta = basket.change(here, now, [&](auto& set) { return set.add(here, "tea"); });
 //   delta.join(basket.expire_at(here, now + hour));
 //   basket.at(now + hour).contains("tea");  // false
 //
-// The deadline covers the whole state. A new deadline replaces those that its writer has seen. Of concurrent deadlines,
-// the latest holds, and `never` is later than any. A change of a state that is new, removed or expired first removes
-// everything in it, and sets the deadline to `never`. Additions that were made elsewhere before the expiry, and arrive
-// after such a change, are visible. The type reads no clock; times may have any unit.
+// The deadline covers the whole state. A new deadline replaces those that its writer has seen. Among concurrent
+// deadlines, the latest wins; `never` is later than all others. Changing a new, removed or expired state first clears
+// it and sets the deadline to `never`. An addition that arrives after such a change is visible, even if another replica
+// made it before the expiry. The type reads no clock; times may have any unit.
 #pragma once
 
 #include <phoenix/crdt/forgetting.hpp>
@@ -29,7 +30,7 @@ public:
 
     static constexpr std::uint64_t never = std::numeric_limits<std::uint64_t>::max();
 
-    /// Returns the state that readers see at this time: bottom from the deadline on.
+    /// Returns the state that readers see at `now`. It is bottom (empty) once the deadline is reached.
     [[nodiscard]] const T& at(std::uint64_t now) const {
         static const T bottom;
         return now < deadline() ? value_ : bottom;
@@ -54,7 +55,8 @@ public:
         return delta;
     }
 
-    /// Calls update(state, its_delta), which changes the state and joins the effect into its delta, a part of `delta`.
+    /// Calls update(state, state_delta), which must change `state` and join the change into `state_delta`. The latter
+    /// is part of `delta`.
     template <class Update>
     void update(const replica_id& here, std::uint64_t now, expiring& delta, Update&& update) {
         if (!exists(now)) {
@@ -64,7 +66,7 @@ public:
         std::forward<Update>(update)(value_, delta.value_);
     }
 
-    /// Sets the deadline; `never` removes it. Precondition: exists(). Otherwise, expired data would return.
+    /// Sets the deadline; `never` removes it. Precondition: exists(). Otherwise, expired data would reappear.
     expiring expire_at(const replica_id& here, std::uint64_t time) {
         expiring delta;
         delta.deadline_ = deadline_.set(here, time);

@@ -5,9 +5,9 @@
 //   other.join(delta);                      // counts once, however often it arrives
 //   other.remove_all(there);                // removes these 3, but no concurrent increment
 //
-// Like a pn_counter, it has a share for each replica that has counted. But a node folds the shares of its former
-// incarnations into one, and forgets shares that were reset (forgetting.hpp). Prefer it to pn_counter for counters that
-// live through many restarts, or that are removed. A share takes 64 bytes in memory, and about 12 when serialized.
+// Like a pn_counter, it has a share for each replica that has counted. However, a node folds (merges) the shares from
+// its earlier runs into one, and forgets shares that were reset (forgetting.hpp). Prefer it to pn_counter for counters
+// that live through many restarts, or that are removed. A share takes 64 bytes in memory, and about 12 when serialized.
 //
 // Negative amounts throw errc::negative_amount. A total above 2^64 - 1 throws errc::counter_overflow. value() saturates.
 // Incarnations must be below 2^63. core/share_table.hpp describes the representation.

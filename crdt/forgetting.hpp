@@ -1,4 +1,4 @@
-// Concepts for types whose data can be removed and then forgotten, so that an object costs only what it holds.
+// Concepts for types whose data can be removed and then forgotten, so that only live data takes up memory.
 //
 //   theirs.join(mine.remove_all(here));     // readers see nothing, but the state remembers what was removed
 //   const T stable = mine;
@@ -7,9 +7,10 @@
 //   T again;
 //   again.start_above(mine.start());        // its writes get numbers that `here` has never used for this object
 //
-// An earlier state of an object is stable once every replica that may write again has joined it, and the object
-// contains everything that these replicas wrote before that. A node (replication/node.hpp) finds stable states and calls
-// the functions below by itself. All of these concepts are optional.
+// An earlier state of an object is stable once two conditions hold. First, every replica that may still write has
+// joined that state. Second, the local object contains everything that these replicas wrote before they joined it. A
+// node (replication/node.hpp) finds stable states and calls the functions below by itself. All of these concepts are
+// optional.
 #pragma once
 
 #include <phoenix/crdt/lattice.hpp>
@@ -45,7 +46,8 @@ concept forgetful = delta_crdt<T> && requires(T& mine, const T& stable, const re
 };
 
 /// Some data is invisible, but still affects later writes: the deadline of a removed object, for example. All replicas
-/// must drop it alike. `retire(here, stable)` therefore removes it with an ordinary write, and returns the delta.
+/// must agree on dropping it. `retire(here, stable)` therefore removes it with an ordinary write, and returns the
+/// delta.
 template <class T>
 concept retiring = forgetful<T> && requires(T& mine, const replica_id& here, const T& stable) {
     { mine.retire(here, stable) } -> std::same_as<T>;
@@ -56,9 +58,10 @@ concept retiring = forgetful<T> && requires(T& mine, const replica_id& here, con
 /// - `remove_all(here)` removes everything that this replica has seen, and returns the delta. Concurrent writes survive.
 /// - `is_removed()` is true if readers see nothing. It must take constant time.
 /// - `start_above(numbers)` makes the first dot and the first total of this replica exceed `numbers`. forget() raises
-///   `start()` to the numbers of this replica that it drops. The start is local: it is neither compared nor encoded.
-/// - `keep_only(writers)` leaves out the live data of all other replicas, as if it had never arrived. Removals stay.
-///   `writers` is sorted.
+///   `start()` to the highest numbers of this replica in the dropped data. The start is local: it is neither compared
+///   nor encoded.
+/// - `keep_only(writers)` drops the live data of replicas that are not in `writers`, as if it had never arrived.
+///   Removals stay. `writers` is sorted.
 template <class T>
 concept removable =
     forgetful<T> && requires(T& mine, const T& value, const replica_id& here, const used_numbers& numbers,
@@ -73,9 +76,10 @@ concept removable =
 /// A type with counters whose shares can be folded: the counts of a node's former incarnations move into one share.
 ///
 /// A concurrent reset would miss that share, so folding takes two writes, which both return their delta.
-/// `prepare_fold(here)` creates the share, which does not count yet. Each replica that has joined it resets it together
-/// with the others. `complete_fold(here)` makes it count instead of the former shares, unless these have changed. Call it
-/// only once all replicas have joined the first delta, and this one has joined all their earlier writes.
+/// `prepare_fold(here)` creates the share, which does not count yet. Once a replica has joined the new share, its
+/// resets cover that share too. `complete_fold(here)` makes the new share count in place of the former shares, unless
+/// they have changed in the meantime. Call it only after all replicas have joined the first delta, and this replica has
+/// joined all their earlier writes.
 template <class T>
 concept foldable = removable<T> && requires(T& mine, const replica_id& here) {
     { mine.prepare_fold(here) } -> std::same_as<T>;

@@ -6,8 +6,9 @@
 //
 // Claims with the same name in several concurrent writes are added up. If all claims together exceed the available
 // amount, this amount is divided in proportion to the claims, in whole units (apportion.hpp). The grants then add up to
-// exactly the available amount, and none exceeds its claim. The available amount comes from the context's metadata
-// "available", else from resource_options. A claim below 1 is invalid and leaves the conflict unresolved.
+// exactly the available amount, and none exceeds its claim. The available amount is the entry "available" in the
+// context's metadata or, if there is none, the value in resource_options. A claim below 1 is invalid and leaves the
+// conflict unresolved.
 #pragma once
 
 #include <phoenix/crdt/conflict/strategy.hpp>

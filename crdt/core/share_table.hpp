@@ -1,17 +1,18 @@
-// The shares of a counter that can be reset, forgotten and folded (forgetting.hpp).
+// The per-replica shares of a counter that supports resetting, forgetting and folding (forgetting.hpp).
 //
-// Each replica has a share, with one total for its increments and one for its decrements. The counted units are numbered
-// from 1, and the total is the highest number. Two more numbers say which of the units count:
+// Each replica has a share, with one total for its increments and one for its decrements. Each total numbers its units
+// from 1, so the total is also the number of its last unit. Two more numbers determine which units count towards the
+// value:
 //
 // - The floor: units up to it were removed by a reset. A join keeps the higher total and the higher floor.
 // - The start: units up to it have not arrived. The delta of an increment starts at the previous total, and a join keeps
 //   the lower start. So a replica that has forgotten a share counts only the new units of a late increment.
 //
-// A table with more than two lanes has further totals with floors, but without starts. They do not affect the value.
+// A lane is one total with its floor. Lanes beyond the first two have no starts and do not affect the value.
 //
-// A folded share has the incarnation of the folding replica with the highest bit set. Its totals are written first, and its
-// starts later, together with the floors of the former shares. That second delta has no totals. So it counts nothing if it
-// arrives after the counter was reset and forgotten.
+// The key of a folded share is the id of the folding replica, with the highest bit of the incarnation set. A first
+// delta writes the totals of the folded share. A second delta writes its starts and resets the former shares. The
+// second delta omits the folded totals, so it adds nothing if it arrives after the counter was reset and forgotten.
 #pragma once
 
 #include <phoenix/crdt/bytes.hpp>
@@ -48,8 +49,9 @@ public:
     /// True if any units count, even if increments and decrements cancel out.
     [[nodiscard]] bool is_present() const noexcept { return std::ranges::any_of(shares_, counts); }
 
-    /// Adds `units` to a lane of `here`, and joins the change into `delta`. If none of the lane's units count, they
-    /// continue above `above`. Returns the new total, or 0 without any change if it would exceed 64 bits.
+    /// Adds `units` to a lane of `here`, and joins the change into `delta`. If no units in the lane currently count,
+    /// the new units get numbers greater than `above`. Returns the new total. If the total would overflow 64 bits,
+    /// changes nothing and returns 0.
     std::uint64_t add(const replica_id& here, std::size_t lane, std::uint64_t units, std::uint64_t above,
                       share_table& delta);
 
@@ -60,7 +62,7 @@ public:
         }
     }
 
-    /// The same, only for the replicas for which `is_chosen` returns true.
+    /// Like reset(), but affects only the replicas for which `is_chosen` returns true.
     template <class Predicate>
     void reset_if(std::size_t lane, share_table& delta, Predicate is_chosen) {
         for (const share& each : shares_) {
@@ -86,19 +88,21 @@ public:
 
     [[nodiscard]] bool has_garbage() const noexcept { return std::ranges::any_of(shares_, is_reset); }
 
-    /// Drops the shares that were reset in `stable`, and have not changed since. `above` is the start of the object.
-    /// Returns the highest total of `here` that was dropped.
+    /// Drops the shares that were reset in `stable`, and have not changed since. `above` is the object's
+    /// start().totals. Returns the highest total of `here` that was dropped.
     std::uint64_t forget(const share_table& stable, const replica_id& here, std::uint64_t above);
 
     void keep_only(std::span<const replica_id> writers);
 
-    /// Does nothing unless the node has at least two former shares, or an incomplete fold.
+    /// Writes the totals of the folded share. Does nothing unless the node's former incarnations have left an
+    /// incomplete fold, or at least two shares that count.
     void prepare_fold(const replica_id& here, share_table& delta);
 
     /// Returns true if the folded share counts now.
     bool complete_fold(const replica_id& here, share_table& delta);
 
-    /// Converts the table to one in which all starts are 0. Totals without any arrived units are dropped.
+    /// Sets the start of every nonzero total to 0. If none of a total's units have arrived, first lowers it to its
+    /// floor.
     void drop_starts();
 
     // --- The requirements of delta_crdt and decomposable (lattice.hpp).
@@ -113,10 +117,10 @@ public:
     [[nodiscard]] std::vector<share_table> decompose() const;
     friend bool operator==(const share_table&, const share_table&) = default;
 
-    /// Writes the number of shares. Each share is its replica, a number with a bit for each total and floor that is not
-    /// 0, and these numbers. If a further bit is set, each of the first two totals that is not 0 then has the number of
-    /// units after its start, or 0 if none have arrived. Without this bit, the starts are 0. Two more bits mark starts of 0
-    /// that have no total.
+    /// Writes the number of shares, then each share: its replica, a bit mask of its nonzero totals and floors, and
+    /// their values. If the mask contains `starts_flag`, one more number follows for each nonzero total in `up` and
+    /// `down`: the number of units after the start, or 0 if none have arrived. Without this flag, the starts of these
+    /// totals are 0. Two more bits (`bare_start_flag`) mark the lanes that have a start of 0 but no total.
     void write(byte_writer& out) const;
     [[nodiscard]] static share_table read(byte_reader& in);
 
@@ -130,8 +134,8 @@ public:
     }
 
 private:
-    /// A share has the total and the floor of each lane, and then the two starts. A start is stored inverted, so that
-    /// the higher number wins. A stored 0 means that no units have arrived.
+    /// A share has the total and the floor of each lane, and then the two starts. Starts are stored bitwise inverted,
+    /// so that taking the maximum keeps the lower start. A stored 0 means that no units have arrived.
     using table = max_map<replica_id, 2 * Lanes + 2>;
     using share = typename table::entry;
     using numbers = typename table::totals;
@@ -188,7 +192,8 @@ private:
         return is_all_reset;
     }
 
-    /// The lowest total that fits the start of a lane: one more than the start, or 0 if the start is 0 or absent.
+    /// The lowest total that is consistent with the start of a lane: one more than the start, or 0 if the start is 0 or
+    /// absent.
     [[nodiscard]] static std::uint64_t total_min(const numbers& of, std::size_t lane) noexcept {
         return start(of, lane) == 0 ? 0 : start(of, lane) + 1;
     }
@@ -237,8 +242,8 @@ std::uint64_t share_table<Lanes>::add(const replica_id& here, std::size_t lane, 
 template <std::size_t Lanes>
 std::uint64_t share_table<Lanes>::forget(const share_table& stable, const replica_id& here,
                                          std::uint64_t above) {
-    // All new shares of this replica will start above the dropped totals. So a huge total is kept until the replica has
-    // ended. Otherwise, a few such totals would leave no room for any counter.
+    // All new shares of this replica will start above the dropped totals, so a huge total is kept until this
+    // incarnation has ended. Otherwise, dropping a few such totals would exhaust the 64-bit range of every counter.
     constexpr std::uint64_t step_max = std::uint64_t{1} << 40;
     const std::uint64_t own_max = std::min(above + step_max, highest / 4);
     std::uint64_t used = 0;
@@ -344,7 +349,7 @@ share_table<Lanes> share_table<Lanes>::delta_since(const share_table& theirs) co
     share_table missing;
     for (const share& each : shares_.newer_than(theirs.shares_)) {
         numbers news = each.total;
-        // A total must fit its floor and its start. The true total is at least as high as this one.
+        // Raise each total to the minimum that its floor and start imply. This never exceeds the true total.
         for (std::size_t lane = 0; lane < Lanes; ++lane) {
             news[total_of(lane)] =
                 std::max({news[total_of(lane)], news[floor_of(lane)], total_min(news, lane)});

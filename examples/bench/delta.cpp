@@ -207,7 +207,8 @@ public:
     [[nodiscard]] net::task<> answer(server_run* run) override {
         replication::node_options how = server_node(*run);
         if (!run->wanted.is_open_loop()) {
-            // Each writer waits for its last write, so paced batches would only measure their interval.
+            // Each writer waits until its last write is visible. With a minimum interval between batches, the benchmark
+            // would measure only that interval.
             how.delta.batch_interval_min = {};
         }
         replication::node self(run->here, node_types(), how);

@@ -22,8 +22,8 @@ struct ratio_range {
 
 class rank_test {
 public:
-    /// `chance_of_error` is one-sided: the probability that the true ratio is below the estimated range, and likewise
-    /// that it is above.
+    /// `chance_of_error` is one-sided: it bounds the probability that the true ratio is below the estimated range. The
+    /// same bound applies to a true ratio above the range.
     rank_test(std::size_t runs_a, std::size_t runs_b, double chance_of_error);
 
     /// Returns false if there are so few runs that any range would be too uncertain.

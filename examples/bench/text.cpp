@@ -49,7 +49,7 @@ std::string short_number(double value) {
     if (value >= hundred) {
         return count(static_cast<std::uint64_t>(std::llround(value)));
     }
-    // 9.996 is rounded to "10.0", which has fewer decimals than 9.99.
+    // Rounding can raise the magnitude: 9.996 must be shown as "10.0", not as "10.00".
     constexpr double rounding = 1.0005;
     const int magnitude = static_cast<int>(std::floor(std::log10(value * rounding)));
     return with_decimals(value, std::clamp(2 - magnitude, 0, 12));

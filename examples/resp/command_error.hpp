@@ -16,7 +16,7 @@ public:
 
 [[noreturn]] void refuse(const std::string& text);
 [[noreturn]] void refuse_syntax();
-/// Reports a wrong number of arguments for a command, or for a subcommand, which is written as "client|kill".
+/// Reports a wrong number of arguments. For a subcommand, `name` has the form "client|kill".
 [[noreturn]] void refuse_count(std::string_view name);
 [[noreturn]] void refuse_subcommand(std::string_view command, std::string_view found);
 /// Refuses a command on a key of another type.

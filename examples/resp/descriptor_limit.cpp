@@ -7,7 +7,7 @@
 namespace resp {
 
 std::size_t make_room_for_clients(std::size_t wanted) noexcept {
-    // Reserved for links to peers, and for connections that are being refused or wait to be served.
+    // Descriptors reserved for links to peers, and for connections that are being refused or are waiting to be served.
     constexpr rlim_t others = 256;
     rlimit limit{};
     if (::getrlimit(RLIMIT_NOFILE, &limit) != 0) {

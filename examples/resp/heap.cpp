@@ -23,8 +23,8 @@ std::size_t heap_gauge::used() {
 }
 
 phoenix::net::task<> release_free_memory(const phoenix::replication::node* self) {
-    // With steady creations and deletions, released memory would be needed again at once. So memory is released only after
-    // many keys were forgotten or have shrunk, and only once this has ended.
+    // With steady creations and deletions, released memory would be needed again at once. So memory is released only
+    // after many keys were forgotten or have shrunk, and that activity has died down.
     constexpr std::size_t objects_min = 1024;
     const phoenix::replication::object_table& all = self->objects().table();
     std::size_t peak = 0;

@@ -1,4 +1,4 @@
-// The heap of the process: how much of it is in use, and the release of its free memory.
+// Measures the heap usage of the process, and returns free heap memory to the system.
 #pragma once
 
 #include <phoenix/net/loop.hpp>
@@ -14,8 +14,8 @@ class heap_gauge {
 public:
     explicit heap_gauge(phoenix::net::loop& here) noexcept : loop_(here) {}
 
-    /// Returns the allocated bytes. A measurement visits all free blocks. So it is repeated only after a pause that is a
-    /// hundred times as long as the last measurement, and at least a millisecond.
+    /// Returns the allocated bytes. Measuring visits all free blocks, so the result is cached for 100 times as long as
+    /// the measurement took, and for at least a millisecond.
     [[nodiscard]] std::size_t used();
 
 private:

@@ -42,7 +42,8 @@ struct peer_options {
 
 struct parsed_options {
     peer_options options;
-    /// The exit code, if the program must end now: after help, version, a check, or an error that was printed.
+    /// The exit code, set if the program must end now because it has printed its help, its version or an error, or was
+    /// only asked to check the options.
     std::optional<int> exit_code;
 };
 

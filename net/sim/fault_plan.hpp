@@ -59,8 +59,8 @@ struct fault_plan {
     /// Probability that the lookup of a host name fails temporarily (EAI_AGAIN), in millionths.
     std::uint32_t resolve_error_rate = 0;
 
-    /// Share of the call sites of loop::buggify() that can return true, in millionths. If a call returns true, the
-    /// program takes a rare path.
+    /// Fraction of the call sites of loop::buggify() at which it can return true, in millionths. If a call returns
+    /// true, the program takes a rare path.
     std::uint32_t buggify_sites = 0;
     /// Probability that a call at such a site returns true, in millionths.
     std::uint32_t buggify_rate = 0;

@@ -1,7 +1,7 @@
 // Decides which copies of an object are damaged.
 //
-// If two copies still differ after each was joined into the other, they contradict each other. For example, a bit has
-// flipped in one of them before it was hashed. The copy that most nodes have is then considered correct.
+// If two copies still differ after each was joined into the other, they contradict each other. This can happen if a bit
+// flipped in one copy before that copy was hashed. The copy that most nodes have is then considered correct.
 #pragma once
 
 #include <phoenix/replication/anti_entropy/field_element.hpp>

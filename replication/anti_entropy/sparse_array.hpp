@@ -1,4 +1,4 @@
-// An array with gaps. It takes memory only for the pages of 256 elements in which any element is in use.
+// An array with gaps. Elements are stored in pages of 256, and a page is allocated only while it has an element in use.
 #pragma once
 
 #include <algorithm>

@@ -1,7 +1,7 @@
 // A bounded log of the latest batches of all nodes, for peers that lack them.
 // Batches are kept as encoded frames, which are forwarded unchanged. When the log exceeds a limit, it evicts
-// the oldest batches, even if a peer still needs them. The newest one always stays. trim() evicts batches
-// earlier if no peer needs them. Not thread-safe.
+// the oldest batches, even if a peer still needs them. The newest one always stays. trim() evicts batches that no peer
+// needs, even before a limit is reached. Not thread-safe.
 #pragma once
 
 #include <phoenix/codec/frame.hpp>

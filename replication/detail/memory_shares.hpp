@@ -9,7 +9,7 @@ namespace phoenix::replication::detail {
 /// Returns the options with the limit of each buffer lowered to its share of node_options::memory_max.
 [[nodiscard]] node_options with_memory_shares(node_options how);
 
-/// Returns the shares in such options.
+/// Returns the share of each buffer, given options that with_memory_shares() has returned.
 [[nodiscard]] memory_status memory_shares_of(const node_options& how) noexcept;
 
 } // namespace phoenix::replication::detail

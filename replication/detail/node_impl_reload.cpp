@@ -1,4 +1,5 @@
-// A node that has returned too late hands over its changes, drops its state, and loads again (membership/watermarks.hpp).
+// Reloading of a stale node, which has missed removals that its peers have since forgotten. The node hands over its
+// changes, drops its state, and loads again (membership/watermarks.hpp).
 #include <phoenix/replication/detail/node_impl.hpp>
 
 #include <algorithm>
@@ -19,8 +20,9 @@ void node_impl::advance_reload() {
     if (!std::exchange(is_handing_over_, true)) {
         begin_handover(source->peer.node);
     }
-    // An overtaken process keeps its state, since a new incarnation would overtake its successor. A snapshot claims the
-    // batches that the node had at its beginning.
+    // A process that was overtaken by a newer one with the same node id keeps its state: a new incarnation would
+    // overtake the newer process in turn. A snapshot in progress delays the reload, since it must contain all batches
+    // that the node had when the snapshot began.
     if (delta_.hand_over(loop_.now()) && !is_overtaken_ && !(disk_ && disk_->is_writing_snapshot())) {
         reload();
     }
@@ -41,7 +43,7 @@ void node_impl::begin_handover(std::uint64_t to) {
 }
 
 void node_impl::reload() {
-    // The time limits of loading begin anew. This comes first, so that the node waits for the links that end now.
+    // Restart the loading timeouts first, so that the node waits for the peers whose links are about to close.
     life_.load_again(loop_.now());
     begin_incarnation(std::max(objects_.self().incarnation + 1, wall_us(loop_)));
     delta_.drop_state();

@@ -1,4 +1,4 @@
-// A protocol that forwards all calls to another one, and measures the time that its work takes.
+// A wrapper that measures the time that another protocol spends in tick().
 #pragma once
 
 #include <phoenix/net/loop.hpp>
@@ -8,8 +8,8 @@
 
 namespace phoenix::replication::detail {
 
-/// The other protocol must do its work in tick(), and only if next_tick() is due. Other ticks are not measured, since
-/// reading the clock would take longer than they do.
+/// The wrapped protocol must do its work in tick(), and only when next_tick() is due. Other ticks are skipped, since
+/// timing them would cost more than the ticks themselves.
 class timed_protocol final : public protocol {
 public:
     /// Both arguments must outlive this object.

@@ -130,7 +130,7 @@ net::task<crdt::version_vector> persistence::end_snapshot() {
         journal_->interrupt("the disk is full");
     }
     if (is_interrupted_) {
-        // The journal may have dropped its last record. Without a new one, until_durable() would never return.
+        // The journal may have dropped its last record. Without a new record, until_durable() would never return.
         append_members();
     }
     if (!PHOENIX_PLANTED(snapshot_ahead_of_journal)) {

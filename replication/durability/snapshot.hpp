@@ -48,12 +48,12 @@ struct snapshot_content {
     /// The node's latest timestamp when the snapshot was begun.
     crdt::timestamp latest;
     std::vector<codec::member> members;
-    /// The batches whose removals may be missing (membership/watermarks.hpp).
+    /// The batches whose removals the node may have forgotten (membership/watermarks.hpp).
     std::vector<crdt::version_vector> watermarks;
-    /// Batches that contain all changes of the objects. Exceeds `has` if some changes arrived without their batches, or
-    /// while the snapshot was written.
+    /// A version vector that covers every change in the objects. It exceeds `has` if some changes arrived without their
+    /// batches, or while the snapshot was written.
     crdt::version_vector covered;
-    /// False if a part of the snapshot cannot be read. The objects before it were joined.
+    /// False if a part of the snapshot cannot be read. The objects before that part were still joined.
     bool is_complete = false;
 };
 
@@ -61,9 +61,9 @@ struct snapshot_content {
 /// snapshot_content::covered.
 using snapshot_gate = std::function<net::task<crdt::version_vector>()>;
 
-/// Replaces the file with a snapshot. Uses all but the last two fields of `content`, which describe the node at the
-/// time of the call. Returns the snapshot's size in bytes. Yields to other tasks often. Throws std::system_error, in
-/// which case the file's previous content may be lost.
+/// Replaces the file with a snapshot. `content` describes the node at the time of the call; its fields `covered` and
+/// `is_complete` are ignored. Returns the snapshot's size in bytes. Yields to other tasks often. Throws
+/// std::system_error, in which case the file's previous content may be lost.
 [[nodiscard]] net::task<std::uint64_t> write_snapshot(std::string path, snapshot_head head,
                                                       snapshot_content content, const object_store& objects,
                                                       codec::limits limits, snapshot_gate until_durable);

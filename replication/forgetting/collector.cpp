@@ -11,10 +11,10 @@ namespace phoenix::replication {
 
 namespace {
 
-/// The most work in one turn of the event loop.
+/// Limits on the work done in one turn of the event loop.
 constexpr std::size_t objects_per_turn = 2048;
 constexpr std::size_t copied_bytes_per_turn = 64UL * 1024;
-/// The pause after a search is this multiple of the time that the search took, plus a time for each byte that it has copied.
+/// The pause after a search is `pause_per_search` times its duration, plus `pause_per_byte` for each byte copied.
 /// Searching and forgetting then take about 1 % of a processor's time at most.
 constexpr int pause_per_search = 100;
 constexpr net::nanoseconds pause_per_byte = std::chrono::nanoseconds(500);
@@ -143,8 +143,8 @@ bool collector::is_known_to_all() const {
 }
 
 bool collector::may_erase() const {
-    // A copy that was made before a removal must not arrive after the removal was forgotten. A snapshot must contain the
-    // removals for all changes that the journal after it replays.
+    // A copy that was made before a removal must not arrive after the removal was forgotten. Likewise, a snapshot must
+    // keep its removals, since replaying the journal on top of it could otherwise restore removed data.
     return !with_.delta.is_transferring() && !with_.is_copying();
 }
 

@@ -1,12 +1,12 @@
 // Forgets removed objects, and the records of removed data inside other objects.
 //
-// A collection notes the number of the last change, and passes two barriers (membership/barriers.hpp). After the first,
-// all members have the removals, and this node has all writes that are concurrent with them. After the second, all
-// members have these writes too. The batches that this node had in between become its watermark. Then it erases the
-// removed objects that have not changed since the collection began.
+// A collection records the number of the latest change, and then waits for two barriers (membership/barriers.hpp).
+// After the first, all members have the removals, and this node has all writes that are concurrent with them. After the
+// second, all members have these writes too. The batches that this node had joined between the two barriers become its
+// watermark. The node then erases the removed objects that have not changed since the collection began.
 //
-// An object that still exists may change at any time. So a search copies its state before the first barrier, and the
-// object later forgets the records that are in this copy. Not thread-safe.
+// An object that still exists may change at any time. The collector therefore copies its state before the first
+// barrier, and later forgets only the removal records that are in the copy. Not thread-safe.
 #pragma once
 
 #include <phoenix/crdt/version_vector.hpp>
@@ -24,7 +24,7 @@ class collector {
 public:
     explicit collector(forgetting_context& with) noexcept : with_(with) {}
 
-    /// Does a small part of the work. Returns when to call again if no event comes earlier.
+    /// Does a small part of the work. Returns the time of the next call, unless an event occurs first.
     net::monotonic_time serve(net::monotonic_time now);
 
     /// Abandons the present collection.
@@ -46,12 +46,12 @@ private:
     /// Returns true once the search has ended, or has copied as much as one collection can hold.
     bool search(net::monotonic_time now);
     void ask(net::monotonic_time now);
-    /// True if the first step of the two-step rule is complete.
+    /// True once the first barrier has passed: all members have the removals.
     [[nodiscard]] bool is_known_to_all() const;
     /// Returns true once all copies were used and all removed objects were visited.
     bool erase(net::monotonic_time now);
     void end_erasing(net::monotonic_time now);
-    /// Returns when removed objects need the next collection.
+    /// Returns the time at which the next collection of removed objects is due.
     [[nodiscard]] net::monotonic_time removals_due() const noexcept;
     [[nodiscard]] bool may_erase() const;
 
@@ -60,14 +60,14 @@ private:
     net::monotonic_time began_{};
     net::monotonic_time collection_due_{};
     std::uint64_t request_ = 0;
-    /// The number of the last change that this collection covers, and that the previous one covered.
+    /// The number of the last change covered by this collection (`changes_`) and by the previous one (`collected_`).
     std::uint64_t changes_ = 0;
     std::uint64_t collected_ = 0;
     crdt::version_vector stable_;
     /// The next place that erase() visits.
     std::size_t erased_until_ = 0;
-    /// The first member usually retires removed objects for all. Those up to this change number that are still left at
-    /// `revisit_due_` are retired by this node.
+    /// Usually the member with the lowest id retires removed objects on behalf of all members. If objects with change
+    /// numbers up to `left_until_` still remain at `revisit_due_`, this node retires them itself.
     std::uint64_t left_until_ = 0;
     net::monotonic_time revisit_due_ = net::no_deadline;
     bool has_left_any_ = false;
@@ -77,8 +77,8 @@ private:
     /// No search continues or begins before this time, so that searches take little of the processor's time.
     net::monotonic_time rest_until_{};
     net::nanoseconds search_time_{0};
-    /// The present search has reached this place, or no_place if there is none. It checks the objects that have changed
-    /// after change number `searched_`, and began after change number `search_changes_`.
+    /// The place that the current search has reached; no_place if no search is in progress. The search checks objects
+    /// that have changed after change number `searched_`. `search_changes_` was the latest change number when it began.
     std::size_t search_place_ = no_place;
     std::uint64_t searched_ = 0;
     std::uint64_t search_changes_ = 0;

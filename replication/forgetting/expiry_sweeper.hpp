@@ -1,7 +1,7 @@
-// Removes the objects of types crdt::expiring after their deadlines.
+// Removes crdt::expiring objects after their deadlines.
 //
-// Readers stop seeing such an object at its deadline. It is removed only once all members have joined everything that any
-// of them had at that time, since one of these changes may have extended the deadline. Not thread-safe.
+// Readers stop seeing such an object at its deadline. The object is removed only once all changes made before the
+// deadline have reached every member, since one of them may have extended the deadline. Not thread-safe.
 #pragma once
 
 #include <phoenix/net/time.hpp>
@@ -20,7 +20,7 @@ public:
     expiry_sweeper& operator=(const expiry_sweeper&) = delete;
     ~expiry_sweeper() override;
 
-    /// Removes some objects. Returns when to call again if no event comes earlier.
+    /// Removes some objects. Returns the time of the next call, unless an event occurs first.
     net::monotonic_time serve(net::monotonic_time now);
 
 private:

@@ -8,7 +8,7 @@ namespace phoenix::replication {
 
 namespace {
 
-/// The most work in one turn of the event loop.
+/// Limit on the work done in one turn of the event loop.
 constexpr std::size_t folds_per_turn = 512;
 /// The number of objects whose folds share one barrier.
 constexpr std::size_t folds_per_barrier = 8192;
@@ -16,7 +16,8 @@ constexpr std::size_t folds_per_barrier = 8192;
 } // namespace
 
 net::monotonic_time folder::serve(net::monotonic_time now) {
-    // A node can open before it has loaded. A second fold of an object in one incarnation would reuse the folded share.
+    // A node can open before it has finished loading, so start over after a later transfer. Do so only if no fold was
+    // prepared: a second fold of an object in the same incarnation would reuse the folded share.
     if (step_ == step::done && !has_asked_ && with_.delta.counters().transfers_joined != transfers_) {
         reset();
     }

@@ -1,11 +1,12 @@
 // Folds the counter shares of this node's former incarnations, once in each incarnation (crdt/forgetting.hpp).
 //
-// The node prepares the folds of some thousand objects, and passes a barrier. This closes their former shares: all members
-// have the same counts in them, each later reset includes the folded shares, and this node has all earlier resets. Only
-// then does it complete the folds. If the members change meanwhile, it passes another barrier first.
+// The node prepares the folds of several thousand objects, and then waits for a barrier. After the barrier, all members
+// agree on the counts in the former shares, every later reset includes the folded shares, and this node has all earlier
+// resets. Only then does it complete the folds. If the members change in the meantime, the node first waits for another
+// barrier.
 //
-// A node that was removed from the members could return with a reset that misses the folded shares. So folds wait for
-// it, unless it was removed for good. Not thread-safe.
+// A node that was removed from the members could return with a reset that misses the folded shares. Folding therefore
+// waits for such a node, unless it was removed permanently. Not thread-safe.
 #pragma once
 
 #include <phoenix/net/time.hpp>
@@ -22,7 +23,7 @@ class folder {
 public:
     explicit folder(forgetting_context& with) noexcept : with_(with) {}
 
-    /// Does a small part of the work. Returns when to call again if no event comes earlier.
+    /// Does a small part of the work. Returns the time of the next call, unless an event occurs first.
     net::monotonic_time serve(net::monotonic_time now);
 
     /// Must be called when the members have changed.
@@ -50,7 +51,7 @@ private:
 
     forgetting_context& with_;
     step step_ = step::waiting;
-    /// A node that may return, although it is no member; 0 if there is none.
+    /// A former member that may still return; 0 if there is none.
     std::uint64_t absent_ = 0;
     /// The number of transfers that this node had joined when it began to look for folds.
     std::uint64_t transfers_ = 0;

@@ -5,8 +5,8 @@
 //   self.add(forgetting);                           // after the other protocols of the context
 //
 // The forgetter sends no frames of its own. It also answers the barriers of other nodes, once all changes of this node
-// are in batches and on its disk. Nothing is forgotten because of its age, so an absent member delays all of this.
-// tests/models/forgetting.py is a model of the rules. Not thread-safe.
+// are in batches and on its disk. Nothing is forgotten merely because it is old, so an absent member delays forgetting,
+// folding and the removal of expired objects. tests/models/forgetting.py is a model of the rules. Not thread-safe.
 #pragma once
 
 #include <phoenix/codec/delta_messages.hpp>
@@ -56,9 +56,10 @@ public:
     [[nodiscard]] forgetting_status status(net::monotonic_time now) const;
 
 private:
-    /// Seals and publishes the rows of this node.
+    /// Seals and publishes this node's barrier row (membership/barriers.hpp).
     void answer(net::monotonic_time now);
-    /// True if objects of this node may lack removals from batches that it counts as joined.
+    /// True if this node has skipped changes of a type that it knows. Its objects may then lack removals from batches
+    /// that count as joined.
     [[nodiscard]] bool has_skipped_changes() const;
 
     forgetting_context with_;
@@ -66,7 +67,7 @@ private:
     collector collector_;
     folder folder_;
     expiry_sweeper expiry_;
-    /// A row that waits until `unsaved_` is on disk.
+    /// A sealed barrier row, to be published once `unsaved_` is on disk.
     std::optional<codec::barrier> draft_;
     persistence::position unsaved_;
     net::monotonic_time next_tick_ = net::no_deadline;

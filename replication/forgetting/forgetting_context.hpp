@@ -14,19 +14,20 @@
 namespace phoenix::replication {
 
 struct forgetting_context {
-    /// Work on objects of unknown size is interrupted after this time, so that the loop can serve others.
+    /// Work on objects of unknown size is interrupted after this time, so that the loop can run other tasks.
     static constexpr net::nanoseconds turn_max = std::chrono::milliseconds(1);
 
     object_store& objects;
     delta_machine& delta;
     barriers& barrier;
     forgetting_options options;
-    /// Returns true while copies of objects are on their way from a repair, or to a snapshot.
+    /// Returns true while a repair is in progress or a snapshot is being written. Both copy objects.
     std::function<bool()> is_copying;
-    /// Returns a time that advances during a turn of the event loop, too.
+    /// Returns the current time. Unlike loop::now(), it advances during a turn of the event loop.
     std::function<net::monotonic_time()> clock;
 
-    /// True if this node has the lowest id of all members. It makes the changes that are needed only once.
+    /// True if this node has the lowest id of all members. That member makes the changes that only one node needs to
+    /// make.
     [[nodiscard]] bool is_first_member() const {
         const std::vector<std::uint64_t> others = barrier.participants();
         return others.empty() || objects.self().node < others.front();

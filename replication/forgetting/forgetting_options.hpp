@@ -16,7 +16,7 @@ struct forgetting_options {
     net::nanoseconds interval = std::chrono::seconds(1);
 
     /// Time between two searches for records of removed data inside objects that still exist. A search also follows each
-    /// fold. It checks only the objects that have changed since the last one.
+    /// fold. Each search checks only the objects that have changed since the previous search.
     net::nanoseconds search_interval = std::chrono::seconds(60);
 
     /// A search copies the states that it finds, and pauses when the copies reach this size, in bytes.

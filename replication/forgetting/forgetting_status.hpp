@@ -12,16 +12,18 @@ namespace phoenix::replication {
 struct forgetting_status {
     /// The batches whose removals may have been forgotten. A node that lacks any of them must load again.
     crdt::version_vector watermark;
-    /// The number of objects that were removed and are not forgotten yet, and the memory that they take at least.
+    /// The number of objects that are removed but not yet forgotten. `pinned_bytes` is a lower bound on their memory,
+    /// plus the size of the states that the current collection has copied.
     std::size_t removed_objects = 0;
     std::size_t pinned_bytes = 0;
-    /// The node for which the present collection waits; 0 if there is none. It is this node while it receives or sends a
-    /// state transfer, while its disk is behind, or while changes are too large to be sent by it or to it.
+    /// The node for which the present collection waits; 0 if there is none. This is the local node's own id while it
+    /// sends or receives a state transfer, while its disk lags behind, or while changes are too large for it to send or
+    /// receive.
     std::uint64_t blocked_by = 0;
     /// The time since the present collection began. A collection usually takes some milliseconds.
     net::nanoseconds waiting{0};
-    /// The node for which this node's fold waits; 0 if there is none. It may be a node that was removed from the members,
-    /// but not for good (node::forget).
+    /// The node for which this node's fold waits; 0 if there is none. This may be a former member that has not been
+    /// removed permanently with node::forget.
     std::uint64_t fold_blocked_by = 0;
     /// Counters since the start of the process.
     std::uint64_t forgotten_objects = 0;

@@ -13,7 +13,8 @@ namespace phoenix::replication {
 
 namespace {
 
-/// A row is dropped after this many intervals without a new version. A node that still waits has repeated its request.
+/// A row is dropped after this many intervals without a new version. A node that is still waiting will have repeated
+/// its request by then.
 constexpr int intervals_kept = 12;
 
 [[nodiscard]] bool is_later(const codec::barrier& a, const codec::barrier& b) noexcept {

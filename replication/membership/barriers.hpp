@@ -1,4 +1,4 @@
-// Barriers: a node finds out that all members have its batches, and that it has theirs.
+// Barriers let a node confirm that all members have its batches, and that it has theirs.
 //
 //   const std::uint64_t request = all.ask();
 //   if (all.needs_seal()) {                         // in each turn
@@ -9,12 +9,13 @@
 //   }
 //   if (all.has_passed(request)) { ... }
 //
-// A request has passed once every member has joined everything that this node had when it asked, and this node has
-// joined everything that each member had after that. Nodes that are linked to this one count as members.
+// A request passes once two conditions hold. First, every member has joined everything that this node had when it
+// asked. Second, this node has joined everything that each member had when that member answered. Nodes that are linked
+// to this one count as members.
 //
-// Each node has a row with its last request, and its answers to the requests of others. A node accepts a row, and relays
-// it, only after it has joined all batches of the peer that sent it. Rows are sent once. Instead of repeating them, a
-// node repeats its request at intervals. Not thread-safe.
+// Each node publishes a row: a message with its latest request and its answers to the requests of other nodes. A node
+// accepts a row, and relays it, only after it has joined all batches of the peer that sent it. Rows are not
+// retransmitted. Instead, a waiting node repeats its request at intervals. Not thread-safe.
 #pragma once
 
 #include <phoenix/codec/delta_messages.hpp>
@@ -50,14 +51,14 @@ public:
     /// Returns the number of a new request.
     [[nodiscard]] std::uint64_t ask() noexcept;
 
-    /// A request that has passed stays so, even if the members change.
+    /// Once true for a request, this stays true even if the members change.
     [[nodiscard]] bool has_passed(std::uint64_t request) const noexcept { return request <= passed_; }
 
-    /// Returns the first node that has not answered a request; this node if it has not published the request yet. Returns 0
-    /// if the request has passed.
+    /// Returns the first node that has not answered the request, or this node if the request is not published yet.
+    /// Returns 0 if the request has passed.
     [[nodiscard]] std::uint64_t find_blocker(std::uint64_t request) const;
 
-    /// Returns the other nodes that must answer, ascending.
+    /// Returns the ids of the other nodes that must answer, in ascending order.
     [[nodiscard]] std::vector<std::uint64_t> participants() const;
 
     /// Tells all nodes that this one has folded counters.
@@ -88,8 +89,8 @@ private:
     };
 
     struct link_state {
-        /// Rows that are accepted once this node has joined the batches in `until`, and those that arrived after them.
-        /// If `until` rose with each row, no row would be accepted under constant load.
+        /// The rows in `claimed` are accepted once this node has joined the batches in `until`. Later rows queue in
+        /// `waiting`. If `until` rose with each row, no row would be accepted under constant load.
         rows claimed = {};
         crdt::version_vector until = {};
         rows waiting = {};
@@ -124,7 +125,8 @@ private:
     bool needs_seal_ = false;
     /// True if rows wait to be accepted or sent.
     bool is_busy_ = false;
-    /// The changes of rows, links and members, and their number at the last update of `passed_`.
+    /// `changes_` counts changes to rows and links. `changes_seen_` is that count plus the number of membership
+    /// changes, as of the last update of `passed_`.
     std::uint64_t changes_ = 0;
     std::uint64_t changes_seen_ = 0;
     net::monotonic_time repeat_due_ = net::no_deadline;

@@ -9,8 +9,8 @@
 namespace phoenix::replication {
 
 struct report_options {
-    /// Delay until a joined batch is reported to peers. Its sender gets the report earlier if it asks for one, or if
-    /// this node sends it a batch.
+    /// Delay between joining a batch and reporting it to peers. The peer that sent the batch gets the report earlier if
+    /// it asks for one, or if this node sends it a batch.
     net::nanoseconds interval = std::chrono::milliseconds(20);
 
     /// A node repeats its whole version vector in pages of 1024 entries. This is the interval between two pages.
@@ -19,7 +19,8 @@ struct report_options {
     /// Maximum number of other nodes. The link to a peer that reports more is closed.
     std::size_t nodes_max = 1024UL * 1024;
 
-    /// Maximum number of replicas (incarnations of nodes) that have ever made a batch, enforced in the same way.
+    /// Maximum number of replicas (incarnations of nodes) that have ever made a batch. The link to a peer that reports
+    /// more is closed.
     std::size_t origins_max = 1024UL * 1024;
 
     /// Throws errc::invalid_options with the name of the invalid field.

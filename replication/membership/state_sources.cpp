@@ -7,7 +7,8 @@ namespace phoenix::replication {
 
 namespace {
 
-/// Older transfers count as data of any age. This can only cause an unnecessary reload.
+/// Maximum number of transfers tracked. When the list is full, its last entry is dropped and treated as data of any
+/// age. This can only cause an unnecessary reload.
 constexpr std::size_t transfers_max = 8;
 
 [[nodiscard]] bool share_an_origin(const crdt::version_vector& a, const crdt::version_vector& b) {

@@ -1,8 +1,8 @@
 // The origins of a node's data. They show whether the node may hold data that other nodes have removed and forgotten.
 //
-// A node is stale for a watermark (watermarks.hpp) if it lacks some of its batches, but has data from others of them.
-// One of the missing batches may remove that data, and no node could tell this node so any more. Data from a state
-// transfer is harmless if the sender had the whole watermark. Not thread-safe.
+// A node is stale for a watermark (watermarks.hpp) if it lacks some of the watermark's batches, but holds data from
+// other batches in it. A missing batch may have removed that data, and the other nodes may have forgotten the removal.
+// Data from a state transfer is harmless if the sender had the whole watermark. Not thread-safe.
 #pragma once
 
 #include <phoenix/crdt/replica.hpp>
@@ -19,7 +19,7 @@ public:
 
     void add_origins(const crdt::version_vector& all);
 
-    /// Records a transfer that is about to begin. Its sender has the batches in `source`, and this node those in `joined`.
+    /// Records a transfer that is about to begin. `source` is the sender's version vector, and `joined` is this node's.
     void add_transfer(crdt::version_vector source, const crdt::version_vector& joined);
 
     /// Records that objects may contain changes from these batches, although the batches were not joined.
@@ -28,7 +28,7 @@ public:
     [[nodiscard]] bool is_stale_for(const crdt::version_vector& watermark,
                                     const crdt::version_vector& joined) const;
 
-    /// Returns the replicas, sorted, of which this node may have changes that are not in the batches `theirs`.
+    /// Returns a sorted list of the replicas from which this node may hold changes that `theirs` does not cover.
     [[nodiscard]] std::vector<crdt::replica_id> writers_beyond(const crdt::version_vector& theirs,
                                                                crdt::version_vector joined) const;
 

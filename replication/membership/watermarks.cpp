@@ -12,7 +12,8 @@ namespace phoenix::replication {
 
 namespace {
 
-/// Further watermarks are joined with the last one. This can only cause unnecessary reloads.
+/// Maximum length of a list of watermarks. Any further watermark is joined into the last one. This can only cause
+/// unnecessary reloads.
 constexpr std::size_t marks_max = 8;
 
 /// Adds a watermark to a list, unless one in the list covers it. Drops those that it covers.
@@ -83,7 +84,8 @@ void watermarks::tick(net::monotonic_time /*now*/, protocol_output& out) {
         return;
     }
     for (auto& [id, link] : links_) {
-        // This node may have got its state from the peer, and then lacks the same removals.
+        // Adopt the peer's watermarks once their batches are joined. This node may have received its state from the
+        // peer, in which case it lacks the same removal records.
         std::erase_if(link.theirs, [this](const crdt::version_vector& mark) {
             const bool is_joined = mark.leq(reports_.joined());
             if (is_joined) {

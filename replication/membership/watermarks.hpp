@@ -1,4 +1,4 @@
-// The batches whose removals a node has forgotten, and the protocol that tells peers who lack them.
+// The batches whose removals a node has forgotten, and the protocol that notifies peers that lack these batches.
 //
 //   watermarks marks(reports, sources, frames);
 //   self.add(marks);                                // before the delta machine
@@ -6,11 +6,12 @@
 //   if (const peer_link* const source = marks.find_source()) { ... }    // this node must load again
 //
 // A watermark is a version vector that all members had joined. A peer that lacks it is new, or was not a member at that
-// time. It gets no batches, but the watermark and then a state transfer. A stale node (state_sources.hpp) takes no such
-// transfer, since the join would keep removed data. It hands over its own changes, drops its state, and loads again.
+// time. Instead of batches, such a peer receives the watermark and then a state transfer. A stale node
+// (state_sources.hpp) refuses this transfer, since joining it would keep removed data alive. It hands over its own
+// changes, drops its state, and loads again.
 //
-// A node usually has one watermark. It has several after clusters were merged that had forgotten things separately.
-// Their join would make nodes of both sides look stale. Not thread-safe.
+// A node usually has one watermark. It has several after a merge of clusters that had each forgotten data
+// independently. Joining these watermarks would make the nodes on both sides look stale. Not thread-safe.
 #pragma once
 
 #include <phoenix/codec/delta_messages.hpp>
@@ -63,12 +64,12 @@ public:
     /// Returns the watermarks of the peer that this node lacks, joined with `has`.
     [[nodiscard]] crdt::version_vector with_marks_of(link_id link, crdt::version_vector has) const;
 
-    /// If this node is stale for a peer, returns the replicas whose changes the peer may lack. This node must send no
-    /// live data of other replicas, since it may have been removed. Without `link`, considers all peers.
+    /// If this node is stale for a peer, returns the replicas whose changes the peer may lack. This node must not send
+    /// live data from any other replica, since that data may have been removed. Without `link`, considers all peers.
     [[nodiscard]] std::optional<std::vector<crdt::replica_id>>
     writers_to_hand_over(std::optional<link_id> link = {}) const;
 
-    /// Returns an open peer from which this node must load again; null if there is none. This is not necessary while
+    /// Returns an open peer from which this node must load again; null if there is none. No reload is needed while
     /// another peer still has the missing removals.
     [[nodiscard]] const peer_link* find_source() const;
 
@@ -77,7 +78,7 @@ private:
         bool takes_part = false;
         /// The value of `revision_` when the peer was last told the watermarks that it lacks.
         std::uint64_t told = 0;
-        /// The watermarks of the peer that this node lacks, and the beginning of the next one.
+        /// The peer's watermarks that this node lacks. `partial` holds a watermark whose frames are still arriving.
         std::vector<crdt::version_vector> theirs = {};
         crdt::version_vector partial = {};
         bool is_peer_stale = false;
@@ -86,13 +87,13 @@ private:
 
     [[nodiscard]] bool is_stale_for(const link_state& link) const;
     [[nodiscard]] bool can_catch_up_with(const crdt::version_vector& mark) const;
-    /// Returns true if the link needs another tick once any vector has changed.
+    /// Returns true if the link must be served again when a version vector changes.
     bool serve(peer_link& peer, link_state& link, protocol_output& out);
 
     report_exchange& reports_;
     const state_sources& sources_;
     const codec::limits& frames_;
-    /// None of them covers another, and this node has joined all of them.
+    /// This node's watermarks. None covers another, and this node has joined all their batches.
     std::vector<crdt::version_vector> own_;
     std::uint64_t revision_ = 1;
     std::map<link_id, link_state> links_;

@@ -51,7 +51,7 @@ public:
         unpacker_ = std::make_unique<codec::unpacker>(bounds_, window_bytes);
     }
 
-    /// The number of bytes that packed frames contained before compression.
+    /// The total uncompressed size of the packed frames received so far, in bytes.
     [[nodiscard]] std::uint64_t unpacked_bytes() const noexcept { return unpacked_bytes_; }
 
     /// Applies from the next frame on. Call before accept_packed().

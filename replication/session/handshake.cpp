@@ -161,8 +161,9 @@ std::vector<codec::frame> handshake::take_proof(const codec::frame& frame) {
     }
     expected_ = expected::welcome;
     const std::uint64_t highest = highest_incarnation_of_(peer_.replica.node);
-    // If a later process with the peer's id is known, the peer is refused only while it is loading and sends 0 as its
-    // time. After loading, it is accepted, because it may have batches that the other nodes lack.
+    // This node may know of a later incarnation of the peer. It then refuses the peer only while the peer is loading
+    // (and so sends 0 as its time). A peer that has loaded is accepted, because it may have batches that the other
+    // nodes lack.
     if (peer_.replica.incarnation < highest && (their_time_us_ == 0 || PHOENIX_PLANTED(overtaken_refused))) {
         throw handshake_refused(close_reason::overtaken,
                                 "expected an incarnation of node " + std::to_string(peer_.replica.node) +
@@ -190,7 +191,7 @@ std::vector<codec::frame> handshake::take_proof(const codec::frame& frame) {
         answers.push_back(proof_of(side::acceptor));
     }
     // A peer of the previous release accepts only a welcome with exactly its own types, so this node waits
-    // for the peer's welcome and returns the same types.
+    // for the peer's welcome and replies with the same types.
     if (!is_previous_release()) {
         answers.push_back(welcome(how_.types));
     }

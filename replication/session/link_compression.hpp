@@ -32,7 +32,7 @@ struct packing_figures {
     codec::compression method{};
     std::uint64_t raw_bytes = 0;
     std::uint64_t packed_bytes = 0;
-    /// The time that compressing them took.
+    /// The time spent on compression.
     net::nanoseconds time{0};
 };
 

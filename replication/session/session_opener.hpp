@@ -1,4 +1,4 @@
-// Connects to addresses and opens sessions there, for dialers. Use only on the loop's thread.
+// Connects to an address on behalf of a dialer, and opens a session. Use only on the loop's thread.
 #pragma once
 
 #include <phoenix/crdt/replica.hpp>
@@ -34,7 +34,8 @@ private:
     mesh_state& state_;
     greeter& greeter_;
     session_host& host_;
-    /// Processes with which a dialled connection is opening a session. Any other dialled connection to them is refused.
+    /// Peer processes with which this node is opening a session over a connection that it has dialled. Any other
+    /// dialled connection to one of them is refused.
     std::set<crdt::replica_id> claimed_;
 };
 

@@ -9,10 +9,10 @@
 
 namespace phoenix::replication {
 
-/// An object with its position in the order by type and key. Whole keys are compared only if `bytes` are equal.
+/// An object with its position in the order by type and key. Whole keys are compared only if their `bytes` match.
 struct object_order {
     std::uint64_t type;
-    /// The eight bytes of the key that follow the common prefix of all keys, as an integer with the same order.
+    /// The first eight bytes of the key after the prefix that all keys share, as an order-preserving integer.
     std::uint64_t bytes;
     stored_object* object;
 

@@ -19,7 +19,7 @@
 
 namespace phoenix::replication {
 
-/// The result of a search for a place that has found nothing.
+/// The place that a search returns if it finds nothing.
 inline constexpr std::size_t no_place = std::numeric_limits<std::size_t>::max();
 
 class object_table {
@@ -56,7 +56,7 @@ public:
         }
     }
 
-    /// Prefetches the objects of the first keys, so that their cache misses overlap.
+    /// Prefetches the objects of the first `prefetched` keys, so that their cache misses overlap.
     void prefetch(const object_type& type, std::span<const std::string_view> keys) const noexcept;
 
     struct found_object {
@@ -79,17 +79,17 @@ public:
         object.changed_ = groups_[object.place_ / group_size].changed = number;
     }
 
-    /// Records whether readers see nothing of an object.
+    /// Records whether an object is removed, that is, invisible to readers.
     void set_removed(stored_object& object, bool is_removed) noexcept {
         if (object.is_removed_ != is_removed) {
             toggle_removed(object);
         }
     }
 
-    /// Records that a state may have moved its contents in memory without any change.
+    /// Records that the contents of a state may have moved in memory, although its value is unchanged.
     void note_rebuild() noexcept { ++rebuilds_; }
 
-    /// References into a state stay valid while both this number and stored_object::changed() are the same.
+    /// References into a state stay valid as long as neither this number nor stored_object::changed() changes.
     [[nodiscard]] std::uint64_t rebuilds() const noexcept { return rebuilds_; }
 
     [[nodiscard]] std::size_t removed() const noexcept { return removed_; }
@@ -113,7 +113,7 @@ private:
     struct group {
         /// The number of the last change of any object in the group.
         std::uint64_t changed = 0;
-        /// A bit for each place that is in use, and for each whose object is removed.
+        /// Bit masks of the places that are in use, and of the places whose objects are removed.
         std::uint64_t used = 0;
         std::uint64_t removed = 0;
         /// Null while no place is in use.

@@ -1,5 +1,5 @@
-// Measures frames and checksums. Writing and reading a batch are compared with copying its entries. Prints a line of
-// JSON for each result.
+// Measures frames and checksums. The baseline for writing and reading a batch is a plain copy of its entries. Prints a
+// line of JSON for each result.
 //
 //   phoenix_bench_codec [--cpu N]
 //

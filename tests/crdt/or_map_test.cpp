@@ -192,7 +192,7 @@ BOOST_AUTO_TEST_CASE(only_the_concurrent_update_survives_a_removal) {
 }
 
 BOOST_AUTO_TEST_CASE(trap_reset_remove_counter) {
-    // Neither a late delta nor an increment that the removal has not seen may bring the old total back.
+    // After the removal, the old total must not come back through a late delta or a concurrent increment.
     counters mine;
     counters theirs;
     const auto five = mine.update(alice, "visits", [](auto&& counter) { counter.increment(5); });

@@ -180,7 +180,7 @@ struct peer {
             const auto digest = crdt::decode<redis_value::digest_type>(crdt::encode(value.digest()));
             expect(value.delta_since(digest).is_bottom());
             visible += value.visible() != redis_value::type::none && value.deadline() > clock.time ? 1U : 0U;
-            // The store has neither sent nor received changes, so the changes to be sent must make up the whole state.
+            // The store has neither sent nor received changes, so its pending changes must equal the whole state.
             crdt::byte_writer pending;
             objects.at(place).write_pending(pending);
             expect(crdt::decode<redis_value>(pending.bytes()) == value);

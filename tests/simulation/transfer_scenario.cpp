@@ -67,7 +67,7 @@ private:
         }
     }
 
-    /// Restarts a node with an empty state. Does nothing if this node is down, or if at least two others are.
+    /// Restarts a node with an empty state. Does nothing if that node is down, or if at least two other nodes are down.
     void send_away(cluster& nodes, std::size_t who) {
         if (nodes.up() + 1 < nodes.size() || !nodes.at(who).is_up()) {
             return;

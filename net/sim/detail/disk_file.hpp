@@ -1,13 +1,12 @@
 // The content of one file on a simulated disk: the current content, and the versions that a power loss could restore.
 //
-// Each sector keeps its versions since it was last durable; the oldest is on the disk. A kernel writes sectors back in
+// Each sector keeps the version that is on the disk, and the versions written since. A kernel writes sectors back in
 // any order, at any time. After a power loss, each sector may have any of its versions, and a large write may be torn.
 //
-// Changes of the size are journaled in order. After a loss of power, the file has one of its sizes since the
-// last synchronization. If a write extended the file, the file may also end at a page boundary between the
-// old and the new size. A truncation survives completely or not at all. If it is lost, so are data that were
-// written later in the truncated range. If a file grows after a truncation or a loss of power, the added bytes
-// read as zeros.
+// Changes of the size are journaled in order. After a loss of power, the file has one of the sizes that it has had
+// since the last synchronization. If a write extended the file, the file may also end at a page boundary between the
+// old and the new size. A truncation survives completely or not at all. If it is lost, later writes to the truncated
+// range are lost, too. If a file grows after a truncation or a loss of power, the added bytes read as zeros.
 //
 // To bound memory, versions beyond a limit are forgotten, and the oldest truncations become durable early.
 #pragma once
@@ -86,7 +85,7 @@ public:
 
 private:
     struct version {
-        /// The change that made this version, or the earliest one if older versions were merged into it to save memory.
+        /// The change that made this version. If versions were merged to save memory, the earliest of their changes.
         change_number change = 0;
         /// The sector has no data. It reads as zeros and takes no space.
         bool is_hole = true;
@@ -123,7 +122,7 @@ private:
     [[nodiscard]] std::vector<range> reserved_with(range wanted) const;
     /// Returns the number of sectors that the current content and `reserved` take.
     [[nodiscard]] std::uint64_t count_room(std::span<const range> reserved) const;
-    /// Ends reservations beyond the size.
+    /// Releases the reserved space beyond the end of the file.
     void give_reserved_back();
     void take_room_anew();
     [[nodiscard]] known_size draw_size(luck drawn, random_source& random) const;

@@ -1,4 +1,4 @@
-// Tests of the classes that report_exchange consists of, each on its own.
+// Tests each component of report_exchange in isolation.
 #include <phoenix/codec/messages.hpp>
 #include <phoenix/replication/core/error.hpp>
 #include <phoenix/replication/membership/neighbourhood.hpp>

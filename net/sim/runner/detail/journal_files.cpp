@@ -35,7 +35,7 @@ constexpr std::string_view columns = "     seconds  node    what";
 /// Exit status of the process that writes the files.
 enum ending_status : int { as_before = 0, incomplete = 3, differs = 4 };
 
-/// A seed that never ends is killed once it has recorded nothing for this many seconds.
+/// If a seed's first run did not end, its rerun is killed after recording nothing for this many seconds.
 constexpr unsigned silence_max = 1;
 
 /// Writes the log and the diagram. Each entry is flushed before the next event, which may crash the process.

@@ -22,7 +22,8 @@ void peer_links::set_greeting(link_id link, const codec::raft_hello& greeting) n
 }
 
 std::optional<std::size_t> peer_links::place_of(std::uint64_t node) const noexcept {
-    // Do not rely on the order of the links: a handshake with an exited process can finish after its successor's.
+    // Do not rely on the order of the links. The handshake with a process that has exited can finish later than the
+    // handshake with the process that replaced it.
     std::optional<std::size_t> best;
     for (std::size_t at = 0; at < peers_.size(); ++at) {
         const crdt::replica_id& process = peers_[at].process;
@@ -87,7 +88,8 @@ void peer_links::flush(protocol_output& out) {
 }
 
 void peer_links::flush_messages(peer& to, protocol_output& out) {
-    // A member hears nothing until a whole frame has arrived, so large frames on a slow link would cause elections.
+    // A member sees no message until the whole frame has arrived. On a slow link, large frames would therefore make it
+    // time out and start an election.
     constexpr std::size_t frame_bytes_wanted = 64UL * 1024;
     constexpr std::size_t backlog_max = 16UL * 1024 * 1024;
     std::size_t backlog = to.backlog ? to.backlog() : 0;
