@@ -349,6 +349,13 @@ share_table<Lanes> share_table<Lanes>::delta_since(const share_table& theirs) co
     share_table missing;
     for (const share& each : shares_.newer_than(theirs.shares_)) {
         numbers news = each.total;
+        const numbers mine = shares_.find(each.key);
+        for (const std::size_t lane : {up, down}) {
+            // As in decompose(), a start and the first unit after it form one part.
+            if (total_min(mine, lane) > theirs.shares_.find(each.key)[total_of(lane)]) {
+                news[start_of(lane)] = mine[start_of(lane)];
+            }
+        }
         // Raise each total to the minimum that its floor and start imply. This never exceeds the true total.
         for (std::size_t lane = 0; lane < Lanes; ++lane) {
             news[total_of(lane)] =

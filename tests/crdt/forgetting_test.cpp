@@ -216,6 +216,13 @@ BOOST_AUTO_TEST_CASE(a_late_increment_of_a_folded_share_counts_once) {
     BOOST_TEST(cluster.value() == 111);
 }
 
+BOOST_AUTO_TEST_CASE(the_missing_delta_of_a_single_increment_is_that_increment) {
+    folding_counter hits;
+    const folding_counter earlier = hits.increment({1, 10});
+    const folding_counter later = hits.increment({1, 10});
+    BOOST_TEST((later.delta_since(earlier) == later));
+}
+
 BOOST_AUTO_TEST_CASE(a_part_of_a_state_has_the_data_of_its_writers_and_all_removals) {
     names set;
     set.add(first, "removed here");
