@@ -117,8 +117,10 @@ bool collector::search(net::monotonic_time now) {
     if (search_place_ != no_place && copied_bytes_ < with_.options.copies_bytes_max) {
         return false;
     }
-    rest_until_ = net::later(now, pause_per_search * std::exchange(search_time_, {}) +
-                                      static_cast<std::int64_t>(copied_bytes_) * pause_per_byte);
+    // Pauses that were not needed in the last interval count, too. So a few searches in a row do not wait.
+    const net::monotonic_time rested_from = std::max(rest_until_, now - with_.options.search_interval);
+    rest_until_ = net::later(rested_from, pause_per_search * std::exchange(search_time_, {}) +
+                                              static_cast<std::int64_t>(copied_bytes_) * pause_per_byte);
     return true;
 }
 
