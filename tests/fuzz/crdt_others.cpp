@@ -66,7 +66,7 @@ constexpr std::array<fuzz::reader, 28> readers{{
     {"conflict_resolution", read_value_only<conflict::resolution<conflict::value>>},
     {"conflict_metric", read_value_only<conflict::metric>},
     {"conflict_claims", read_value_only<conflict::claims>},
-    {"folding_counter", read_all<folding_counter>},
+    {"folding_counter", read_value_only<folding_counter>},
     {"expiring", read_value_only<expiring<folding_counter>>},
 }};
 
