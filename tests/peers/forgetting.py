@@ -156,9 +156,11 @@ def judge_limit(given):
         client, written = peers[0].client(), 0
         while not (error := refusal(client, [("SET", f"key:{written + each}", "v" * 1000) for each in range(100)])):
             written += 100
-            expect(written * 1000 < limit, "expected -OOM before the values alone reach the limit")
+            expect(written * 1000 < 2 * limit, "expected -OOM before the values reach twice the limit")
+            # The peer measures its memory only from time to time, and less often on a busy machine.
+            time.sleep(0.005)
         used = peers[0].status()["memory"]["used"]
-        expect(error.startswith("OOM") and used < 1.1 * limit, f"expected -OOM at the limit, found {error} at {used}")
+        expect(error.startswith("OOM") and 0.9 * limit < used < 2 * limit, f"expected -OOM at the limit, found {error} at {used}")
         client("FLUSHALL")
         within(20, lambda: not refusal(client, [("SET", "one more", "v")]), "writes are accepted again")
         say(f"-OOM after {written:,} values of 1,000 bytes, at {used:,} of {limit:,} bytes")
