@@ -14,7 +14,7 @@ if get_option('unity') != 'off'
 endif
 
 threads = dependency('threads')
-# Asio 1.22 does not detect coroutine support of clang with libstdc++.
+# Asio 1.22 does not detect that clang supports coroutines with libstdc++.
 asio_arguments = ['-DASIO_STANDALONE', '-DASIO_NO_DEPRECATED', '-DASIO_HAS_CO_AWAIT=1']
 asio = declare_dependency(compile_args: asio_arguments, dependencies: threads)
 cxx.has_header('asio.hpp', required: true)
@@ -76,7 +76,7 @@ endif
 headers = run_command('find', folders, '-name', '*.hpp', '-not', '-path', '*/detail/*', check: true)
 install_headers(headers.stdout().strip().split('\n'), subdir: 'phoenix', preserve_path: true)
 install_headers(config_hpp, subdir: 'phoenix')
-# Installs a script for users of the library. It finds expressions with co_await that g++ 12.2 miscompiles:
+# Installs a script with which users of the library can find expressions with co_await that g++ 12.2 miscompiles:
 # python3 coroutine_law.py FILE...
 install_data('tests/house/coroutine_law.py', 'tests/house/tree.py', install_dir: get_option('datadir') / 'phoenix')
 pkgconfig = import('pkgconfig')

@@ -51,7 +51,7 @@ target_compile_options(phoenix_warnings INTERFACE
   $<$<COMPILE_LANG_AND_ID:CXX,GNU>:-Wno-array-bounds -Wno-stringop-overflow>
   # At -O3, g++ also reports false positives in code that concatenates strings.
   $<$<AND:$<CONFIG:Release>,$<COMPILE_LANG_AND_ID:CXX,GNU>>:-Wno-restrict -Wno-stringop-overread -Wno-maybe-uninitialized>
-  # In a unity build, all sources are included files, and g++ warns about anonymous namespaces in those.
+  # A unity build #includes all sources, and g++ warns about anonymous namespaces in included files.
   $<$<AND:$<BOOL:${CMAKE_UNITY_BUILD}>,$<COMPILE_LANG_AND_ID:CXX,GNU>>:-Wno-subobject-linkage>
   $<$<COMPILE_LANGUAGE:C>:-Wall -Wextra>)
 if(PHOENIX_WERROR)
@@ -100,8 +100,8 @@ function(phoenix_precompile_standard_headers target)
   target_precompile_headers(${target} PRIVATE ${headers})
 endfunction()
 
-# Compiles the targets of these folders at -Og, which takes a third less time than -O2. Unlike -O0, it can use a precompiled
-# header that was made at -O2.
+# Compiles the targets of the given folders at -Og, which takes a third less time than -O2. Unlike -O0, -Og can use a
+# precompiled header that was built at -O2.
 function(phoenix_compile_quickly)
   foreach(folder IN LISTS ARGN)
     get_property(targets DIRECTORY "${PROJECT_SOURCE_DIR}/${folder}" PROPERTY BUILDSYSTEM_TARGETS)

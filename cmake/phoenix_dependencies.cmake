@@ -6,7 +6,7 @@ if(NOT PHOENIX_NET_ONLY)
   find_package(Flatbuffers REQUIRED)
   # Nodes authenticate each other with SHA-256 and HMAC.
   find_package(OpenSSL 3.0 REQUIRED COMPONENTS Crypto)
-  # The libraries use only headers of Boost.
+  # Phoenix's libraries need only Boost's headers.
   find_package(Boost 1.81 REQUIRED)
   find_package(ZLIB REQUIRED)
 endif()

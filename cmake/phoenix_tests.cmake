@@ -5,11 +5,11 @@ set(PHOENIX_TEST_ENVIRONMENT
   "UBSAN_OPTIONS=print_stacktrace=1"
   "TSAN_OPTIONS=suppressions=${PROJECT_SOURCE_DIR}/tests/tsan.supp:second_deadlock_stack=1:die_after_fork=0")
 
-# Adds the program phoenix_tests_<name>, with the Boost tests of a folder's sources.txt. After linking, each of its
-# top-level suites becomes a ctest test named <name>/<suite>.
+# Builds the Boost tests in a folder's sources.txt into the program phoenix_tests_<name>. After linking, each top-level
+# suite becomes a ctest test named <name>/<suite>.
 #
 # phoenix_boost_tests(NAME [OPTIMIZED] LIBRARIES...): release builds with g++ compile the tests at -O0 and without debug
-# information, since they take most of the build time. Use OPTIMIZED for tests that take longer to run than to build.
+# information, since tests take most of the build time. Use OPTIMIZED for tests that take longer to run than to build.
 function(phoenix_boost_tests name)
   cmake_parse_arguments(PARSE_ARGV 1 tests "OPTIMIZED" "" "")
   phoenix_sources(sources)

@@ -35,7 +35,7 @@ struct batch_head {
     std::uint64_t last = 0;
     /// Not earlier than any timestamp in the deltas.
     stamp latest = {};
-    /// The batches of a group become visible together. This is the number of the group's last batch; 0 without a group.
+    /// The number of the last batch in this batch's group, or 0 if none. A group's batches become visible together.
     std::uint64_t group_last = 0;
 
     friend bool operator==(const batch_head&, const batch_head&) = default;

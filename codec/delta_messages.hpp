@@ -22,7 +22,7 @@ struct peer_report {
     std::vector<vector_entry> has = {};
     /// True if `neighbours` lists all nodes that the node is linked to. Otherwise `neighbours` is empty.
     bool tells_neighbours = false;
-    /// Numbers of nodes, ascending, without duplicates.
+    /// The node numbers of these neighbours, ascending, without duplicates.
     std::vector<std::uint64_t> neighbours = {};
     /// A time on the clock that all nodes share (cluster time), in microseconds since 1970. The sender has joined
     /// everything that `about` had at that time. In the sender's own row, this is the current time. 0 if not reported.
@@ -46,8 +46,8 @@ struct report {
     node_phase phase = node_phase::open;
     /// The number of a question (a request for a report); 0 for none. The numbers ascend on each connection.
     std::uint64_t asks = 0;
-    /// Number of the question that this report answers; 0 for none. The sender has now reported all batches
-    /// that it had joined when the question arrived.
+    /// Number of the question that this report answers; 0 for none. With this report, the sender has reported all
+    /// batches that it had joined when the question arrived.
     std::uint64_t answers = 0;
     /// True if the sender knows of nodes that it has not reported yet.
     bool tells_more = false;
@@ -60,7 +60,7 @@ struct report {
 struct batch_ack {
     static constexpr frame_kind kind = frame_kind::batch_ack;
 
-    /// Number of frames that have arrived on this connection and belong to batches in parts or to groups.
+    /// Number of frames of such batches and groups that have arrived on this connection.
     std::uint64_t parts = 0;
 
     friend bool operator==(const batch_ack&, const batch_ack&) = default;
@@ -117,7 +117,7 @@ struct transfer_begin {
     static constexpr frame_kind kind = frame_kind::transfer_begin;
 
     std::uint64_t transfer = 0;
-    /// Batches whose changes the objects contain. The receiver adds them to its version vector after the transfer.
+    /// The batches that the transfer covers. The receiver adds them to its version vector after the transfer.
     std::vector<vector_entry> has = {};
     stamp latest = {};
     /// Approximate number of objects.
@@ -162,7 +162,7 @@ struct transfer_cancel {
 };
 
 /// The barrier requests and answers of the node `about`. Nodes exchange them to confirm that all members have the same
-/// batches (WIRE.md). The sender has joined and reported everything that `about` had when `about` made this version.
+/// batches (WIRE.md). The sender has joined and reported everything that `about` had when `about` wrote these fields.
 struct barrier {
     static constexpr frame_kind kind = frame_kind::barrier;
 

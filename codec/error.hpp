@@ -7,7 +7,7 @@
 //           close(peer, e.what());
 //   }
 //
-// Input that violates WIRE.md throws std::system_error, which names the place, the expected and the found value.
+// Input that violates WIRE.md throws std::system_error, whose message says where, what was expected and what was found.
 #pragma once
 
 #include <string>

@@ -130,8 +130,8 @@ struct frame_header {
     return frame_header::size + ((payload_bytes + 7) & ~std::size_t{7});
 }
 
-/// An immutable, encoded frame. Copies share the bytes. Like a std::shared_ptr, a frame is not thread-safe, but its copies may
-/// be used by different threads.
+/// An immutable, encoded frame. Copies share the bytes. As with std::shared_ptr, different threads may use different
+/// copies, but not the same object.
 class frame {
 public:
     frame() = default;
@@ -169,7 +169,7 @@ public:
 
     [[nodiscard]] lane on() const noexcept { return header().lane; }
 
-    /// False if the memory of the frame has changed since it was made. Reads the whole payload, and trusts its length.
+    /// False if the frame was damaged in memory. Reads the whole payload, and trusts the length in the header.
     [[nodiscard]] bool has_correct_checksum() const noexcept;
 
     [[nodiscard]] frame_header header() const noexcept {

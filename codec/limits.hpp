@@ -1,4 +1,4 @@
-// The limits of a reader for the frames and messages that it accepts.
+// The limits that a reader imposes on frames and messages.
 //
 //   limits mine;
 //   mine.frame_bytes_max = 256 * 1024;

@@ -30,7 +30,7 @@ struct member {
     /// Ids of the object types for which the node has skipped data, ascending. The node skips objects and changes if it
     /// does not know their type, or if they exceed a limit.
     std::vector<std::uint64_t> skipped = {};
-    /// True if the node was removed for good: folds no longer wait for it. Belongs to the value of `listing`.
+    /// True if the removal in `listing` is final, so that counter folds (WIRE.md) no longer wait for the node.
     bool is_dismissed = false;
 
     friend bool operator==(const member&, const member&) = default;

@@ -24,8 +24,8 @@
 
 namespace phoenix::codec {
 
-/// Returns the form of a frame that compresses best, which has the same size. Use it only inside of packed frames:
-/// unpacker::next() returns the original.
+/// Returns the form of a frame that compresses best, which has the same size. Use it only inside packed frames. On the
+/// receiving side, unpacker::next() restores the original.
 [[nodiscard]] frame compressible(frame original);
 
 /// Compresses the next bytes of a stream of frames into one frame. `raw` has 8 to packed_bytes_max bytes, a multiple of
@@ -40,17 +40,17 @@ namespace phoenix::codec {
 
 class unpacker {
 public:
-    /// `bounds` limits the frames inside of packed frames. `window_bytes` is the largest window that the peer may use.
-    /// Memory for it is allocated only when the first packed frame arrives.
+    /// `bounds` limits the frames inside packed frames. `window_bytes` is the largest window that the peer may use.
+    /// Memory for the window is allocated only when the first packed frame arrives.
     unpacker(const limits& bounds, std::uint32_t window_bytes)
         : window_bytes_(window_bytes), reader_(bounds) {}
 
     /// Decompresses a frame of kind `packed`. Throws std::system_error (errc::malformed_frame) if that fails.
-    /// Precondition: all frames of the previous call were taken, so that next() returns nothing.
+    /// Precondition: next() has returned all frames of the previous call.
     void unpack(const received_frame& packed);
 
     /// Returns the next complete frame, which is valid until the next call of next() or unpack(). Throws like
-    /// frame_reader::next(). Packed frames inside of packed frames are refused.
+    /// frame_reader::next(). Refuses nested packed frames.
     [[nodiscard]] std::optional<received_frame> next();
 
 private:

@@ -4,7 +4,7 @@
 //   const frame sent = encode(mine, bounds);
 //
 // An object's name is a hash of its type and key, and its state a hash of its content. Sums are modulo 2^61 - 1.
-// WIRE.md defines them, and how nodes find their differences. Only for peers that support codec::feature::repair.
+// WIRE.md defines these hashes and sums, and explains the comparison. The peer must support codec::feature::repair.
 #pragma once
 
 #include <phoenix/codec/identity.hpp>
@@ -23,7 +23,7 @@ inline constexpr std::uint64_t hash_max = (std::uint64_t{1} << 61) - 2;
 /// Length of a name in bits.
 inline constexpr unsigned name_bits = 61;
 
-/// Maximum number of power sums in a sketch.
+/// Maximum number of power sums (WIRE.md) in a sketch, which is the summary of a range of objects.
 inline constexpr std::size_t sketch_sums_max = 41;
 
 /// Describes all objects of the sender.
@@ -45,15 +45,15 @@ struct state_digest {
     bool is_thorough = false;
     /// True if only the sender and the receiver take part in the round.
     bool is_pairwise = false;
-    /// True if each node checks the memory of all its objects before it sends its digest.
+    /// True if each node rehashes even its unchanged objects, to detect damaged memory, before it sends its digest.
     bool checks_memory = false;
 
     friend bool operator==(const state_digest&, const state_digest&) = default;
 };
 
-/// Asks which objects in the given ranges differ between the two nodes. A range contains the names with a certain
-/// prefix. If `prefixes` is empty and `sum_count` is 0, the message is not a question. It then ends a comparison, and
-/// describes the range that was compared (WIRE.md, repairs).
+/// Asks which objects in the given ranges differ between the two nodes. A range consists of all objects whose names
+/// have a given prefix. If `prefixes` is empty and `sum_count` is 0, the message is not a question. It then ends a
+/// comparison, and describes the range that was compared (WIRE.md, repairs).
 struct range_sketches {
     static constexpr frame_kind kind = frame_kind::range_sketches;
 
@@ -103,7 +103,6 @@ struct range_differences {
     friend bool operator==(const range_differences&, const range_differences&) = default;
 };
 
-/// Requests objects.
 struct object_request {
     static constexpr frame_kind kind = frame_kind::object_request;
 
@@ -111,7 +110,7 @@ struct object_request {
     std::uint64_t request = 0;
     /// At least one.
     std::vector<std::uint64_t> names = {};
-    /// For each name, a digest of the sender's object, so that only the difference is sent. Empty for the whole object.
+    /// For each name, a digest of the sender's copy, to get only the difference. An empty digest requests everything.
     std::vector<std::vector<std::byte>> digests = {};
     /// Where to continue if the first object is larger than a frame.
     std::uint64_t offset = 0;
@@ -150,8 +149,8 @@ struct object_offer {
 
     /// Ascending.
     std::vector<std::uint64_t> names = {};
-    /// Empty if the receiver's copies are merely incomplete. If it is not empty, they are damaged and must be replaced.
-    /// `correct` then contains the hash of each correct copy, which is the one that most nodes have.
+    /// Empty if the receiver's copies are merely incomplete. Otherwise, the copies are damaged and must be replaced,
+    /// and `correct` has the hash of each correct copy, which is the copy that most nodes have.
     std::vector<std::uint64_t> correct = {};
 
     friend bool operator==(const object_offer&, const object_offer&) = default;

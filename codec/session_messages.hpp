@@ -49,7 +49,7 @@ struct type_entry {
     friend bool operator==(const type_entry&, const type_entry&) = default;
 };
 
-/// The node id that all visitors send. They are not nodes, so they have no id of their own (feature::visitor).
+/// The node id of all visitors: programs that only inspect objects, and have no id of their own (feature::visitor).
 inline constexpr std::uint64_t visitor_node = ~std::uint64_t{0};
 
 /// Bits of welcome::features: optional parts of the protocol that the sender supports.

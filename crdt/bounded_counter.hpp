@@ -10,7 +10,7 @@
 // The counter starts at its bound. Each step away from the bound gives the replica the right to one step back, and each
 // step back spends such a right. A step back without enough rights is refused, even if other replicas still have
 // rights. So each replica checks only its own rights, and the bound holds during any network partition. A replica that
-// lacks updates may refuse an allowed step, but never allows a wrong one.
+// lacks updates may refuse a valid step, but never accepts one that would cross the bound.
 //
 // value() reflects the updates that this state has seen. A step back may arrive before the step that created its right.
 // If the known steps then lead beyond the bound, value() returns the bound until the missing step arrives. This cannot
@@ -21,9 +21,9 @@
 // that incarnation.
 //
 // Amounts must not be negative (errc::negative_amount). A step beyond the range of std::int64_t is refused
-// (errc::counter_overflow). If concurrent steps exceed this range together, value() saturates. The state has two totals
-// for each replica, and one for each pair of replicas with a transfer. A change takes O(replicas + pairs). Source: V.
-// Balegas et al., Extending Eventually Consistent Cloud Databases for Enforcing Numeric Invariants (2015).
+// (errc::counter_overflow). If concurrent steps together exceed this range, value() saturates. The state has two totals
+// for each replica, and one for each pair of replicas with a transfer. A change takes O(replicas + pairs). Source:
+// V. Balegas et al., Extending Eventually Consistent Cloud Databases for Enforcing Numeric Invariants (2015).
 #pragma once
 
 #include <phoenix/crdt/core/counter_operations.hpp>

@@ -11,7 +11,7 @@
 //   home.update(here, &page::tags, [](auto&& tags) { tags.add("news"); });
 //   home.at(&page::tags).contains("news");
 //
-// A boxed store is read, changed and serialized like the store inside it.
+// A boxed store is read, changed and serialized like the store that it wraps.
 #pragma once
 
 #include <phoenix/crdt/core/causal_edit.hpp>

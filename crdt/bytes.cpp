@@ -33,7 +33,7 @@ template <class Number>
 
 void byte_writer::append(std::span<const std::byte> data) {
     constexpr std::size_t capacity_min = 32;
-    // Room is filled with zeros, so a large buffer gets only a little of it at a time.
+    // resize() zero-fills the spare room, so limit the amount that is added at a time.
     constexpr std::size_t room_max = 4096;
     buffer_.resize(size_);
     if (buffer_.capacity() == 0) {

@@ -9,13 +9,13 @@
 // Each value has exactly one encoding. The reader refuses all other bytes, such as overlong numbers and unsorted or
 // repeated keys. expect_end() refuses trailing bytes. Integers are LEB128 varints (signed ones zigzag). Floating-point
 // numbers are their IEEE bits in eight bytes, little-endian; -0.0 is written as 0.0, and all NaNs are written alike.
-// Strings, vectors, sets and maps are written as their size, followed by the elements; those of sets and maps are
-// sorted. Your own classes need:
+// Strings, vectors, sets and maps are written as their size, followed by their elements. Sets and maps are written in
+// sorted order. Your own classes need:
 //
 //   void write(byte_writer&) const;
 //   static T read(byte_reader&);
 //
-// Invalid bytes throw decode_error. Memory use is proportional to the size of the input, whatever lengths it claims.
+// Invalid bytes throw decode_error. Memory use is proportional to the input size, even if the input has forged lengths.
 #pragma once
 
 #include <phoenix/crdt/core/byte_stream.hpp>
@@ -283,7 +283,7 @@ struct value_bytes<std::array<T, N>> {
 
 namespace detail {
 
-/// True for std::set and std::map in ascending order. They are recognized by their members, which saves two includes.
+/// True for std::set and std::map in ascending order. Checks their members, to avoid including <set> and <map>.
 template <class T>
 concept ordered_container = requires { typename T::insert_return_type; } &&
                             std::same_as<typename T::key_compare, std::less<typename T::key_type>> &&

@@ -6,13 +6,13 @@
 //   const auto fresh = mine.delta_and_merge(theirs);  // join() that returns the part that was new
 //   theirs.join(mine.delta_since(theirs.digest()));   // synchronization by digest
 //
-// A join or a mutator throws if memory runs out, or if a key or value cannot be copied. The changes made so far then
-// stay, and the state is valid. Repeating the join completes it. If a mutator throws, the delta may lack changes that
-// the state contains, but not vice versa. Synchronization by digest then spreads these changes. However, the state may
-// become invalid if a move throws, or if memory runs out again during the cleanup after a failed join.
+// A join or a mutator throws if memory runs out, or if a key or value cannot be copied. The state stays valid, with the
+// changes made so far. Repeating the join completes it. If a mutator throws, the delta may lack changes that the state
+// contains, but not vice versa. Synchronization by digest delivers the missing changes. However, the state may become
+// invalid if a move throws, or if memory runs out again during the cleanup after a failed join.
 //
-// Source: P. S. Almeida, A. Shoker, C. Baquero, Delta State Replicated Data Types (2018), section 7. The paper on
-// decompositions is listed in lattice.hpp.
+// Source: P. S. Almeida, A. Shoker, C. Baquero, Delta State Replicated Data Types (2018), section 7. For decompose(),
+// see the sources in lattice.hpp.
 #pragma once
 
 #include <phoenix/crdt/core/causal_digest.hpp>
@@ -101,7 +101,7 @@ public:
 
     [[nodiscard]] bool has_garbage() const;
 
-    /// Drops a replica from the context if all its dots are removed in `stable` and it has not written since.
+    /// Drops a replica from the context if none of its dots is live in `stable`, and it has not written since.
     void forget(const Derived& stable, const replica_id& here);
 
     /// Removes the same dots as compact(), and returns this change as a delta.
@@ -161,7 +161,7 @@ private:
         return counts;
     }
 
-    /// Replaces the context by a part of it, and drops the data of all other dots.
+    /// Replaces the context by `part`, a subset of it, and drops the data of all dots outside `part`.
     void restrict_to(causal_context part) {
         part.start_above(context_.start());
         store_ = store_.restricted(detail::slot_map(context_, part), part);

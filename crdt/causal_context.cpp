@@ -242,7 +242,7 @@ causal_context causal_context::read(byte_reader& in) {
         }
         std::uint64_t before = 0;
         for (std::size_t part = 0; part < parts; ++part) {
-            // Intervals are stored as gaps and lengths, so any input yields sorted and separate intervals.
+            // Intervals are stored as gaps and lengths, so they are sorted and disjoint for any input.
             const std::size_t place = in.position();
             const std::uint64_t first =
                 before + 1 + in.read_varint(detail::max_counter, "a gap between dots");

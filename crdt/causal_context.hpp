@@ -31,7 +31,7 @@ namespace phoenix::crdt {
 class causal_context {
 public:
     causal_context() = default;
-    // Copies are rare, and take long to compile.
+    // Defined out of line, because copies are rare and their code is slow to compile.
     causal_context(const causal_context& other);
     causal_context& operator=(const causal_context& other);
     causal_context(causal_context&&) noexcept = default;
@@ -76,7 +76,7 @@ public:
         return a.includes(b) && b.includes(a);
     }
 
-    /// New dots get counters above this one (forgetting.hpp). It is neither compared, joined nor serialized.
+    /// New dots get counters above start() (forgetting.hpp). This value is not compared, joined or serialized.
     [[nodiscard]] std::uint64_t start() const noexcept { return start_; }
 
     void start_above(std::uint64_t counter) noexcept { start_ = std::max(start_, counter); }
@@ -155,8 +155,9 @@ public:
     /// True if a replica has dots, but no live ones. `live` has the number of live dots in each slot.
     [[nodiscard]] bool has_unused(std::span<const std::size_t> live) const noexcept;
 
-    /// Removes the dots of each replica that has no live dots in `stable`, and no further dots here. Its slot stays.
-    /// `live` belongs to `stable`. Raises the start if the dots of `here` are removed. Returns true if any were removed.
+    /// Removes the dots of each replica that has no live dots in `stable` and has not written since. The replica keeps
+    /// its slot. `live` has the number of live dots in each slot of `stable`. If the dots of `here` are removed, raises
+    /// start() to the highest of them. Returns true if any dots were removed.
     bool drop_unused(const causal_context& stable, std::span<const std::size_t> live,
                      const replica_id& here) noexcept;
 
@@ -167,7 +168,7 @@ public:
 
     void insert(detail::replica_slot slot, detail::interval added) { entries_[slot].known.insert(added); }
 
-    /// Inserts dots, which need not be sorted. Their slots are those of the context `named`, not of this one.
+    /// Inserts dots in any order. Their slots refer to the context `named`, not to this context.
     void insert(std::vector<detail::compact_dot> dots, const causal_context& named);
 
     /// Returns the next dot of the replica in `slot`, and marks it as seen.

@@ -17,7 +17,7 @@
 //
 // Only non-empty fields are serialized, identified by their position in fields(). So an unused field takes no bytes,
 // and appending a field does not change the bytes of states that do not use it. A program that does not know the new
-// field refuses states that use it. If the program passed on such a state without the field, other replicas would
+// field refuses states that use it. If it forwarded such a state without the field instead, other replicas would
 // conclude that the field's values were removed.
 #pragma once
 
@@ -213,7 +213,7 @@ public:
         return this->mutate(here, [&](auto&& all) { change(all.at(member)); });
     }
 
-    /// Resets all fields. Concurrent changes stay.
+    /// Resets all fields. Concurrent changes survive.
     composite reset(const replica_id& here) {
         return this->mutate(here, [](auto&& all) { all.reset(); });
     }

@@ -6,13 +6,13 @@
 //   theirs.for_each_different(my_table, write, [&](const entry& each) { delta.add(each); });
 //
 // Used in the digests of types without dots (replica.hpp), such as lww_map. There are three rows of buckets. The hash
-// of an entry's key assigns the entry to one bucket in each row. Each bucket has the sum of the hashes of its entries.
-// An entry counts as different if the sums differ in all three of its buckets. For n entries, a row has sqrt(2n)
-// buckets, so the hashes of 100,000 entries take 5 kB. Some equal entries also count as different. Among 100,000
-// entries, there is about 1 such false positive if 10 entries differ, and there are about 800 if 100 differ.
+// of an entry's key assigns the entry to one bucket in each row. Each bucket stores the sum of the hashes of its
+// entries. An entry counts as different if the sums differ in all three of its buckets. For n entries, a row has
+// sqrt(2n) buckets, so the hashes of 100,000 entries take 5 kB. Some equal entries also count as different. Among
+// 100,000 entries, there is about 1 such false positive if 10 entries differ, and there are about 800 if 100 differ.
 //
-// A difference goes unnoticed if the sums of a bucket are equal by chance. The probability is below 2^-30. Hashes with
-// another seed then show the difference.
+// A difference goes unnoticed if the sums of a bucket are equal by chance. The probability is below 2^-30. A later
+// comparison with another seed then finds it.
 #pragma once
 
 #include <phoenix/crdt/bytes.hpp>
@@ -43,7 +43,7 @@ public:
     [[nodiscard]] bool empty() const noexcept { return sums_.empty(); }
 
     /// Calls visit(entry) for each entry in `entries` that is missing or different in the other table, and for some
-    /// equal ones.
+    /// false positives.
     template <class Table, class Write, class Visitor>
     void for_each_different(const Table& entries, const Write& write, Visitor&& visit) const {
         entry_hashes mine(seed_, sums_.size());

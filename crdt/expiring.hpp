@@ -1,5 +1,4 @@
-// A wrapper that adds a deadline to any removable type (forgetting.hpp). After the deadline, readers see an empty
-// state.
+// Adds a deadline to any removable type (forgetting.hpp). After the deadline, readers see an empty state.
 //
 //   expiring<or_set<std::string>> basket;
 //   auto delta = basket.change(here, now, [&](auto& set) { return set.add(here, "tea"); });
@@ -8,8 +7,8 @@
 //
 // The deadline covers the whole state. A new deadline replaces those that its writer has seen. Among concurrent
 // deadlines, the latest wins; `never` is later than all others. Changing a new, removed or expired state first clears
-// it and sets the deadline to `never`. An addition that arrives after such a change is visible, even if another replica
-// made it before the expiry. The type reads no clock; times may have any unit.
+// it and sets the deadline to `never`. Data that arrives after such a change is visible, even if another replica made
+// it before the expiry. The type reads no clock; times may have any unit.
 #pragma once
 
 #include <phoenix/crdt/forgetting.hpp>
@@ -55,8 +54,8 @@ public:
         return delta;
     }
 
-    /// Calls update(state, state_delta), which must change `state` and join the change into `state_delta`. The latter
-    /// is part of `delta`.
+    /// Calls update(state, state_delta), which must change `state` and join the change into `state_delta`. These
+    /// arguments are the states wrapped by this object and by `delta`.
     template <class Update>
     void update(const replica_id& here, std::uint64_t now, expiring& delta, Update&& update) {
         if (!exists(now)) {
@@ -75,7 +74,7 @@ public:
 
     // --- The requirements of removable, retiring and foldable (forgetting.hpp).
 
-    /// The deadline stays, so that it hides data that arrives late.
+    /// Keeps the deadline, so that data that arrives late expires too.
     expiring remove_all(const replica_id& here) {
         expiring delta;
         delta.value_ = value_.remove_all(here);

@@ -39,7 +39,7 @@ struct explanation {
 
     std::vector<entry> entries;
 
-    /// The keys and fields to which the next entries belong.
+    /// The path of keys and fields that add() gives to new entries.
     std::vector<std::string> path;
 
     void add(verdict outcome, std::string value, std::string why, std::vector<dot> dots = {});

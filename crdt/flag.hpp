@@ -1,4 +1,4 @@
-// Flags: in an enable_wins_flag, enabling wins over concurrent disabling; in a disable_wins_flag, the reverse.
+// Boolean flags. If enable() and disable() are called concurrently, the name of the type says which call wins.
 //
 //   enable_wins_flag subscribed;        // starts disabled
 //   auto delta = subscribed.enable(here);
@@ -8,7 +8,7 @@
 //   disable_wins_flag allowed;          // starts enabled
 //   peer.join(allowed.disable(here));
 //
-// An enable_wins_flag is enabled while it holds dots, the ids of enable() calls. enable() replaces its dots with a new
+// An enable_wins_flag is enabled while it holds dots, the ids of enable() calls. enable() replaces all dots with a new
 // one, and disable() removes the dots that it has seen, so a concurrent enable() survives. A disable_wins_flag works
 // the other way round: disable() creates dots, enable() removes them, and the flag is enabled while there are none.
 //

@@ -5,7 +5,7 @@
 //   other.join(delta);                      // counts once, however often it arrives
 //   other.remove_all(there);                // removes these 3, but no concurrent increment
 //
-// Like a pn_counter, it has a share for each replica that has counted. However, a node folds (merges) the shares from
+// Like a pn_counter, it has a share (two totals) for each writing replica. However, a node folds (merges) the shares of
 // its earlier runs into one, and forgets shares that were reset (forgetting.hpp). Prefer it to pn_counter for counters
 // that live through many restarts, or that are removed. A share takes 64 bytes in memory, and about 12 when serialized.
 //
@@ -55,7 +55,7 @@ public:
 
     folding_counter prepare_fold(const replica_id& here);
     folding_counter complete_fold(const replica_id& here);
-    /// Removes an incomplete fold from a counter that was reset.
+    /// If the counter was reset and equals `stable`, removes the share left by an incomplete fold.
     folding_counter retire(const replica_id& here, const folding_counter& stable);
 
     // --- The requirements of delta_crdt and decomposable (lattice.hpp).
@@ -91,7 +91,7 @@ private:
     folding_counter count(const char* call, const replica_id& here, std::size_t lane, std::int64_t amount);
 
     shares shares_;
-    /// A new share of this replica starts at this total.
+    /// The total from which a new share of this replica starts counting; see start_above().
     std::uint64_t above_ = 0;
 };
 

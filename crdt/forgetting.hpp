@@ -8,9 +8,9 @@
 //   again.start_above(mine.start());        // its writes get numbers that `here` has never used for this object
 //
 // An earlier state of an object is stable once two conditions hold. First, every replica that may still write has
-// joined that state. Second, the local object contains everything that these replicas wrote before they joined it. A
-// node (replication/node.hpp) finds stable states and calls the functions below by itself. All of these concepts are
-// optional.
+// joined that state. Second, the local object contains everything that those replicas wrote before they joined the
+// state. A node (replication/node.hpp) finds stable states and calls the functions below by itself. All of these
+// concepts are optional.
 #pragma once
 
 #include <phoenix/crdt/lattice.hpp>
@@ -37,8 +37,8 @@ struct used_numbers {
     friend bool operator==(const used_numbers&, const used_numbers&) = default;
 };
 
-/// `forget(stable, here)` drops the records of removed data that `stable` contains. Readers see no difference, and other
-/// replicas need not do the same. `has_garbage()` is false if neither forget() nor retire() would drop anything.
+/// `forget(stable, here)` drops the records of the removals that `stable` contains. Readers see no difference, and each
+/// replica can forget independently. `has_garbage()` is false if neither forget() nor retire() would drop anything.
 template <class T>
 concept forgetful = delta_crdt<T> && requires(T& mine, const T& stable, const replica_id& here) {
     { stable.has_garbage() } -> std::same_as<bool>;
@@ -46,8 +46,7 @@ concept forgetful = delta_crdt<T> && requires(T& mine, const T& stable, const re
 };
 
 /// Some data is invisible, but still affects later writes: the deadline of a removed object, for example. All replicas
-/// must agree on dropping it. `retire(here, stable)` therefore removes it with an ordinary write, and returns the
-/// delta.
+/// must agree to drop it, so `retire(here, stable)` removes it with an ordinary write and returns the delta.
 template <class T>
 concept retiring = forgetful<T> && requires(T& mine, const replica_id& here, const T& stable) {
     { mine.retire(here, stable) } -> std::same_as<T>;
@@ -57,11 +56,11 @@ concept retiring = forgetful<T> && requires(T& mine, const replica_id& here, con
 ///
 /// - `remove_all(here)` removes everything that this replica has seen, and returns the delta. Concurrent writes survive.
 /// - `is_removed()` is true if readers see nothing. It must take constant time.
-/// - `start_above(numbers)` makes the first dot and the first total of this replica exceed `numbers`. forget() raises
-///   `start()` to the highest numbers of this replica in the dropped data. The start is local: it is neither compared
-///   nor encoded.
+/// - `start_above(numbers)` makes the first dot and the first total of this replica exceed `numbers`. `start()` returns
+///   these bounds. forget() raises them to the highest numbers that this replica used in the dropped data. The bounds
+///   are local: they are neither compared nor encoded.
 /// - `keep_only(writers)` drops the live data of replicas that are not in `writers`, as if it had never arrived.
-///   Removals stay. `writers` is sorted.
+///   Removals are kept. `writers` must be sorted.
 template <class T>
 concept removable =
     forgetful<T> && requires(T& mine, const T& value, const replica_id& here, const used_numbers& numbers,
@@ -73,13 +72,13 @@ concept removable =
         mine.keep_only(writers);
     };
 
-/// A type with counters whose shares can be folded: the counts of a node's former incarnations move into one share.
+/// A type whose counters can be folded: the shares (totals) of a node's earlier runs are merged into one new share.
 ///
-/// A concurrent reset would miss that share, so folding takes two writes, which both return their delta.
-/// `prepare_fold(here)` creates the share, which does not count yet. Once a replica has joined the new share, its
-/// resets cover that share too. `complete_fold(here)` makes the new share count in place of the former shares, unless
-/// they have changed in the meantime. Call it only after all replicas have joined the first delta, and this replica has
-/// joined all their earlier writes.
+/// A concurrent reset would miss the new share, so folding takes two writes. Each returns its delta.
+/// `prepare_fold(here)` creates the share, which does not affect the value yet. Once a replica has joined the new
+/// share, its resets cover that share too. `complete_fold(here)` makes the new share count in place of the former
+/// shares, unless they have changed in the meantime. Call it only after all replicas have joined the first delta, and
+/// this replica has joined all their earlier writes.
 template <class T>
 concept foldable = removable<T> && requires(T& mine, const replica_id& here) {
     { mine.prepare_fold(here) } -> std::same_as<T>;

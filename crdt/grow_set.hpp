@@ -5,7 +5,7 @@
 //   other.join(delta);
 //   for (const std::string& each : seen) { ... }
 //
-// The join is the union. The set needs no dots, so an element takes as much memory as in a flat hash set. Lookups,
+// The join is the union. The set stores no metadata, so an element takes as much memory as in a flat hash set. Lookups,
 // additions and joining a delta take time independent of the set's size. NaN is refused (errc::invalid_operation).
 //
 // Source: M. Shapiro et al., A Comprehensive Study of Convergent and Commutative Replicated Data Types (2011),

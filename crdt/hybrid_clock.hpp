@@ -12,8 +12,8 @@
 // timestamp, even if wall clocks stand still or go backwards.
 //
 // A peer whose clock is far ahead would pull all clocks ahead. Therefore receive() refuses timestamps that are more
-// than options.future_max ahead of the local wall time, unless this clock has already passed them. Data that came with
-// a refused timestamp must still be joined, because otherwise the replicas would differ.
+// than options.future_max ahead of the local wall time, unless the clock has already reached them. Data that came with
+// a refused timestamp must still be joined, or the replicas would diverge.
 //
 // Callers pass the wall time in microseconds since 1970 UTC. After a restart, pass the last timestamp of the previous
 // clock to the constructor, or use a new incarnation (replica.hpp). Otherwise, two writes can get the same timestamp

@@ -4,7 +4,7 @@
 //   auto delta = mine.add(here, "tea");     // changes `mine`, returns the change
 //   theirs.join(delta);                     // any number of times, in any order, alone or in groups
 //
-// If a type is `decomposable`, replicas need not store deltas: they send digests and receive what they lack:
+// If a type is `decomposable`, replicas need not store deltas. Instead, they send a digest and receive what they lack:
 //
 //   theirs.join(mine.delta_since(theirs.digest(seed)));
 //
@@ -58,9 +58,9 @@ template <lattice T>
 /// `compact(stable)` drops data that is kept only for replicas that lag behind, such as tombstones. Readers see no
 /// difference, and compact() returns no delta.
 ///
-/// `stable` is the object's own state, now or at an earlier moment. Each replica that may write again, even
-/// one that is disconnected now, must have joined `stable`. The object must by now contain everything that
-/// these replicas wrote before they joined `stable`. Otherwise, removed data can return on all replicas.
+/// `stable` is the object's own state, now or at an earlier moment. Each replica that may write again, even one that is
+/// disconnected now, must have joined `stable`. In addition, the object must contain everything that these replicas
+/// wrote before they joined `stable`. Otherwise, removed data can reappear on all replicas.
 template <class T>
 concept compactable = lattice<T> && requires(T& mine, const T& stable) { mine.compact(stable); };
 
@@ -132,11 +132,11 @@ constexpr void require_delta_crdt() {
 /// the same effect on y as joining x, and contains little that y already has. decompose() splits a state into its
 /// join-irreducible parts: those that cannot be split further.
 ///
-/// If a state is large, the digests of most types contain hashes. Different states have equal hashes with a probability
-/// of less than 2^-30. In that case, the delta lacks a change. These types therefore also have digest(seed). Use a new
-/// random seed for each digest, so that the next delta contains what the last one lacked.
+/// Most types put hashes into the digest of a large state. If these hashes collide, the delta lacks a change. The
+/// probability of a collision is below 2^-30. These types therefore also have digest(seed). Use a new random seed for
+/// each digest, so that the next delta contains what the last one lacked.
 ///
-/// The size of a repair in bytes, if one replica has changed 1 / 10 / 1,000 entries (`scripts/bench crdt`):
+/// Bytes needed to synchronize by digest after one replica changed 1 / 10 / 1,000 entries (`scripts/bench crdt`):
 ///
 ///                                    whole state   digest   delta, entries overwritten   delta, entries removed
 ///     or_map, 10,000 texts               367,000      519         202 / 1,459 / 48,000      161 / 1,078 / 9,800

@@ -43,7 +43,7 @@ template <lattice T>
 /// - inflation: a state contains everything that it contained before a mutator was called.
 /// - delta_equals_state: joining the delta into the earlier state gives the later one.
 /// - delta_groups: the join of all deltas equals the join of all replicas.
-/// - compaction: compact() keeps the content, also after later changes.
+/// - compaction: compact() never changes the visible content, even after later changes.
 /// - delta_and_merge, if the type has it: the result contains exactly the part that was new.
 template <delta_crdt T>
 [[nodiscard]] std::vector<law> delta_laws(const subject<T>& of) {
@@ -69,7 +69,7 @@ template <delta_crdt T>
 }
 
 /// The laws of the serialized form: bytes_there_and_back (a state survives a round trip), canonical_bytes (equal states
-/// have equal bytes), truncated_bytes (they are refused) and damaged_bytes (they are refused, or encode another state).
+/// have equal bytes), truncated_bytes (decoding fails) and damaged_bytes (decoding fails, or yields another state).
 template <delta_crdt T>
 [[nodiscard]] std::vector<law> bytes_laws(const subject<T>& of) {
     return detail::bytes_laws(detail::erase(of));

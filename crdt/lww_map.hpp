@@ -12,7 +12,7 @@
 // delta. Take timestamps from a hybrid_clock that receives the timestamps of all other replicas; in a Phoenix node,
 // call node::stamp(). Timestamps from the far future are accepted; lww_register.hpp explains why.
 //
-// A removal leaves a tombstone until compact(), to win over older puts that arrive later. An or_map has no tombstones.
+// A removal leaves a tombstone until compact(), so that it wins over older puts that arrive late. An or_map needs none.
 //
 // Lookups, writes and joining a delta take time independent of the map's size. Each entry takes at least 40 bytes
 // besides its key and value. Source: M. Shapiro et al., A Comprehensive Study of Convergent and Commutative Replicated
@@ -158,7 +158,7 @@ public:
     [[nodiscard]] iterator end() const noexcept { return {entries_.end(), entries_.end()}; }
 
     /// Drops the tombstones that are also in `stable`. Every replica that may write again must have joined `stable`
-    /// (lattice.hpp). A later put must have a later timestamp than the dropped tombstone of its key. Otherwise,
+    /// (lattice.hpp). Any future put of such a key must have a later timestamp than the dropped tombstone. Otherwise,
     /// replicas that still have the tombstone hide the new value, and the others show it.
     void compact(const lww_map& stable) {
         entries_.erase_if([&](const entry& each) {

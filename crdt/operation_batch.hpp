@@ -9,9 +9,9 @@
 //                   refused);                          // receives the refused operations
 //   }
 //
-// Operations are grouped by type and then by target, the name of the object. They keep their order within a group. The
-// result is the same as if they were applied one by one. A batch can be serialized, stored and replayed. Each replay
-// applies the operations once more.
+// Operations are grouped by type and then by target, the name of the object. Within a group, operations keep their
+// order, so the result is the same as if they were applied one by one. A batch can be serialized, stored and replayed.
+// Each replay applies the operations once more.
 #pragma once
 
 #include <phoenix/crdt/lattice.hpp>
@@ -88,8 +88,8 @@ public:
 
     /// Applies all operations as replica `here` and empties the batch.
     ///
-    /// `find`, called as find.template operator()<Type>(target), returns the object. `made` receives the target and the
-    /// delta of each group, unless the delta is empty. Refused operations are appended to `refused`.
+    /// find.template operator()<Type>(target) must return the object. made(target, delta) is called for each group
+    /// whose delta is not empty. Refused operations are appended to `refused`.
     ///
     /// If `find` or `made` throws, the remaining groups stay in the batch. If `made` throws, the current group was
     /// applied to the object, but its delta is lost. Other replicas then get the changes only

@@ -29,7 +29,7 @@
 // Stability. An operation is causally stable once no concurrent operation can arrive at this replica any more: every
 // replica that may write again has received the operation, and all operations that these replicas wrote before they
 // received it have arrived here. compact() drops the timestamps of stable operations. With a folding policy, compact()
-// instead combines all operations of a replica before the first missing or unstable one into one `folded` value.
+// instead combines each replica's operations into one `folded` value, stopping at the first missing or unstable one.
 // Stability is part of the state: compact() changes the digest and the bytes, but never the value. A dot's status only
 // advances: unknown, then logged, then stable or folded, then removed. So compacted and uncompacted replicas can be
 // joined. If an operation is compacted before it is stable, replicas still converge, but happened_before() may wrongly

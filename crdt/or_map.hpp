@@ -13,9 +13,9 @@
 // (causal.hpp) has a store. find() and iteration return the store under a key, or a view of it for registers,
 // structs and nested maps. Stores and views are read like the standalone type, and are valid until the map changes.
 //
-// Removing a key resets all content of its store that the writer has seen: elements, values and nested keys are
-// removed, and counters return to zero. Concurrent updates survive and keep the key, but never bring old content back.
-// A key is present if its store has visible content. A removed counter leaves a hidden entry that remembers the reset.
+// Removing a key resets everything in its store that the writer has seen: elements, values and nested keys are removed,
+// and counters return to zero. Concurrent updates survive and keep the key, but never bring old content back. A key is
+// present if its store has visible content. A removed counter leaves a hidden entry that remembers the reset.
 //
 // Lookups, updates, removals and joining a delta take time independent of the number of keys. Source: P. S.
 // Almeida, A. Shoker, C. Baquero, Delta State Replicated Data Types (2018), figure 12.
@@ -98,7 +98,7 @@ public:
 
     [[nodiscard]] bool contains(detail::sought<Key> key) const { return find_present(key) != nullptr; }
 
-    /// Prefetches the entries of the first 16 of these keys, so that lookups and changes right afterwards are faster.
+    /// Prefetches the entries of up to 16 keys (the first ones), to speed up the lookups and changes that follow.
     void prefetch(std::span<const std::string_view> keys) const
         requires std::same_as<detail::sought<Key>, std::string_view>
     {
@@ -109,7 +109,7 @@ public:
 
     [[nodiscard]] bool is_present() const noexcept { return size() > 0; }
 
-    /// Number of absent keys whose stores are still needed, for example because they remember a reset.
+    /// Number of absent keys whose stores are still kept, for example to remember a reset.
     [[nodiscard]] std::size_t hidden() const noexcept { return this->inner_.size() - size(); }
 
     void explain(explanation& facts, const causal_context& context) const {

@@ -63,7 +63,7 @@ public:
         return this->inner_.find(element) != nullptr;
     }
 
-    /// Prefetches the entries of the first 16 elements, so that lookups and changes right afterwards are faster.
+    /// Prefetches the entries of the first 16 elements, to speed up the lookups and changes that follow.
     void prefetch(std::span<const std::string_view> elements) const
         requires std::same_as<detail::sought<Element>, std::string_view>
     {
@@ -159,7 +159,7 @@ template <map_key Element>
 class or_set : public detail::causal_set<or_set<Element>, or_set_store<Element>, Element> {};
 
 // The functions that most programs need for sets of strings are compiled once, in or_set.cpp. They are listed one by
-// one, because g++ inlines less where a whole class is instantiated.
+// one, because g++ inlines less if a whole class is explicitly instantiated.
 extern template detail::entry_table<std::string, detail::dot_set>::entry_table(const entry_table&);
 extern template detail::entry_table<std::string, detail::dot_set>::tables::~tables();
 extern template void or_set_store<std::string>::editor::add(std::string_view);

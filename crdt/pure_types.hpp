@@ -7,9 +7,9 @@
 //   pure_counter visits;
 //   visits.apply(here, counter_operations::increment{3});
 //
-// Set: additions win over concurrent removals. Register: a write replaces the values that it has seen, and keeps
-// concurrent ones. Counter: every operation counts; compact() turns operations that all replicas have received into
-// one sum per writer. Source: C. Baquero, P. S. Almeida, A. Shoker, Pure Operation-Based Replicated Data Types (2017).
+// Set: additions win over concurrent removals. Register: a write replaces the values that it has seen, but not
+// concurrent ones. Counter: every operation counts; compact() turns operations that all replicas have received into one
+// sum per writer. Source: C. Baquero, P. S. Almeida, A. Shoker, Pure Operation-Based Replicated Data Types (2017).
 #pragma once
 
 #include <phoenix/crdt/core/counter_operations.hpp>

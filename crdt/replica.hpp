@@ -18,7 +18,7 @@ struct replica_id {
     friend auto operator<=>(const replica_id&, const replica_id&) = default;
 };
 
-/// Identifies one write to an object. Each replica numbers its dots in the object from 1 on.
+/// Identifies one write to an object. Each replica numbers its writes to the object, starting at 1.
 struct dot {
     replica_id replica;
     std::uint64_t counter = 0;

@@ -5,10 +5,10 @@
 //   visits.reset(here);                     // forgets only what this replica has seen
 //   visits.value();
 //
-// Each replica has a share: the totals of its increments and decrements. A reset records the totals that its replica
-// has seen. These records are called floors, and are subtracted from the current totals. So a reset does not affect
-// changes that it has not seen. Changes that it has seen never come back, even if their deltas arrive late. If all
-// changes of a replica have been reset, its next change starts a new share, to which the old floors do not apply.
+// Each replica has a share: the totals of its increments and decrements. A reset records the totals that it has seen.
+// These recorded totals are called floors, and are subtracted from the current totals. So a reset does not affect
+// changes that it has not seen, and the changes that it has seen never come back, even if their deltas arrive late. If
+// all changes of a replica have been reset, its next change starts a new share, to which the old floors do not apply.
 // Removing a key from an or_map resets the key's counter.
 //
 // Deltas contain totals instead of single changes, so they may arrive repeatedly and in any order. The state usually
@@ -72,7 +72,7 @@ public:
     /// True if there are changes that no reset has seen.
     [[nodiscard]] bool is_present() const noexcept;
 
-    /// Drops shares that were reset completely. Drops the floors of a reset once none of their shares is left.
+    /// Drops shares that were reset completely, and the floors of resets that no longer apply to any share.
     void compact(const detail::stable_dots& stable, detail::dot_changes& changes);
 
     void explain(explanation& facts, const causal_context& context) const;

@@ -7,14 +7,14 @@
 //   for (const std::string& each : admitted) { ... }
 //
 // A removal wins over concurrent additions, even if its writer never saw the element. It stays in effect until a
-// replica that has seen it adds the element again. clear() is a reset rather than a removal of each element: it drops
-// all additions and removals that its writer has seen, and concurrent ones survive. If the set is a value in an or_map,
-// removing its key has the same effect. But if the set has no visible elements, the map treats the key as absent, and
-// removing the key does nothing. In this case, call clear() on the set itself to drop the stored removals.
+// replica that has seen the removal adds the element again. clear() is a reset rather than a removal of each element:
+// it drops all additions and removals that its writer has seen, and concurrent ones survive. If the set is a value in
+// an or_map, removing its key has the same effect. But if the set has no visible elements, the map treats the key as
+// absent, and removing the key does nothing. In this case, call clear() on the set itself to drop the stored removals.
 //
 // An element stores the id of its last addition or removal (a dot, see replica.hpp), or several ids if the last ones
 // were concurrent. A removal is kept until the element is added again, or until clear() or compact() drops the removal.
-// compact() drops it once each replica has received all writes of the element. Lookups, additions, removals and joining
+// compact() does so once every replica has received all writes of the element. Lookups, additions, removals and joining
 // a delta take time independent of the set's size; compact() takes linear time. Sources: C. Baquero's reference
 // implementation of delta CRDTs; P. S. Almeida et al., Delta State Replicated Data Types (2018); for compact(),
 // C. Baquero, P. S. Almeida, A. Shoker, Pure Operation-Based Replicated Data Types (2017).

@@ -10,8 +10,8 @@
 //
 // Order. All replicas have the elements in the same order, which never changes. An inserted element stays between its
 // original neighbours. If several replicas type at the same place concurrently, their texts follow one another and do
-// not mix. This also holds for text typed backwards (each character before the previous one), except in rare cases
-// when another replica concurrently inserts into the middle of it. Erasing affects only elements that were seen, so
+// not mix. This also holds for text typed backwards (each character before the previous one), except in rare cases when
+// another replica concurrently inserts into the middle of that text. Erasing affects only elements that were seen, so
 // concurrent insertions survive. There is no move operation. If two replicas concurrently move an element by erasing
 // and inserting it, the list contains it twice.
 //
@@ -23,9 +23,9 @@
 // erased element. Tombstones are never removed: each erased passage takes 90 to 150 bytes in memory and about 6 when
 // serialized.
 //
-// Costs. A run consists of elements that one replica inserted in a row, each directly behind the previous one. Later
-// insertions into a run, and erasing a part of it, split it into passages. With n passages, at(), index_of(), and
-// inserting, erasing or joining one passage take O(log n). Memory is one value per element and 90 to 150 bytes per
+// Costs. A run consists of elements that one replica inserted in a row, each directly behind the previous one.
+// Inserting into a run later, or erasing a part of it, splits the run into passages. With n passages, at(), index_of(),
+// and inserting, erasing or joining one passage take O(log n). Memory is one value per element and 90 to 150 bytes per
 // passage; the serialized form is one value per element and about 5 bytes per run. If many replicas insert at exactly
 // the same place, each of these insertions takes time in proportion to their number.
 //
@@ -215,8 +215,8 @@ public:
     [[nodiscard]] position position_at(std::uint64_t index,
                                        position::neighbour stays_with = position::neighbour::next) const;
 
-    /// The current index of a position, from 0 to size(). If the neighbour was erased, the index where it was. Empty if
-    /// the neighbour has not arrived here or is hidden.
+    /// Returns the current index of a position, from 0 to size(). If the position's neighbour was erased, returns the
+    /// index where that element would be. Returns nothing if the neighbour has not arrived yet or is hidden.
     [[nodiscard]] std::optional<std::uint64_t> index_of(const position& place) const;
 
     void explain(explanation& facts) const;

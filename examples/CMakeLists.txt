@@ -25,7 +25,7 @@ if(PHOENIX_SANITIZE)
   list(REMOVE_ITEM programs ${run_seeds})
   list(APPEND programs example_phoenix_peer example_phoenix_diff example_phoenix_journal example_phoenix_raft)
   if(PHOENIX_FUZZERS)
-    # Sanitized builds test phoenix-bench, except for builds with fuzz targets, which skip it to save time.
+    # Other sanitized builds test phoenix-bench. Builds with fuzz targets skip it to save time.
     list(APPEND programs example_bench example_phoenix_bench)
   endif()
   set_target_properties(${programs} PROPERTIES EXCLUDE_FROM_ALL ON)

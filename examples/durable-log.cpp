@@ -4,8 +4,8 @@
 // Try it with `durable-log serve 127.0.0.1:7000 .`, and `nc 127.0.0.1 7000`, or in bash:
 //     exec 3<>/dev/tcp/127.0.0.1/7000; echo hello >&3; head -n 1 <&3
 //
-// `durable-log --seeds 1..1000` runs the same server 1,000 times on simulated machines with kills, disk errors and
-// power failures. If you remove `log_.sync_data()`, for example, some runs fail.
+// `durable-log --seeds 1..1000` runs the same server 1,000 times on simulated machines with process crashes, disk
+// errors and power failures. If you remove `log_.sync_data()`, for example, some runs fail.
 #include <phoenix/codec/crc32c.hpp>
 #include <phoenix/net/connect.hpp>
 #include <phoenix/net/deadline.hpp>
@@ -75,7 +75,7 @@ net::task<net::file> recover(std::string folder, std::vector<std::string>& lines
     how.truncate = true;
     if (whole.size() < content.size()) {
         // The rest of the log is usually an incomplete line that was never acknowledged. But if the disk has corrupted
-        // the log, it may contain acknowledged lines. So it is saved in log.rest, which a later recovery may overwrite.
+        // the log, it may contain acknowledged lines. So save it in log.rest. A later recovery may overwrite that file.
         net::file rest = co_await net::file::open(folder + "/log.rest", how);
         const std::string_view unread = std::string_view(content).substr(whole.size());
         co_await rest.write_at(0, unread);
@@ -106,8 +106,8 @@ public:
         }
     }
 
-    /// Writes the appended lines. Throws if the disk fails; the program must then end, since only recover()
-    /// can determine what is durable.
+    /// Writes the appended lines. Throws if the disk fails. The program must then exit, since only recover() can
+    /// determine which lines are durable.
     net::task<> run() {
         for (;;) {
             co_await has_next_.wait();

@@ -2,7 +2,7 @@
 //   embed-node 1 7901 7902
 //   embed-node 2 7902 7901
 // Each process adds one visit per second to a shared counter, and writes the new count into a shared map. It prints
-// both objects when its peer changes them. Ctrl-C ends a process once its peer has its changes, or after 8 s.
+// both objects when its peer changes them. After Ctrl-C, it waits up to 8 s for the peer to receive its changes.
 #include <phoenix/crdt/lww_map.hpp>
 #include <phoenix/crdt/pn_counter.hpp>
 #include <phoenix/net/asio/asio_driver.hpp>

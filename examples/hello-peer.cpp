@@ -1,9 +1,9 @@
 // Two processes that share a counter and a set: hello-peer ID PORT PEER_PORT. In two terminals:
 //   hello-peer 1 7901 7902
 //   hello-peer 2 7902 7901
-// Each line that you type adds a name to the set and increments the counter. Ctrl-D ends a process as soon as the other
-// process has received its changes, or after 8 s. Then type more names into the other process, and restart the one that
-// ended: it receives the new names.
+// Each line that you type adds a name to the set and increments the counter. After Ctrl-D, a process waits up to 8 s
+// for its peer to receive its changes, and exits. Type more names into the remaining process, then restart the stopped
+// one: it receives the new names.
 #include <phoenix/crdt/or_set.hpp>
 #include <phoenix/crdt/pn_counter.hpp>
 #include <phoenix/net/loop.hpp>

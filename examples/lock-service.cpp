@@ -1,8 +1,8 @@
 // A lock on which three nodes agree. In three terminals:
 //   `lock-service 2 bob`, `lock-service 3 carol`, and then `lock-service 1 alice found`, which creates the group.
 // Each process asks for the lock twice per second. The winner holds it for three seconds. If you kill one process, the
-// others continue. The fencing number increases with each holder, so a resource can refuse requests from former
-// holders.
+// others continue. Each new holder gets a higher number (a fencing token), so a resource that the lock protects can
+// refuse requests from former holders.
 #include <phoenix/net/loop.hpp>
 #include <phoenix/net/signals.hpp>
 #include <phoenix/net/sleep.hpp>

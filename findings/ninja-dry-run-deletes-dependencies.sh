@@ -3,9 +3,9 @@
 #
 # Expected: `ninja -n` only prints the commands that a build would run. In fact, it also treats each of them as finished:
 # it reads the list of headers that the compiler writes (depfile with deps = gcc, as CMake and Meson generate it), and
-# deletes that file. A build that runs in the same folder finds no list when its compiler ends, and records that the object
-# depends on no header. Later builds then ignore changes of headers. Tools that count the remaining steps with `ninja -n`
-# cause this.
+# deletes that file. A concurrent build in the same folder then finds no list when its compiler exits, and records that
+# the object depends on no header. Later builds ignore changes to the headers. Tools that count the remaining steps with
+# `ninja -n` trigger this.
 #
 # Seen:   a build alone, then a changed header: [1/1] compile
 #         a build with a dry run at the same time, then a changed header: ninja: no work to do.

@@ -11,7 +11,7 @@
 #         start 3: detected language: af, learned
 #
 # Needs Debian 12 with apt-get, dpkg-deb and curl. Installs into a temporary folder, listens on a socket there, and
-# removes it. Exits with 0 if rspamd still behaves like this.
+# removes the folder. Exits with 0 if rspamd still behaves like this.
 set -euo pipefail
 
 folder=$(mktemp -d)

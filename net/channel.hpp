@@ -40,7 +40,7 @@ public:
                        promised_room_);
     }
 
-    /// Number of queued values, without those that are reserved for woken receivers.
+    /// Number of queued values, excluding those that are reserved for woken receivers.
     [[nodiscard]] std::size_t size() const noexcept { return size_ - promised_values_; }
 
     [[nodiscard]] std::size_t capacity() const noexcept { return slots_.size(); }
@@ -135,7 +135,7 @@ private:
     std::vector<std::optional<T>> slots_;
     std::size_t first_ = 0;
     std::size_t size_ = 0;
-    // Numbers of values and free places reserved for woken coroutines. A woken coroutine takes or adds its value when
+    // Numbers of values and free slots reserved for woken coroutines. A woken coroutine takes or adds its value when
     // it runs, and may be cancelled before that. Invariants: promised_values_ <= size_, and
     // size_ + promised_room_ <= capacity.
     std::size_t promised_values_ = 0;

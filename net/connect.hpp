@@ -24,7 +24,7 @@ namespace phoenix::net {
 [[nodiscard]] task<stream> connect(endpoint peer, stream_options options = {});
 
 /// Returns the addresses of a host name, in the resolver's order (RFC 6724). Numeric addresses need no
-/// lookup. A lookup runs on another thread. A cancelled call throws immediately, and its lookup ends later.
+/// lookup. A lookup runs on another thread. A cancelled call throws immediately, but its lookup continues.
 ///
 /// Throws errc::host_not_found or errc::resolve_failed. A name that contains a zero byte throws errc::invalid_endpoint.
 /// Retry after errc::resolve_try_again (no answer, or no thread for the lookup), EMFILE, ENFILE and ENOMEM.

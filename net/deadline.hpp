@@ -3,7 +3,7 @@
 //   const reply r = co_await with_deadline(ask(peer), 50ms);
 //   const auto data = co_await with_deadline(peer.read_some(), 1s);
 //
-// After the timeout, the task is cancelled. When it has ended, the await throws errc::timed_out, unless the task
+// After the timeout, the task is cancelled. Once the task has ended, the await throws errc::timed_out, unless the task
 // returned a result or failed for another reason. Data that the task has written may still reach the peer seconds
 // later, even after newer data sent on another connection. If that matters, the peer must recognize stale requests.
 //

@@ -30,10 +30,10 @@ struct listener_options;
 
 struct driver_capabilities {
     std::string_view name;
-    /// Support for recv_stream_op and accept_stream_op.
+    /// True if the driver supports recv_stream_op and accept_stream_op (op.hpp), respectively.
     bool recv_stream = false;
     bool accept_stream = false;
-    /// Runs inside the event loop of a host, such as an asio::io_context. The driver calls loop::poll() from there.
+    /// True if the driver runs inside another event loop (the host, such as Asio's), and calls loop::poll() there.
     bool hosted = false;
 };
 
@@ -83,7 +83,7 @@ public:
     /// dropped, and the peer sees a reset.
     virtual void release(handle& target, bool reset) noexcept = 0;
 
-    /// Frees the address of a listener without waiting for the end of its operations.
+    /// Frees the address of a listener without waiting for its operations to complete.
     virtual void stop_listening(handle& target) noexcept = 0;
 
     virtual endpoint local_endpoint(handle& target) = 0;
@@ -95,7 +95,7 @@ public:
     [[nodiscard]] virtual bool submit(op& operation) noexcept = 0;
     virtual void cancel(op& operation) noexcept = 0;
 
-    /// Takes back a lent buffer (see recv_stream_op), which the kernel can fill again from the next turn on.
+    /// Takes back a buffer that recv_stream_op has lent out. The kernel can refill it from the next turn() on.
     virtual void give_back(lent_buffer& buffer) noexcept = 0;
     [[nodiscard]] virtual bool can_lend() const noexcept = 0;
 
@@ -109,7 +109,7 @@ public:
     /// While `busy`, a hosted driver keeps the host's event loop from returning for lack of work.
     virtual void hold(bool busy) = 0;
 
-    /// Ends the wait of turn(), or makes the host call loop::poll(). Thread-safe.
+    /// Interrupts the wait in turn(), or makes the host call loop::poll(). Thread-safe.
     virtual void wake() noexcept = 0;
 
     [[nodiscard]] virtual monotonic_time now() noexcept = 0;

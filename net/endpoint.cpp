@@ -219,7 +219,7 @@ endpoint endpoint::from_native(const sockaddr* address, socklen_t size) {
     if (size >= sizeof(sa_family_t)) {
         std::memcpy(&family, address, sizeof family);
     }
-    // Copied, since the caller's storage may be unaligned. A Unix address may also be shorter than sockaddr_un.
+    // Copies the address, since it may be unaligned, and a Unix address may be shorter than sockaddr_un.
     if (family == AF_INET && size >= sizeof(sockaddr_in)) {
         sockaddr_in v4;
         std::memcpy(&v4, address, sizeof v4);
@@ -339,7 +339,7 @@ std::string endpoint::to_string() const {
         if (is_abstract()) {
             out += '@';
         } else if (name.starts_with('@')) {
-            out += "./"; // without this, the file's name would be read as an abstract name
+            out += "./"; // otherwise, the path would be parsed as an abstract name
         }
         out += name;
         return out;

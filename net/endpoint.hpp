@@ -28,7 +28,7 @@ enum class address_family : std::uint8_t {
     none, ///< a default-constructed endpoint
     v4,
     v6,
-    local, ///< a Unix socket: a path or a name of Linux's abstract namespace
+    local, ///< a Unix socket: a path, or a name in Linux's abstract namespace
 };
 
 class endpoint {

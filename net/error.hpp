@@ -22,7 +22,7 @@
 
 namespace phoenix::net {
 
-/// Conditions without an errno. The numbers lie above every errno.
+/// Conditions without an errno. Their values are greater than every errno.
 enum class errc : int {
     canceled = 10000,  ///< the task was cancelled; equals std::errc::operation_canceled
     timed_out,         ///< a deadline passed; equals std::errc::timed_out
@@ -58,11 +58,11 @@ enum class errc : int {
 enum class retry {
     never, ///< a retry fails unless the program or its configuration is changed
     now,   ///< repeat immediately, a bounded number of times
-    later, ///< a problem of the peer, the network or this machine's limits: reconnect after a growing pause
+    later, ///< a problem of the peer, the network or this machine's limits: reconnect with backoff
 };
 
-/// Returns the advice for an error code. Codes of other categories, such as std::system_category(), are judged by their
-/// portable condition. Success gives `never`.
+/// Returns the advice for an error code. For codes of other categories, such as std::system_category(), the advice
+/// depends on their std::error_condition. Returns `never` for success.
 [[nodiscard]] retry retry_advice(std::error_code code) noexcept;
 
 /// True for errc::canceled, ECANCELED and asio::error::operation_aborted.

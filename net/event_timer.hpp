@@ -1,4 +1,4 @@
-// Sets an event at a given time, for coroutines that often wait for either an event or a time.
+// Sets an event at a given time, for coroutines that repeatedly wait for an event or a deadline.
 //
 //   event work;
 //   event_timer at(co_await this_loop(), work);
@@ -22,7 +22,7 @@ public:
 
     ~event_timer() { loop_.disarm(*this); }
 
-    /// Sets the event at or after `when`, or never for no_deadline. If this throws std::bad_alloc, the timer is off.
+    /// Sets the event at or after `when`, or never for no_deadline. After std::bad_alloc, the timer is disarmed.
     void set(monotonic_time when) {
         if (when == when_) {
             return;

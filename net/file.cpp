@@ -41,7 +41,7 @@ struct detail::file_core {
     const std::string path;
     handle& opened;
     std::error_code sync_failure;
-    /// One synchronization at a time: the kernel reports a failure once, so a concurrent call could wrongly succeed.
+    /// Serializes fdatasync calls: the kernel reports a failure only once, so a concurrent call could wrongly succeed.
     semaphore synchronizing{1};
     std::uint64_t syncs_begun = 0;
     std::uint64_t last_synced = 0;
@@ -148,7 +148,7 @@ task<> synchronize(shared_core file) {
     const auto turn = co_await file->synchronizing.acquire();
     expect_writable(file, what);
     if (file->last_synced >= next) {
-        // Another synchronization has begun and succeeded since this call.
+        // A synchronization that began after this call has succeeded, so the writes are already durable.
         co_return;
     }
     const std::uint64_t own = ++file->syncs_begun;

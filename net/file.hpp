@@ -10,8 +10,8 @@
 //
 // Any number of coroutines can use a file at the same time. The order of overlapping operations is unspecified. If the
 // loop uses io_uring, most file operations use it, too. Other operations that could block run on up to two extra
-// threads. A cancelled task waits for an operation that has begun. A cancelled write may have written any part of its
-// data.
+// threads. If a task is cancelled, it still waits for an operation that has begun. A cancelled write may have written
+// any part of its data.
 //
 // A file belongs to its loop, must not outlive it, and may be used only on the loop's thread. If a loop on io_uring is
 // destroyed on another thread, no file operation may be in progress. Errors are std::system_error: errc::canceled,
@@ -37,8 +37,8 @@ struct file_core;
 
 class file {
 public:
-    /// Throws errc::invalid_options, and EINVAL if `path` is empty or contains a zero byte. Do not open a FIFO: that
-    /// waits for the other end, and cannot be cancelled.
+    /// Throws errc::invalid_options, and EINVAL if `path` is empty or contains a zero byte. Do not open a FIFO: the
+    /// call would wait for the other end, and could not be cancelled.
     [[nodiscard]] static task<file> open(std::string path, file_options options = {});
 
     file(file&&) noexcept;
@@ -65,19 +65,19 @@ public:
     /// durable yet. If this fails, the file can no longer be changed, as after a failed sync_data().
     [[nodiscard]] task<> write_durably_at(std::uint64_t offset, std::span<const std::byte> data);
 
-    /// Makes all writes that ended before this call durable (fdatasync). Calls during a synchronization wait for it and
-    /// share the next one, so many writers can call this at little cost.
+    /// Makes all writes that ended before this call durable (fdatasync). Calls that arrive during a synchronization
+    /// share the next one (group commit), so many writers can call this at little cost.
     ///
     /// After a failure, the kernel may have dropped data and marked it as clean: a second attempt would succeed without
     /// making anything durable. Every later call that would change or synchronize this file therefore throws the same
     /// error. Opening the file again does not help, since readable data may exist only in memory. To continue, write
-    /// the data to a new file, synchronize it, rename it over the old one, and synchronize the directory. A program
-    /// must do this after every start, because it cannot know about earlier failures (see examples/durable-log.cpp).
+    /// the data to a new file, synchronize it, rename it over the old one, and synchronize the directory. Take these
+    /// steps on every start, because a program cannot know about earlier failures (see examples/durable-log.cpp).
     [[nodiscard]] task<> sync_data();
 
     [[nodiscard]] task<std::uint64_t> size() const;
 
-    /// Truncates the file to `bytes`, or extends it by zeros that take no disk space yet.
+    /// Truncates the file to `bytes`, or extends it with zeros that take no disk space yet.
     [[nodiscard]] task<> resize(std::uint64_t bytes);
 
     /// Allocates disk space for `bytes` from `offset` on, so that writes there cannot fail with ENOSPC. Extends the
@@ -91,12 +91,12 @@ public:
     /// another process or through another file object. Simulated files are never locked.
     [[nodiscard]] bool try_lock();
 
-    /// Returns a number that distinguishes this file from its copies. It is derived from the number and the creation
-    /// time of the inode. Returns 0 for simulated files, and if these values are not available.
+    /// Returns a number that distinguishes this file from its copies. The result is derived from the inode number and
+    /// the creation time. Returns 0 for simulated files, and if statx fails.
     [[nodiscard]] std::uint64_t origin() const;
 
-    /// Returns the alignment that file_options::is_direct requires for this file, in bytes. Returns 0 if direct access
-    /// is not supported, or if the kernel does not say (before Linux 6.1), and for simulated files.
+    /// Returns the alignment that file_options::is_direct requires for this file, in bytes. Returns 0 if the file is
+    /// simulated, direct access is not supported, or the kernel does not report the alignment (before Linux 6.1).
     [[nodiscard]] std::size_t direct_alignment() const;
 
     /// The path with which the file was opened. Precondition: is_open().

@@ -17,7 +17,7 @@ struct file_options {
     file_access access = file_access::read_only;
     /// All values but `never` require read_write.
     file_creation creation = file_creation::never;
-    /// Removes the present contents. Requires read_write.
+    /// Discards the existing contents. Requires read_write.
     bool truncate = false;
     /// Permissions of a new file, reduced by the process's umask; 0 to 0777.
     std::uint32_t permissions = 0644;

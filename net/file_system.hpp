@@ -5,7 +5,7 @@
 //
 // A change in a directory is durable only after a call of sync_directory() for this directory. All functions throw
 // std::system_error: an error of the kernel, errc::canceled, or EINVAL if a path is empty or contains a zero byte. A
-// cancelled task waits until an operation that has begun is completed or interrupted.
+// task that is cancelled after its operation has begun waits until the operation completes or is interrupted.
 #pragma once
 
 #include <phoenix/net/task.hpp>

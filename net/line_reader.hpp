@@ -32,8 +32,8 @@ public:
     line_reader(const line_reader&) = delete;
     line_reader& operator=(const line_reader&) = delete;
 
-    /// Returns the next line without its '\n', valid until the next call, or std::nullopt at the end of the
-    /// stream. Throws like stream::read_some, and also std::errc::message_size if a line is too long, or
+    /// Returns the next line without its '\n', or std::nullopt at the end of the stream. The line is valid until the
+    /// next call. Throws like stream::read_some, and also std::errc::message_size if a line is too long, or
     /// errc::end_of_stream if the last line has no '\n'.
     [[nodiscard]] task<std::optional<std::string_view>> next();
 

@@ -180,7 +180,7 @@ logger::key_state& logger::state_of(std::uint64_t hash, monotonic_time now) noex
         return keys_.emplace_back(key_state{hash, now, 0, 0}); // does not allocate
     }
     if (idle == nullptr) {
-        return overflow_; // replacing a busy key would defeat its limit
+        return overflow_; // evicting an active key would reset its limit
     }
     *idle = key_state{hash, now, 0, 0};
     return *idle;

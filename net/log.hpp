@@ -1,4 +1,4 @@
-// The log of the library. A limiter drops repeated messages. The remaining ones go to a sink, which can be replaced.
+// The log of the library. A rate limiter drops repeated messages. The others go to a replaceable sink.
 //
 //   net::log_options options;
 //   options.level = net::log_level::warning;
@@ -49,7 +49,7 @@ struct log_options {
     log_sink sink = log_to_stderr;                              ///< an empty sink drops everything
     std::uint32_t messages_per_window = 10;                     ///< for each key; 1 to 1'000'000
     std::chrono::nanoseconds window = std::chrono::seconds(10); ///< 1 ms to 24 h
-    std::size_t max_keys = 256; ///< keys with their own limit; all further keys share one; 1 to 4096
+    std::size_t max_keys = 256; ///< keys with their own limit (1 to 4096); further keys share one limit
 
     /// Throws errc::invalid_options with the field, its value and the accepted values.
     void validate() const;
@@ -90,7 +90,7 @@ private:
     log_sink sink_;
     std::vector<key_state> keys_;
     std::size_t max_keys_;
-    key_state overflow_; // shared by the keys without a place in keys_
+    key_state overflow_; // shared by the keys that do not fit into keys_
     std::chrono::nanoseconds window_;
     std::uint64_t suppressed_ = 0;
     std::uint32_t messages_per_window_;

@@ -12,8 +12,8 @@ namespace phoenix::net {
 
 namespace {
 
-// A round runs at most this number of ready coroutines, then sends output. Higher values increase latency, and lower
-// values reduce throughput.
+// Maximum number of ready coroutines that one round of work() runs before it sends output. Higher values increase
+// latency, and lower values reduce throughput.
 constexpr int ready_batch = 1024;
 
 // Maximum number of rounds before the driver looks for new events.
@@ -177,7 +177,7 @@ void loop::drive(bool (*is_over)(const void*), const void* subject) {
 }
 
 void loop::work() noexcept {
-    // Sending gathered output may finish immediately. Coroutines that wait for it then continue in the next round.
+    // Sending gathered output may finish immediately. The waiting coroutines then continue in the next round.
     for (int round = 0; round < work_rounds; ++round) {
         run_ready();
         while (!end_of_turn_.empty()) {
@@ -249,7 +249,7 @@ void loop::run_ready() noexcept {
 }
 
 void loop::drain_posts() noexcept {
-    // The limit keeps a thread that posts constantly from starving the sockets.
+    // Without a limit, a thread that posts constantly could starve the sockets.
     for (std::size_t left = posts_.capacity(); left > 0 && !posts_.empty(); --left) {
         ++statistics_.posts;
         guarded([](void* posts) { static_cast<detail::post_queue*>(posts)->run_one(); }, &posts_);
@@ -333,8 +333,8 @@ void loop::root_failed(const std::exception_ptr& error) noexcept {
 }
 
 void loop::roots_emptied() noexcept {
-    // A stop also cancels tasks that are spawned later. This ends now that no spawned task is left, unless run() or the
-    // destructor is still active.
+    // After a stop, newly spawned tasks are cancelled, too. Now that no spawned task is left, clear that state, unless
+    // run() or the destructor is still active.
     roots_.cancelled_ = destroying_ || (roots_.cancelled_ && main_strand_ != nullptr);
     driver_->hold(false);
 }

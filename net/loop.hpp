@@ -9,10 +9,10 @@
 //   l.stop();
 //
 // A loop belongs to the thread that runs it, and so do its streams, listeners, files, timers, scopes, events, channels
-// and semaphores. While it runs, other threads may call only its thread-safe functions, such as post and stop. Most
-// other calls fail an assertion (see assert_here). While it does not run, one thread at a time may use it. A loop
-// inside an asio::io_context belongs to the thread that runs the context. After the context's run() has returned, the
-// loop still belongs to that thread until another thread runs the context or asio::io_context::stopped() is true.
+// and semaphores. While the loop runs, other threads may call only its thread-safe functions, such as post and stop.
+// Most other calls fail an assertion (see assert_here). Between runs, one thread at a time may use it.
+// A loop inside an asio::io_context belongs to the thread that runs the context. After the context's run() has
+// returned, that thread keeps the loop until another thread runs the context or the context's stopped() is true.
 //
 // On io_uring, only the thread that ran the loop first may run it again (errc::wrong_thread). Another thread may
 // destroy the loop's streams and listeners, and then the loop, but output that the kernel has not accepted is lost. In
@@ -60,8 +60,8 @@ public:
     loop(const loop&) = delete;
     loop& operator=(const loop&) = delete;
 
-    /// Cancels all tasks and runs the loop until they have ended. Streams, listeners and files must have been
-    /// destroyed, or belong to these tasks. May be called on any thread if no thread runs the loop.
+    /// Cancels all tasks and runs the loop until they have ended. Every stream, listener and file must already be
+    /// destroyed, or be owned by one of these tasks. May be called on any thread if no thread runs the loop.
     ~loop();
 
     /// Runs the loop until `work` has ended, and returns its result or throws its exception. stop() cancels `work`:
@@ -206,7 +206,7 @@ public:
 
     void cancel(op& operation) noexcept { driver_->cancel(operation); }
 
-    /// Called by the driver when an operation has ended. Puts it into the ready queue, which calls its function.
+    /// Called by the driver when an operation has ended. Queues the operation, so that the loop runs its callback.
     void complete(op& operation) noexcept {
         PHOENIX_ASSERT(operation.state != op_state::completed && !operation.is_settled(),
                        "a driver completed an operation twice, or one that it did not have", operation.kind,
@@ -240,8 +240,8 @@ public:
         }
     }
 
-    /// Makes the next turn check for events without waiting. Needed if a coroutine waits for an eager send, whose end
-    /// does not wake the loop (see send_op::eager).
+    /// Makes the next turn check for events without waiting. Needed if a coroutine waits for an eager send (see
+    /// send_op::eager), because the completion of such a send does not wake the loop.
     void do_not_wait() noexcept { next_turn_polls_ = true; }
 
     /// Counts an await that does not suspend. Returns false if loop_options::inline_budget is used up in this turn.
@@ -264,16 +264,16 @@ public:
 
     void disarm(timer& item) noexcept { timers_.disarm(item); }
 
-    /// Runs one turn of a hosted loop (driver_capabilities). Its driver calls this after complete(), a timer or wake().
+    /// Runs one turn if driver_capabilities::hosted is set. The driver calls this on completions, timers and wake().
     void poll() noexcept;
 
-    /// For handlers of the host, such as Asio's. Runs `item` in this call or soon after.
+    /// Runs `item` in this call or soon after. For use in the host's callbacks, such as Asio completion handlers.
     void make_ready_from_host(runnable& item) noexcept {
         ready_.push(item);
         poll();
     }
 
-    /// Counts an abandoned stream or listener that the driver still uses. The loop's destructor waits for all of them.
+    /// Counts a closed stream or listener that the driver still uses. The loop's destructor waits for all of them.
     void linger_begins() noexcept { ++lingering_; }
 
     void linger_ended() noexcept {
@@ -306,7 +306,7 @@ public:
 
     [[nodiscard]] static bool is_cancellation(const std::exception_ptr& error) noexcept;
 
-    /// A shared pointer to this loop's address. The loop's destructor replaces the address by null.
+    /// A shared pointer to a pointer to this loop. The loop's destructor sets the inner pointer to null.
     [[nodiscard]] const std::shared_ptr<const loop*>& lifeline() const noexcept { return lifeline_; }
 
 private:
@@ -378,7 +378,7 @@ private:
     bool gave_up_ = false;
     std::vector<std::byte*> write_blocks_;
 
-    // The current and the last thread of the loop, each identified by the address of its detail::thread_frames.
+    // The threads that run the loop now and ran it last, identified by the address of their detail::thread_frames.
     std::atomic<const void*> thread_{nullptr};
     std::atomic<const void*> last_thread_{nullptr};
     const std::shared_ptr<const loop*> lifeline_;

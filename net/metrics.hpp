@@ -133,10 +133,10 @@ public:
     /// the reverse.
     [[nodiscard]] histogram_snapshot snapshot() const;
 
-    /// Only on the writer's thread.
+    /// Must be called on the writer's thread.
     void merge(const histogram_snapshot& other) noexcept;
 
-    /// Removes all values. Only on the writer's thread; a concurrent reader may see some of them.
+    /// Removes all values. Must be called on the writer's thread. A concurrent reader may still see some values.
     void reset() noexcept;
 
     /// The index of the bucket for `value`. Each value below 2^(sub_bucket_bits + 1) has its own bucket. For others,

@@ -3,9 +3,9 @@
 // An operation has a fixed address: in the frame of the awaiting coroutine, or, if it must outlive that coroutine, in
 // the object that owns the socket. The driver completes each submitted operation exactly once, with a `result`.
 //
-// States: idle -> in_flight -> completed (in the loop's ready queue) -> done. A file operation that is passed to a
-// worker thread or a simulated disk is `queued` instead of in_flight, even after it has begun. A cancelled operation
-// may be `cancelling` before it completes. If submit() returns true, the operation has gone directly from idle to done.
+// States: idle -> in_flight -> completed (in the loop's ready queue) -> done. A file operation is `queued` while it
+// waits for a simulated disk, and while a worker thread is responsible for it. A cancelled operation may be
+// `cancelling` before it completes. If submit() returns true, the operation has gone directly from idle to done.
 // Buffers belong to the driver until the operation has completed.
 #pragma once
 
@@ -120,7 +120,7 @@ public:
         return state == op_state::idle || state == op_state::done;
     }
 
-    /// True if the driver has the operation, and it was not cancelled yet.
+    /// True if the operation was submitted, and has neither completed nor been cancelled.
     [[nodiscard]] bool is_cancellable() const noexcept {
         return state == op_state::queued || state == op_state::in_flight;
     }
@@ -220,7 +220,7 @@ public:
 };
 
 /// Resolves a host name. `result` is a code of getaddrinfo, -ECANCELED, or -EMFILE or -ENFILE if no
-/// descriptor was free. These numbers do not overlap.
+/// descriptor was free. The codes of getaddrinfo differ from these three values.
 class resolve_op : public op {
 public:
     resolve_op(function completed, std::string_view host, std::uint16_t port) noexcept

@@ -119,7 +119,7 @@ void scope::join_awaiter::stop(waitable& self) noexcept {
 void scope::join_awaiter::resume(runnable& self) noexcept {
     auto& here = static_cast<join_awaiter&>(self);
     if (!here.target_.empty()) {
-        // A child was spawned after the last one had ended.
+        // A new child was spawned after the scope had become empty, so keep waiting.
         here.target_.joiner_ = &here;
         return;
     }

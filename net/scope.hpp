@@ -77,13 +77,13 @@ public:
     /// Returns and removes the exception of the first child that failed, or returns null.
     [[nodiscard]] std::exception_ptr take_failure() noexcept { return std::exchange(failure_, nullptr); }
 
-    /// Only for with_scope. If a child fails, `body` is stopped, too. Null means that there is no body.
+    /// Sets the strand to stop if a child fails, or null for none. Used only by with_scope, for its body.
     void set_body(strand* body) noexcept { body_ = body; }
 
 private:
     friend class loop;
 
-    // Forgets the tasks without ending them. Called in a forked process, because they belong to its parent.
+    // Leaks the tasks without ending them. Called in a forked child, where the tasks belong to the parent process.
     void abandon() noexcept {
         first_ = nullptr;
         size_ = 0;

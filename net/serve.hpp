@@ -11,7 +11,7 @@
 // If a connection cannot be accepted because descriptors or memory have run out, serve() logs a warning, pauses, and
 // tries again. New connections wait in the kernel's backlog meanwhile. If a handler throws, serve() logs a warning, or
 // a debug message if the client only disconnected (errc::end_of_stream, a reset). So an exception from a handler never
-// ends the program. If a failure must end it, such as a disk error, see examples/durable-log.cpp.
+// ends the program. To end the program after a failure such as a disk error, see examples/durable-log.cpp.
 //
 // serve() ends only after all handlers have ended. If it is stopped, it cancels the handlers and throws errc::canceled.
 // If the listener fails, it cancels the handlers and throws the listener's error. If the listener is closed, serve()
@@ -42,7 +42,7 @@ namespace phoenix::net {
 struct serve_options {
     /// Maximum number of concurrent handlers; 1 to 10'000'000. Further connections wait to be accepted.
     std::size_t max_connections = 1'000'000;
-    /// Pause after a temporary failure of accept; 1 us to 1 min. Each further failure in a row doubles it.
+    /// Pause after a temporary failure of accept; 1 us to 1 min. Doubles with each consecutive failure.
     nanoseconds first_pause = std::chrono::milliseconds(5);
     /// Maximum pause; first_pause to 1 h.
     nanoseconds longest_pause = std::chrono::seconds(1);

@@ -27,10 +27,10 @@ namespace {
 
 constinit detail::signal_inbox arrived;
 
-/// Sockets that wake waiting coroutines. Each element is a descriptor plus one, or 0 if the place is free.
+/// Sockets that wake waiting coroutines. Each element is a descriptor plus one, or 0 if the slot is free.
 constinit std::array<std::atomic<int>, 256> wakers{};
 
-/// Number of threads that run the handler now. A waker frees its place, waits until this is 0, and then
+/// Number of threads inside the signal handler. A waker frees its slot, waits until this number is 0, and then
 /// closes its socket. Otherwise, the handler could write to another file that has reused the descriptor.
 constinit std::atomic<int> threads_in_handler{0};
 
@@ -41,7 +41,7 @@ extern "C" void count_signal(int signal) {
     for (const std::atomic<int>& each : wakers) {
         const int place = each.load();
         if (place != 0) {
-            // If the socket is full, a wake is pending already.
+            // If the socket is full, a wake-up is already pending.
             static_cast<void>(::send(place - 1, "", 1, MSG_DONTWAIT | MSG_NOSIGNAL));
         }
     }

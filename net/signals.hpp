@@ -4,9 +4,9 @@
 //   here.run(when_any(until_signal(), serve_all()));     // SIGINT and SIGTERM cancel serve_all()
 //
 // From the first call on, the signals no longer end the process. Start until_signal() before the other tasks, so that a
-// signal during startup is handled, too. If no coroutine waits when a signal arrives, the next call returns it; several
-// signals of one kind count as one. A signal wakes all calls that wait for it, on all loops of the process. To let a
-// second Ctrl-C end the program immediately, call std::signal(SIGINT, SIG_DFL) after the first.
+// signal during startup is handled, too. If no coroutine waits when a signal arrives, the next call returns it;
+// repeated arrivals of the same signal count as one. A signal wakes all calls that wait for it, on all loops of the
+// process. To let a second Ctrl-C end the program immediately, call std::signal(SIGINT, SIG_DFL) after the first.
 #pragma once
 
 #include <phoenix/net/task.hpp>

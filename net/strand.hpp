@@ -1,6 +1,6 @@
 // A strand: a chain of coroutines, each awaiting the next, that are stopped together.
 //
-// Every spawned task has its own strand, and the tasks that it awaits run on the same one. So a strand waits for at
+// Every spawned task has its own strand, and the tasks that it awaits run on the same strand. So a strand waits for at
 // most one thing at a time. request_stop() cancels that wait. Each later wait ends immediately with errc::canceled.
 //
 // Strands matter only to authors of awaiters:
@@ -22,8 +22,8 @@ namespace phoenix::net {
 
 class loop;
 
-/// Something that a strand can wait for. The cancel function asks the wait to end. It must not resume the
-/// coroutine itself, but let the loop do this afterwards, exactly once.
+/// Something that a strand can wait for. The cancel function asks the wait to end. It must not resume the coroutine:
+/// the loop does that later, exactly once.
 class waitable {
 public:
     using cancel_function = void (*)(waitable&) noexcept;

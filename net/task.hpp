@@ -61,7 +61,7 @@ public:
 
         template <class Promise>
         void await_suspend(std::coroutine_handle<Promise> ended) const noexcept {
-            // Either call may destroy this frame, so it is not used afterwards.
+            // resume() and done() may destroy this frame, so the frame must not be used afterwards.
             promise_base& self = ended.promise();
             if (self.parent_) {
                 self.parent_.resume();
@@ -96,7 +96,7 @@ public:
         }
     }
 
-    /// Called by a coroutine that has its result, but still waits for tasks. An enclosing when_any considers it ended.
+    /// Tells an enclosing when_any that this coroutine has its result, although it still waits for other tasks.
     void announce_result() noexcept;
 
 private:

@@ -6,7 +6,7 @@
 // The tasks start in order. If one ends immediately, those after it never start. The await returns the result of the
 // first task that ends, or throws its exception, but only after the others have ended. The other results are dropped,
 // together with the data that their tasks have consumed. But a cancelled read_some(), receive() or accept() has
-// consumed nothing, even if it could have completed in the same turn (see net/CANCELLATION.md).
+// consumed nothing, even if it was ready to complete (see net/CANCELLATION.md).
 //
 // Results have the same types as with when_all. An argument that is not a task, such as peer.read_some(),
 // must be created in the expression that awaits when_any.

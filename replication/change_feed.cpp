@@ -68,7 +68,7 @@ void change_feed::sweep() {
             ++each;
         }
     }
-    // Sweeps again only when the number of watched objects has doubled, so a subscription's average cost is constant.
+    // Waiting until the number of watched objects has doubled keeps the amortized cost of subscribe() constant.
     next_sweep_ = std::max<std::size_t>(64, 2 * watched_.size());
 }
 

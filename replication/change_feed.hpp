@@ -2,9 +2,9 @@
 //
 //   subscription watching = changes.subscribe([](const change& seen) { ... seen.object ... });
 //
-// deliver() calls the subscribers once for each changed object, in the order of the objects' last changes. The
-// cost of a notification depends only on the number of its subscribers. Callbacks may read and write objects,
-// subscribe, and end subscriptions. If a callback throws, the others are still called. Not thread-safe.
+// deliver() calls the subscribers once for each changed object, in the order of the objects' last changes. A
+// notification costs time only for the subscribers that receive it. Callbacks may read and write objects, subscribe,
+// and end subscriptions. If a callback throws, the others are still called. Not thread-safe.
 #pragma once
 
 #include <phoenix/replication/store/object_store.hpp>
@@ -52,10 +52,10 @@ public:
     change_feed& operator=(const change_feed&) = delete;
     ~change_feed() override;
 
-    /// Subscribes to all objects. Local changes are included if `also_here` is set.
+    /// Subscribes to all objects. Includes local changes if `also_here` is set.
     [[nodiscard]] subscription subscribe(callback told, bool also_here = true);
 
-    /// Subscribes to one object, which need not exist yet. With `wants_news`, notifications contain change::news.
+    /// Subscribes to one object, which need not exist yet. Set `wants_news` to receive change::news.
     [[nodiscard]] subscription subscribe(const object_type& type, std::string key, callback told,
                                          bool wants_news = false);
 
@@ -106,12 +106,12 @@ private:
     /// The object whose subscribers are being notified, or null.
     const watched_object* notified_ = nullptr;
     std::vector<seen> seen_;
-    /// The next notification is the last element.
+    /// Pending notifications in reverse order: the last element is delivered next.
     std::vector<notification> due_;
-    /// The numbers of the first changes in `seen_` and `due_`.
+    /// The lowest change number (object_store::changes) in `seen_` and in `due_`.
     std::uint64_t seen_from_ = 0;
     std::uint64_t due_from_ = 0;
-    /// The exception that made this feed lose notifications when memory ran out; null if there was none.
+    /// The std::bad_alloc that caused a lost notification, until deliver() reports it; otherwise null.
     std::exception_ptr lost_;
 };
 

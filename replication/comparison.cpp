@@ -23,7 +23,7 @@ namespace phoenix::replication {
 
 namespace {
 
-/// Ranges with fewer objects on average are not divided further.
+/// A range is not split further if ranges of its size hold fewer than this many objects on average.
 constexpr std::uint64_t objects_a_range = 8;
 
 struct object_state {
@@ -34,7 +34,7 @@ struct object_state {
     std::uint64_t hash = 0;
 };
 
-/// A wrapper that queries one of the two nodes.
+/// Queries to one of the two nodes. The *name* of an object is a hash of its type and key.
 class source {
 public:
     using names = std::set<std::uint64_t>;
@@ -144,8 +144,8 @@ public:
         objects_ = std::max(first.objects, second.objects);
         comparison result{
             {{}, first.objects, from_wire(first.has)}, {{}, second.objects, from_wire(second.has)}, {}};
-        // The sums of a range can be equal by chance, although its objects differ. The differences found so far then do
-        // not add up to the total difference, and the search is repeated with other ranges.
+        // Both nodes can have the same sum for a range by chance, although their objects differ. In that case, the
+        // differences found do not add up to the total difference, and the search is repeated with other ranges.
         field_element left = field_element(first.states) - field_element(second.states);
         for (unsigned bits = 12; bits > 9 && left != field_element(); --bits) {
             co_await search(bits);
@@ -165,7 +165,7 @@ public:
     }
 
 private:
-    /// Finds the objects in all ranges whose sums differ. The first ranges have prefixes of `bits` bits.
+    /// Finds the objects in all ranges whose sums differ. The search starts with 2^`bits` ranges.
     [[nodiscard]] net::task<> search(unsigned bits) {
         std::vector<name_range> open{name_range()};
         std::set<name_range> small;

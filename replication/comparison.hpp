@@ -4,8 +4,8 @@
 //   const comparison found = co_await compare_nodes(&first, &second, &types);
 //   for (const differing_object& each : found.differing) { ... }
 //
-// Nothing is repaired. The nodes keep running, so changes that are on their way can look like differences. Objects that
-// differ are therefore fetched again after a second, and left out if they are equal then.
+// Nothing is repaired. The nodes keep running, so changes in flight can look like differences. Objects that differ are
+// therefore fetched again after a second, and reported only if they still differ.
 #pragma once
 
 #include <phoenix/crdt/replica.hpp>
@@ -23,8 +23,8 @@ namespace phoenix::replication {
 
 struct differing_object {
     enum class lag : std::uint8_t {
-        first,   ///< the second node's state contains that of the first
-        second,  ///< the other way round
+        first,   ///< the first node is behind: it lacks changes that the second has
+        second,  ///< the second node is behind
         both,    ///< each node lacks changes that the other has
         neither, ///< both have the same changes, but different values: one of the copies is damaged
         unknown, ///< the type is not registered here
@@ -41,7 +41,7 @@ struct differing_object {
 
 struct compared_node {
     crdt::replica_id node;
-    /// Number of objects with content.
+    /// Number of non-empty objects.
     std::uint64_t objects = 0;
     /// The batches that the node has joined.
     crdt::version_vector has;
@@ -54,7 +54,7 @@ struct comparison {
     std::vector<differing_object> differing;
 };
 
-/// The arguments must live until the await returns. For objects whose type is not in `types`, the result does not tell
+/// The arguments must outlive the returned task. For objects whose type is not in `types`, the result does not tell
 /// which node is behind. Throws the errors of visitor::ask(), errc::unsupported_type if the nodes have different types
 /// or secrets, and errc::invalid_options if both visitors are connected to the same node.
 [[nodiscard]] net::task<comparison> compare_nodes(visitor* first, visitor* second,

@@ -15,16 +15,16 @@
 //   loop.run(self.run());                                // until the loop stops
 //
 // Objects are read and changed locally, without waiting. Changes are sent within milliseconds, and reach all other
-// nodes, directly or through peers. After the start of a node, reads may miss data of other nodes until
-// `co_await self.caught_up()` returns. When a node is stopped, it waits until a peer has a copy of its data, for
-// at most 8 s by default. With node_options::directory, a node also keeps its data on disk. Without it, a crash loses
-// changes that have not reached another node. List all other nodes in `peers` on every node.
+// nodes, directly or through peers. Right after a node has started, reads may miss data of other nodes until
+// `co_await self.caught_up()` returns. When a node is stopped, it waits until a peer has a copy of its data, for at
+// most 8 s by default. With node_options::directory, a node also keeps its data on disk. Without a directory, a crash
+// loses changes that have not reached another node. List all other nodes in `peers` on every node.
 //
 // If untrusted clients can choose keys, seed the hash function first (crdt/hash_seed.hpp).
 //
 // Use a node only on its loop's thread. Destroy it before the loop, but only after node::run() has ended. In the
-// example, loop::run() waits until node::run() has ended. A program that runs an asio::io_context must wait for this
-// itself, even if a handler throws: see examples/embed-node.cpp.
+// example, loop::run() waits until node::run() has ended. A program that runs its own asio::io_context must do this
+// waiting itself, even if a handler throws: see examples/embed-node.cpp.
 #pragma once
 
 #include <phoenix/net/endpoint.hpp>
@@ -78,7 +78,7 @@ public:
 struct node_options {
     /// Id of this node, unique in the cluster; 1 or more.
     std::uint64_t id = 0;
-    /// A number that is higher at each start of the node. 0 selects the wall-clock time, in microseconds since 1970.
+    /// Must increase with each start of the node. 0 selects the wall-clock time, in microseconds since 1970.
     std::uint64_t incarnation = 0;
     /// Name of the cluster, not empty. Nodes of other clusters are refused.
     std::string cluster = {};
@@ -90,22 +90,21 @@ struct node_options {
     std::vector<std::string> secret_fallbacks = {};
     /// Addresses at which other nodes can dial this one; may be empty. Port 0 lets the kernel choose.
     listen_addresses listen = {};
-    /// Peers that this node dials, each as "HOST:PORT". Every address of a name is dialled, so one name can stand for
-    /// all nodes. List all other nodes, since a starting node waits only for the peers in its list. All nodes may have
-    /// the same list: a node ignores its own addresses.
+    /// Peers that this node dials, each as "HOST:PORT". All addresses of a host name are dialled, so one name can stand
+    /// for all nodes. List all other nodes, since a starting node waits only for the peers in its list. All nodes may
+    /// have the same list: a node ignores its own addresses.
     std::vector<std::string> peers = {};
-    /// Ids of all nodes of the cluster, this one included. If the list is empty, every node that this node has ever
-    /// heard of is a member until forget() removes it. New object types and higher limits are used once all members
-    /// support them.
+    /// Ids of all nodes of the cluster, this one included. If the list is empty, every node ever heard of is a member
+    /// until forget() removes it. New object types and higher limits are used once all members support them.
     std::vector<std::uint64_t> members = {};
-    /// Nodes that started without contact to each other refuse to connect if their clocks differ by more than this.
+    /// Nodes that started independently of each other refuse to connect if their clocks differ by more than this.
     std::chrono::microseconds clock_skew_max = std::chrono::seconds(30);
-    /// An existing directory for the data of this node alone. If no directory is given, the node keeps everything in
-    /// memory, and gets its data from its peers after a restart.
+    /// An existing directory for this node's data, not shared with other nodes. If no directory is given, the node
+    /// keeps everything in memory, and gets its data from its peers after a restart.
     std::string directory = {};
-    /// The memory of this node, in bytes: 0 for no limit, or at least 16 MiB. The node lowers the limits of its buffers to
-    /// shares of it, and leaves the rest to the objects (node_status::memory). It cannot measure the states of objects, so
-    /// the program must stop adding data when it reaches the limit, as phoenix-peer does.
+    /// Memory limit of this node, in bytes: 0 for none, or at least 16 MiB. Each buffer gets a share of the limit, and
+    /// the objects get the rest (node_status::memory). The node cannot measure the size of objects, so your program
+    /// must stop adding data at the limit, as phoenix-peer does.
     std::size_t memory_max = 0;
     /// Name and version of the program, shown in the status of peers.
     std::string software = "phoenix";
@@ -128,17 +127,17 @@ struct write_mark {
     std::uint64_t number = 0;
 };
 
-/// The copies of changes that node::holders() counts.
+/// The kind of copy that a node must have for node::holders() to count it.
 enum class copy_kind : std::uint8_t {
-    joined, ///< on nodes that have joined the changes
-    durable ///< on linked nodes that would still have the changes after a crash
+    joined, ///< the node has joined the changes
+    durable ///< the node is linked, and would still have the changes after a crash
 };
 
-/// The meaning of node::forget().
+/// Tells node::forget() whether the removed node may return. BEHAVIOUR.md explains the folding of counters.
 enum class departure : std::uint8_t {
-    /// The node may return, and none of its changes is lost then. Counters are not folded while it is away.
+    /// The node may return without losing any of its changes. Counters are not folded while it is away.
     for_now,
-    /// Counters are folded again. If the node returns after all, its removals of folded counts are lost.
+    /// Folding resumes. If the node returns after all, its counter resets do not affect counts folded in its absence.
     for_good,
 };
 
@@ -152,9 +151,9 @@ public:
     node& operator=(const node&) = delete;
     ~node();
 
-    /// Adds a protocol of your own (core/protocol.hpp), which uses the authenticated links of this node. Nodes
-    /// without it skip its frames. Call before run(). `added` must outlive the node. Throws
-    /// errc::invalid_options if one of its frame kinds is in use already, or would be refused by peers.
+    /// Adds a protocol of your own (core/protocol.hpp), which uses the authenticated links of this node. Nodes without
+    /// this protocol skip its frames. Call before run(). `added` must outlive the node. Throws errc::invalid_options if
+    /// one of its frame kinds is in use already, or would be refused by peers.
     void add(protocol& added);
 
     /// Adds a peer to dial, like node_options::peers, at any time. Returns false if it is dialled already.
@@ -170,14 +169,13 @@ public:
     /// node_options::directory cannot be used. Call once.
     [[nodiscard]] net::task<> run();
 
-    /// True until this node has caught up or is stopped. Objects can be changed during this time, too. A node loads
-    /// again if it has missed removals that the others have forgotten. Changes throw errc::reloading until a peer has
-    /// all of its earlier ones.
+    /// True until this node has caught up or is stopped. Objects can be changed during this time, too. Becomes true
+    /// again if the node has missed removals that the other nodes have forgotten (BEHAVIOUR.md). In that case, changes
+    /// throw errc::reloading until a peer has all earlier changes of this node.
     [[nodiscard]] bool is_loading() const noexcept;
 
-    /// Waits until this node has everything that its peers had when they were linked. An unreachable peer is waited for
-    /// only up to the limits in node_options::life. Throws errc::stopping if the node stops before that. run() must be
-    /// active.
+    /// Waits until this node has everything that its peers had when they were linked. node_options::life limits the
+    /// wait for an unreachable peer. Throws errc::stopping if the node stops first. run() must be active.
     [[nodiscard]] net::task<> caught_up();
 
     /// Returns the cluster time, in microseconds since 1970 (membership/cluster_clock.hpp).
@@ -242,9 +240,9 @@ public:
     /// larger than a member accepts, an error is logged, and no node ever counts as a holder of the mark.
     [[nodiscard]] write_mark mark();
 
-    /// Returns how many other nodes are known to have all writes up to `mark`. Copies lost in a restart do not count.
-    /// A node counts even if a state transfer left out an object that is too large for it, or if its version of a type
-    /// lacks some of the written fields.
+    /// Returns how many other nodes are known to have all writes up to `mark`. Copies lost in a restart do not count. A
+    /// node still counts if a state transfer left out an object that exceeds the node's limits, or if the node's
+    /// version of a type lacks some of the written fields.
     [[nodiscard]] std::size_t holders(const write_mark& mark, copy_kind kind = copy_kind::joined) const;
 
     /// Waits until `nodes` other nodes have received all writes up to `mark`, but no longer than `at_most`. Returns the
@@ -254,27 +252,26 @@ public:
                                                           copy_kind kind = copy_kind::joined);
 
     /// Waits until all changes made here so far would survive a crash of this process and a loss of power. Concurrent
-    /// callers share one synchronization of the disk. Throws errc::not_durable if the disk is full or fails, and
-    /// errc::invalid_options without node_options::directory. Even then, the changes stay in memory, and are sent to
-    /// the peers.
+    /// callers share one disk sync. Throws errc::not_durable if the disk is full or fails, and errc::invalid_options
+    /// without node_options::directory. After either error, the changes stay in memory and are sent to the peers.
     [[nodiscard]] net::task<> until_durable();
 
-    /// True while more changes are made than the disk can write. Await until_durable() before making more of them. Once
-    /// the backlog exceeds journal_options::backlog_bytes_max, all changes are refused until a new snapshot has been
-    /// written.
+    /// True while changes are made faster than the disk can write them. Await until_durable() before making more. Once
+    /// the backlog exceeds journal_options::backlog_bytes_max, all changes are refused until the next snapshot.
     [[nodiscard]] bool is_disk_behind() const noexcept;
 
     /// Compares all objects with those of the linked peers, and repairs differences, without waiting for the next
     /// repair_options::interval. node_status::convergence shows the result within a few seconds.
     void repair_now();
 
-    /// Like repair_now(), but with a single peer. Returns false, without any effect, if that node is not linked, or runs
-    /// a release without repairs. If objects are repaired, a comparison with all peers follows.
+    /// Like repair_now(), but with a single peer. Does nothing and returns false if that peer is not linked, or if its
+    /// release does not support repairs. If objects are repaired, a comparison with all peers follows.
     bool repair_now(std::uint64_t peer);
 
-    /// Removes a node from the members after it has left the cluster, so that the others no longer wait for it. It
-    /// becomes a member again if it returns, and then may have to load again. Returns false if the node is linked to this
-    /// one or to a peer, if it is unknown or was removed in this way already, or if node_options::members is set.
+    /// Removes a node from the members after it has left the cluster, so that the others no longer wait for it. If the
+    /// node returns, it becomes a member again, and may have to reload its data. Returns false if the node is linked to
+    /// this node or to a peer, if it is unknown, if it was already removed with the same `how`, or if
+    /// node_options::members is set.
     bool forget(std::uint64_t node, departure how = departure::for_now);
 
     /// Ends the link to a node and refuses new ones until heal(). Simulates a partition.

@@ -30,11 +30,11 @@ struct link_status {
     /// True if this node dialled the peer, false if the peer dialled this node.
     bool dialled = false;
     net::nanoseconds round_trip{0};
-    /// These two continue if a new connection to the same process replaces the last one.
+    /// Byte counters. They are not reset if a new connection to the same process replaces the previous one.
     std::uint64_t received_bytes = 0;
     std::uint64_t sent_bytes = 0;
     std::size_t queued_bytes = 0;
-    /// The compression of the frames that this node has sent.
+    /// Compression statistics for the frames that this node has sent.
     packing_figures packing;
     /// Bytes of batches that the peer has not acknowledged yet.
     std::size_t unacknowledged_bytes = 0;
@@ -58,14 +58,14 @@ struct buffer_status {
     std::size_t used = 0;
 };
 
-/// The division of node_options::memory_max. Without that limit, the buffers have the limits of their own options.
+/// How node_options::memory_max is divided. If it is 0, each buffer is limited only by its own option.
 struct memory_status {
     std::size_t limit = 0;
     /// The log of recent batches.
     buffer_status batches;
-    /// Changes that wait for the disk; no share without node_options::directory.
+    /// Changes that wait to be written to disk. The share is 0 without node_options::directory.
     buffer_status journal;
-    /// Copies of states whose records of removed data will be forgotten.
+    /// Temporary copies of objects, made in order to drop their tombstones (forgetting/collector.hpp).
     buffer_status forgetting;
     /// The rest of the limit, for the objects and the links; 0 without a limit.
     std::size_t objects_share = 0;
@@ -91,11 +91,10 @@ struct node_status {
     /// One row for each known node except this one, sorted by id.
     std::vector<peer_status> peers;
     std::vector<target_status> targets;
-    /// The latest refused connection of each node, whichever side refused it. A node's row is removed once it is
-    /// linked.
+    /// The latest refused connection of each node, whichever side refused it. Removed once that node is linked.
     std::vector<refusal_status> refusals;
-    /// Size of the log of recent batches, from which peers get those that they lack. A peer that needs an evicted batch
-    /// gets a state transfer.
+    /// Size of the log from which peers get the recent batches that they lack. A peer that needs an evicted batch gets
+    /// a state transfer.
     std::size_t buffered_bytes = 0;
     std::size_t buffered_batches = 0;
     std::uint64_t evicted_batches = 0;

@@ -11,9 +11,9 @@
 //   visits.edit([](auto counter) { counter.increment(); });
 //   visits.expire_after(std::chrono::minutes(1));
 //
-// An object that was never written, was removed or has expired reads as bottom, the empty state of its type. Changes are visible on this node
-// immediately, and are sent to other nodes within milliseconds. Handles are cheap to copy, and valid as long as the
-// node exists. Use them only on the thread of the node's loop.
+// An object that was never written, was removed or has expired reads as bottom, the empty state of its type. Changes
+// are visible on this node immediately, and are sent to other nodes within milliseconds. Handles are cheap to copy, and
+// valid as long as the node exists. Use them only on the thread of the node's loop.
 #pragma once
 
 #include <phoenix/replication/change_feed.hpp>
@@ -39,8 +39,8 @@ public:
 
     [[nodiscard]] const std::string& key() const noexcept { return key_; }
 
-    /// Returns the object's state, which is valid until the object changes or the caller is suspended.
-    /// For a crdt::expiring<Value>, this and the functions below use the Value.
+    /// Returns the object's state, which is valid until the object changes or the caller is suspended. If T is a
+    /// crdt::expiring<Value>, this operator and the functions below work on the inner Value.
     [[nodiscard]] const auto& operator*() const { return visible(state(), *store_); }
 
     [[nodiscard]] const auto* operator->() const { return &**this; }
@@ -71,8 +71,9 @@ public:
         }
     }
 
-    /// Removes everything in the object that this node has seen. Concurrent changes on other nodes survive. Its memory is
-    /// freed once all members know of the removal. Returns false if there was nothing to remove. Throws like edit().
+    /// Removes everything in the object that this node has seen. Concurrent changes on other nodes survive. The
+    /// object's memory is freed once all members know of the removal. Returns false if there was nothing to remove.
+    /// Throws like edit().
     bool remove() {
         static_assert(
             crdt::removable<T>,
@@ -86,9 +87,9 @@ public:
         return true;
     }
 
-    /// Makes the object expire at this cluster time (node::cluster_time), in microseconds since 1970. All nodes then read
-    /// it as bottom, and remove and forget it later. T must be a crdt::expiring, whose header has the exact rule. Returns
-    /// false, without any change, if the object is empty or has expired. Throws like edit().
+    /// Makes the object expire at this cluster time (node::cluster_time), in microseconds since 1970. From then on, all
+    /// nodes read it as bottom; its memory is freed later. T must be a crdt::expiring; see crdt/expiring.hpp for
+    /// details. Returns false, without any change, if the object is empty or has expired. Throws like edit().
     bool expire_at(std::uint64_t cluster_time) {
         static_assert(expirable<T>, "only a crdt::expiring<T> has a deadline: register and open that type");
         if (!state().exists(store_->wall_time())) {
@@ -99,13 +100,13 @@ public:
         return true;
     }
 
-    /// The same, relative to the present time.
+    /// Like expire_at(), but relative to the current time.
     bool expire_after(std::chrono::microseconds time) {
         return expire_at(store_->wall_time() +
                          static_cast<std::uint64_t>(std::max<std::int64_t>(time.count(), 0)));
     }
 
-    /// Removes the deadline. Returns false and throws like expire_at().
+    /// Removes the deadline. The result and the errors are those of expire_at().
     bool persist() { return expire_at(T::never); }
 
     /// Returns the cluster time at which the object expires; nothing if it has no deadline, is empty or has expired.
@@ -174,7 +175,7 @@ private:
     change_feed* changes_;
     const object_type* type_;
     std::string key_;
-    /// The place at which the object was found last.
+    /// The object's index in the store at the last lookup; a hint for the next one.
     mutable std::size_t place_ = no_place;
 };
 

@@ -30,7 +30,8 @@ private:
     std::shared_ptr<void> callback_;
 };
 
-/// A list of callbacks, called in the order of addition. They may add callbacks and end subscriptions. Not thread-safe.
+/// A list of callbacks, called in the order of addition. A callback may add callbacks and end subscriptions.
+/// Not thread-safe.
 template <class Event>
 class callback_list {
 public:
@@ -40,7 +41,7 @@ public:
     [[nodiscard]] subscription add(callback told) {
         if (all_.size() >= next_sweep_ && !is_calling_) {
             std::erase_if(all_, [](const entry& each) { return each.told.expired(); });
-            // Sweeps again only when the list has doubled, so the cost of an addition stays constant on average.
+            // Waiting until the list has doubled keeps the amortized cost of add() constant.
             next_sweep_ = std::max<std::size_t>(8, 2 * all_.size());
         }
         auto kept = std::make_shared<callback>(std::move(told));

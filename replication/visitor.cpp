@@ -68,7 +68,7 @@ visitor& visitor::operator=(visitor&&) noexcept = default;
 
 visitor::~visitor() {
     if (connection_ != nullptr && connection_->frames) {
-        // The frame fits into the transport's buffer. Buffered data is still sent after the transport is destroyed.
+        // No need to wait: `bye` fits into the transport's buffer, which is sent even after the transport is destroyed.
         const session_closed end(close_reason::leaving, "the visitor has its answers");
         static_cast<void>(connection_->frames->try_write(end.bye()));
     }

@@ -4,8 +4,8 @@
 //   co_await seen.connect(address);                          // where the node listens for its peers
 //   const codec::frame answer = co_await seen.ask(question, codec::frame_kind::object_copies);
 //
-// The node sends no changes to a visitor, and does not list it as a member. comparison.hpp compares the objects of two
-// nodes in this way. Use only on the loop's thread.
+// The node sends no changes to a visitor, and does not list it as a member. comparison.hpp uses visitors to compare the
+// objects of two nodes. Use only on the loop's thread.
 #pragma once
 
 #include <phoenix/codec/frame.hpp>
@@ -27,7 +27,7 @@ struct visitor_options {
     std::string cluster;
     std::string secret;
     codec::limits frames = {};
-    /// Maximum time for the connection, and for each answer.
+    /// Timeout for connecting, and for each answer.
     net::nanoseconds deadline = std::chrono::seconds(20);
 };
 
@@ -39,7 +39,7 @@ public:
     visitor& operator=(visitor&&) noexcept;
     ~visitor();
 
-    /// Connects to a node. Call it again only after it has thrown. Throws std::system_error, such as session_closed if
+    /// Connects to a node. Call it again only to retry a failure. Throws std::system_error, such as session_closed if
     /// the node refuses the visitor, or errc::refused if the node's release does not support visitors.
     [[nodiscard]] net::task<> connect(net::endpoint where);
 
@@ -50,7 +50,7 @@ public:
     [[nodiscard]] const codec::limits& limits() const noexcept;
 
     /// Sends a question, and returns the node's answer, which has the kind `expected`. Throws std::system_error if the
-    /// connection ends, or if no answer arrives in time. Do not call it again after that.
+    /// connection ends, or if no answer arrives in time. Do not call ask() again after an error.
     [[nodiscard]] net::task<codec::frame> ask(codec::frame question, codec::frame_kind expected);
 
 private:

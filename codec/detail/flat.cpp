@@ -10,7 +10,7 @@ namespace {
 
 constexpr std::size_t header_words = frame_header::size / sizeof(std::uint64_t);
 
-/// Maximum size of a message without its columns and texts, plus the size of the builder's own data.
+/// Maximum size of a message without its columns and texts, plus the size of the builder's scratch data.
 constexpr std::size_t table_bytes = 448;
 
 } // namespace

@@ -67,7 +67,7 @@ template <class Change>
 
 frame with_lengths(const frame& original) {
     const std::optional<end_columns> columns = find_ends(original);
-    // The converted frame gets a new checksum, which would hide damage to the original.
+    // Verify the original's checksum: the converted frame gets a new one, which would hide any damage.
     if (!columns || !original.has_correct_checksum()) {
         return {};
     }
@@ -76,7 +76,8 @@ frame with_lengths(const frame& original) {
                               *columns, [](std::span<std::uint32_t> column) {
                                   std::adjacent_difference(column.begin(), column.end(), column.begin());
                               });
-    // In a forwarded batch, a column may overlap the offsets that lead to the columns.
+    // Another writer may have laid out a forwarded batch so that a column overlaps the offsets that locate the columns.
+    // Converting the column then destroys these offsets.
     return find_ends(converted) == columns ? converted : frame();
 }
 

@@ -48,7 +48,7 @@ public:
     }
 
     [[nodiscard]] std::size_t compress(std::span<const std::byte> raw, std::span<std::byte> out) override {
-        // LZ4 refers to up to 64 KiB of earlier bytes. If the window is smaller, older bytes must be dropped first.
+        // LZ4 can refer to up to 64 KiB of earlier bytes. If the window is smaller, older bytes must be dropped first.
         if (!history_.has_room(raw.size()) || history_.window() < lz4_window_max) {
             const int kept = LZ4_saveDict(&state_, history_.begin(), static_cast<int>(history_.window()));
             history_.set_used(static_cast<std::size_t>(kept));

@@ -1,4 +1,4 @@
-// One pair of functions for each method of compression. compressor.hpp describes the results.
+// Factories for the compressor and the decompressor of each method. compressor.hpp describes these classes.
 #pragma once
 
 #include <phoenix/codec/compressor.hpp>

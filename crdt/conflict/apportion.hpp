@@ -2,9 +2,9 @@
 //
 //   apportion(10, std::vector<std::uint64_t>{1, 1, 1});    // 4, 3, 3
 //
-// Uses the Hamilton (or Hare-Niemeyer) method. Each part first gets its exact share, rounded down. The parts that lost
-// most by the rounding then get one of the remaining units each. Among equals, earlier parts come first. The parts add
-// up to the whole, and none exceeds its weight if the whole is at most the sum of the weights. Takes O(n log n) time.
+// Uses the Hamilton (or Hare-Niemeyer) method. Each part first gets its exact share, rounded down. The leftover units
+// then go, one each, to the parts with the largest remainders. Ties favour earlier parts. The parts add up to the
+// whole. If the whole is at most the sum of the weights, no part exceeds its weight. Takes O(n log n) time.
 #pragma once
 
 #include <cstdint>

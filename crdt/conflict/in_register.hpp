@@ -26,7 +26,7 @@
 
 namespace phoenix::crdt::conflict {
 
-/// Returns `about` with the register's siblings.
+/// Returns a copy of `about` whose siblings are those of the register.
 template <class Value>
 [[nodiscard]] context<Value> context_of(const causal_register<Value>& stored, context<Value> about = {}) {
     std::vector<sibling<Value>> all;

@@ -5,12 +5,12 @@
 //   for (const auto& each : waiting) { show(each.ticket, each.about.siblings); }
 //   const auto found = waiting.resolve(ticket, "Tea", "ann");        // apply it like any other resolution
 //
-// The queue holds at most one conflict per object. If a conflict is queued again with other siblings (concurrent
+// The queue holds at most one conflict per object. If a conflict is queued again with different siblings (concurrent
 // values), it gets a new ticket, and a decision with the old ticket is refused.
 //
 // A manual decision is stored like an ordinary write. So if two people decide differently at the same time, they cause
 // another conflict. A decision replaces the whole object, so conflicts about single keys of a map are not queued. The
-// queue must outlive the strategies that manual() returned for it, and be used by one thread at a time.
+// queue must outlive the strategies that manual() returned for it. It is not thread-safe.
 #pragma once
 
 #include <phoenix/crdt/conflict/strategy.hpp>

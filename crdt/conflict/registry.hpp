@@ -6,9 +6,9 @@
 //   rules.use("title", "first_writer");
 //   const auto found = rules.resolve(about);                                   // selects by about.data_type
 //
-// A new registry contains last_writer, first_writer, vector_clock and semantic. A registry of `value` also has counter,
-// set, map and list, and uses them for the data types of these names. The last writer wins for "register" and for
-// unknown data types. Replicas reach the same decisions only if they have the same rules.
+// A new registry contains last_writer, first_writer, vector_clock and semantic. A registry<value> also has counter,
+// set, map and list, each used for the data type of the same name. "register" and unknown data types use last_writer.
+// Replicas reach the same decisions only if they have the same rules.
 #pragma once
 
 #include <phoenix/crdt/conflict/semantic.hpp>

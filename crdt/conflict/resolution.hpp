@@ -5,7 +5,7 @@
 //       to_text(explain(found.result()));   // the winner, the rule, and the writes that lost
 //   }
 //
-// The apply() functions of versioned.hpp and in_register.hpp replace the siblings in a register by a resolution.
+// The apply() functions of versioned.hpp and in_register.hpp write a resolution back into a register.
 #pragma once
 
 #include <phoenix/crdt/conflict/sibling.hpp>
@@ -25,7 +25,7 @@ struct resolution {
     Value value;
     /// The dots that the resolution replaces, ascending.
     std::vector<dot> supersedes;
-    /// Name of the strategy or the person.
+    /// Name of the strategy or person that decided.
     std::string decided_by;
     std::string why;
     /// The siblings (the writes in conflict) from which a strategy derived the value. Empty for a manual decision.

@@ -4,8 +4,8 @@
 //   resolve(visits, semantic<value>());
 //   resolve(page, map_merge({.by_key = {{"visits", counter_merge()}, {"owner", first_writer<value>()}}}));
 //
-// Siblings are the writes in conflict. Outdated ones are dropped first: those that the writer of another sibling had
-// already seen. Then:
+// Siblings are the writes in conflict. A sibling is dropped if the writer of another one had already seen it. The rest
+// are merged as follows, relative to their common ancestor (context::ancestor) if it is known:
 //
 // - "counter": the ancestor plus the sum of the siblings' differences from it. Without an ancestor, the sum of the
 //   siblings. Values are integers or reals. If an integer total exceeds 64 bits, the conflict stays unresolved. The
@@ -13,18 +13,18 @@
 //   but not in the ancestor counts twice. Use pn_counter if this can happen.
 // - "set": all elements that a sibling added, and those of the ancestor that no sibling removed. Without an ancestor,
 //   the union. A removal wins over a sibling that merely kept the element.
-// - "map": each key by its own strategy, which gets only the siblings that changed this key. A change wins over a
+// - "map": each key has its own strategy, which sees only the siblings that changed the key. A change wins over a
 //   concurrent removal, and a removal wins if nobody changed the key. If one key stays unresolved, so does the map.
 // - "list": a three-way merge along longest common subsequences with the ancestor. An item that any sibling removed is
 //   gone. If several siblings insert items at the same place, those of the sibling with the lowest dot come first. If
-//   two siblings insert equal items, both are kept. Without an ancestor, the common subsequence of all siblings takes
-//   its place. If a list differs from the ancestor by more than edits_max removals and insertions, the conflict stays
-//   unresolved.
+//   two siblings insert equal items, both are kept. If the ancestor is unknown, the common subsequence of all siblings
+//   is used instead. If a list differs from the ancestor by more than edits_max removals and insertions, the conflict
+//   stays unresolved.
 // - "register" and unknown data types: the last writer.
 //
-// If the siblings do not all have the kind that the data type requires, the last writer wins. An ancestor of another
-// kind is ignored. For types other than `value`, semantic<V>() is last_writer<V>(). Source of the list merge: S.
-// Khanna, K. Kunal, B. Pierce, A Formal Investigation of Diff3 (2007).
+// If any sibling is not of the value::kind that the data type requires, the last writer wins. An ancestor of another
+// kind is ignored. For types other than `value`, semantic<V>() is last_writer<V>(). Source of the list merge:
+// S. Khanna, K. Kunal, B. Pierce, A Formal Investigation of Diff3 (2007).
 #pragma once
 
 #include <phoenix/crdt/conflict/strategy.hpp>

@@ -13,11 +13,11 @@
 // A resolution replaces exactly the siblings from which it was made. If other siblings have arrived since, apply() does
 // nothing, and the conflict must be resolved again.
 //
-// A resolution by a rule (any strategy but `manual`) is not a new write. It contains a copy of the siblings that it
+// An automatic resolution (by any strategy but `manual`) is not a new write. It contains a copy of the siblings that it
 // resolved. If a concurrent write or a resolution of other siblings arrives, the conflict is resolved again from the
 // original siblings. So replicas that resolve concurrently reach the same value, even if each saw only some of the
-// siblings. No counter increment counts twice. If replicas resolve the same siblings by different rules, one of the
-// results wins on all replicas. Manual decisions and plain writes replace all values that the writer has seen.
+// siblings. No counter increment counts twice. If replicas resolve the same siblings with different strategies, one of
+// the results wins on all replicas. Manual decisions and plain writes replace all values that the writer has seen.
 //
 // The clock of a write has one entry for each replica: the number of that replica's latest write that the register had
 // seen. The writer's own entry is the number of the new write. Earlier writes of a replica count as seen too, because
@@ -39,7 +39,7 @@ namespace phoenix::crdt::conflict {
 
 template <byte_value Value>
 struct versioned {
-    /// Time and clock of a write. Both are empty in a resolution by a rule, because it is not a new write.
+    /// Time and clock of a write. Both are empty in an automatic resolution, which is not a new write.
     timestamp time;
     version_vector clock;
     Value value;
@@ -105,9 +105,9 @@ Register set(Register& stored, const replica_id& here, value_in<Register> value,
         here, {.time = time, .clock = detail::next_clock(stored.context(), here), .value = std::move(value)});
 }
 
-/// Returns `about` with the register's siblings, except those that the writer of another sibling had seen. A stored
-/// resolution is replaced by the siblings that it resolved. If `about` has no ancestor, the result has the ancestor
-/// that was stored with a resolution, if any.
+/// Returns a copy of `about` with the register's siblings, except those that the writer of another sibling had seen. A
+/// stored resolution is replaced by the siblings that it resolved. If `about` has no ancestor, the result has the
+/// ancestor that was stored with a resolution, if any.
 template <versioned_register Register>
 [[nodiscard]] context<value_in<Register>> context_of(const Register& stored,
                                                      context<value_in<Register>> about = {}) {

@@ -2,8 +2,8 @@
 //
 //   const auto found = resolve(about, last_writer<std::string>());    // or first_writer
 //
-// Writes are ordered by hybrid time, then by replica, then by a hash of the value, and last by the number that the
-// replica gave the write. So no two writes have the same place in this order.
+// Writes are ordered by timestamp (hybrid_clock.hpp), then by replica, then by a hash of the value, and finally by the
+// number that the replica gave the write. So there are no ties.
 #pragma once
 
 #include <phoenix/crdt/conflict/strategy.hpp>

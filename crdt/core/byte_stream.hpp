@@ -40,7 +40,7 @@ public:
         buffer_[size_++] = std::byte{value};
     }
 
-    /// LEB128, 1 to 10 bytes.
+    /// Writes a LEB128 varint of 1 to 10 bytes.
     void write_varint(std::uint64_t value) {
         if (value < 0x80) [[likely]] {
             write_byte(static_cast<std::uint8_t>(value));
@@ -95,7 +95,7 @@ private:
     /// Writes data for which there is no room, and makes room for later writes.
     void append(std::span<const std::byte> data);
 
-    /// The first size_ bytes were written. The others are room, which is much faster to fill than spare capacity.
+    /// The first size_ bytes are data. The rest is spare room, which is much faster to fill than reserved capacity.
     std::vector<std::byte> buffer_;
     std::size_t size_ = 0;
 };

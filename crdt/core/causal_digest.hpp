@@ -5,10 +5,10 @@
 //
 // The digest contains the state's causal context, so dots that the state has not seen are found exactly. To find dots
 // that were removed elsewhere, the digest also describes the state's live dots, as intervals of consecutive counters.
-// Up to `most_listed` intervals are listed. If there are more, the digest divides them into ranges of neighbouring
-// intervals, and has a hash for each range. For n intervals, there are about sqrt(n) ranges, and each range takes about
-// 7 bytes. Another replica hashes its own live dots in each range. If the hashes differ, it reports all dots that it
-// has removed in that range, which takes about 2 bytes per interval.
+// Up to `most_listed` intervals are listed. If there are more, the digest groups neighbouring intervals into ranges,
+// and stores a hash for each range. For n intervals, there are about sqrt(n) ranges, and each range takes about 7
+// bytes. The receiver of the digest hashes its own live dots in each range. If the hashes differ, it reports all dots
+// that it has removed in that range, which takes about 2 bytes per interval.
 //
 // The hashes of a range collide with a probability of 2^-32. The removals in that range then go unnoticed until a
 // digest with another seed is sent.

@@ -18,7 +18,7 @@ namespace phoenix::crdt::detail {
 
 inline constexpr std::uint32_t no_position = 0xffff'ffff;
 
-/// Places of entries. Most deltas affect so few entries that the list needs no heap memory.
+/// Positions of entries. Most deltas affect so few entries that the list needs no heap memory.
 using place_list = short_vector<std::uint32_t, 4>;
 
 /// Sorts places and removes duplicates.

@@ -1,7 +1,7 @@
 // A dot store (dot_store.hpp) that maps keys to nested dot stores: the basis of sets and maps.
 //
-// Looking up, adding or removing a key takes constant time on average. A join takes time in proportion to the dots of
-// the other state, unless it must first index this map's dots. References to stores are valid until the map changes.
+// Looking up, adding or removing a key takes constant time on average. A join is linear in the number of dots in the
+// other state, unless it must first index this map's dots. References to stores are valid until the map changes.
 #pragma once
 
 #include <phoenix/crdt/core/dot_store.hpp>
@@ -118,7 +118,7 @@ public:
         entries_.index_dot(only, found.place);
     }
 
-    /// Adds a new dot to those of the key. Changes nothing if it throws. The dot is not reported in a dot_changes, so
+    /// Adds a new dot to the key's store. If it throws, nothing changes. The dot is not reported in a dot_changes, so
     /// this map must not be nested in another store.
     void insert(sought<Key> key, compact_dot d) {
         const auto found = entries_.find_or_add(key);
@@ -177,11 +177,11 @@ public:
             drop_removed(theirs, scope, changes);
         }
         if (!scope.overlap()) {
-            // Each of their entries adds at least one dot.
+            // Each entry of `theirs` adds at least one dot.
             changes.added.make_room(theirs.size());
         }
         iterator at = theirs.begin();
-        // A single lookup has no other cache miss to overlap with.
+        // Prefetching pays off only if the cache misses of several lookups can overlap.
         iterator ahead = theirs.size() > 1 ? at : theirs.end();
         for (; at != theirs.end(); ++at) {
             if (at == ahead) {

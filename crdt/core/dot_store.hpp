@@ -85,7 +85,7 @@ public:
         }
     }
 
-    /// True if their context contains `mine`, a dot with a slot of my context.
+    /// True if their context contains the dot `mine`, whose slot refers to my context.
     [[nodiscard]] bool they_saw(compact_dot mine) const noexcept {
         const compact_dot known = to_theirs(mine);
         return known.slot() != no_slot && theirs_.contains(known);
@@ -258,12 +258,12 @@ concept dot_store =
         { S::read(in, context) } -> std::same_as<S>;
     };
 
-/// A store with a shortcut for a delta whose context is a single dot, which this state has not seen.
-/// `join_new_dot(theirs, d)` takes that dot as `d`, with a slot of my context. If it throws, it has changed nothing.
+/// A store with a fast path for joining a delta whose context consists of a single unseen dot. That dot is passed to
+/// `join_new_dot(theirs, d)` as `d`, with its slot translated to my context. If the call throws, nothing changes.
 template <class S>
 concept joins_new_dots = requires(S& mine, const S& theirs, compact_dot d) { mine.join_new_dot(theirs, d); };
 
-/// The stable dots of a state: those that every replica that may write again has seen.
+/// The stable dots of a state. A dot is stable if it has been seen by every replica that may write again.
 class stable_dots {
 public:
     stable_dots(const causal_context& stable, const causal_context& mine) noexcept

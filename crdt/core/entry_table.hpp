@@ -2,9 +2,9 @@
 //
 // Entries are in no particular order; the place of an entry is its position in the table. Up to eight entries are kept
 // in a plain array and scanned. Larger tables use blocks (blocks.hpp), with an index from keys to places and one from
-// dots to places. The first join that needs the index by dot builds it, so a table that is only changed locally lacks
-// it. Removing an entry from a larger table leaves a hole, which the next new key reuses. A table that consists mostly
-// of holes is rebuilt without them. References to entries are valid until the table changes.
+// dots to places. The index by dot is built when a join first needs it, so purely local changes never create it.
+// Removing an entry from a larger table leaves a hole, which the next new key reuses. A table that consists mostly of
+// holes is rebuilt without them. References to entries are valid until the table changes.
 //
 // Adding a key allocates all its memory before it changes anything. Removing a key never fails for lack of memory: a
 // hole that cannot be recorded is not reused, and a rebuild that does not fit into memory is skipped. If there is no
@@ -262,8 +262,8 @@ public:
         return prefers_index(dots);
     }
 
-    /// The places of the entries that hold a dot of `dots` for which wanted(dot) is true. `to_mine` translates these
-    /// dots to this table's slots before `wanted` is called. Precondition: prefers_index() returned true.
+    /// Returns the places of the entries that hold a dot in `dots` for which wanted(dot) is true. `to_mine` translates
+    /// each dot to this table's slots before `wanted` is called. Precondition: prefers_index() returned true.
     template <class Wanted>
     [[nodiscard]] place_list places_of(const causal_context& dots, const slot_map& to_mine,
                                        Wanted&& wanted) const {
@@ -338,7 +338,7 @@ private:
     };
 
     static constexpr std::size_t most_scanned = 8;
-    /// Smaller tables are usually in the CPU caches anyway.
+    /// Smaller tables are not prefetched, because they are usually in the CPU caches anyway.
     static constexpr std::size_t least_prefetched = 1024;
     /// Looking up one dot costs about as much as scanning this many entries.
     static constexpr std::size_t scan_ratio = 8;

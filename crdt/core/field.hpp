@@ -1,4 +1,4 @@
-// A named pointer to a member of a user's struct. `composite` and `record` find their members in a list of fields.
+// A named pointer to a member of a user's struct. `composite` and `record` take a list of these fields.
 #pragma once
 
 namespace phoenix::crdt {

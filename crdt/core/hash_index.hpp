@@ -6,8 +6,8 @@
 //   by_key.find(hash, [&](std::uint32_t each) { return entries[each].key == key; });   // pointer to the place, or null
 //
 // Each slot holds the upper half of the hash beside the place. A lookup therefore usually reads one cache line before
-// the key itself, and the table grows without reading the keys. It uses open addressing with linear probing, and no
-// tombstones. The upper half of each hash must be well distributed. Pointers are valid until the index changes.
+// the key itself, and growing the table does not read the keys. The table uses open addressing with linear probing, and
+// no tombstones. The upper half of each hash must be well distributed. Pointers are valid until the index changes.
 #pragma once
 
 #include <phoenix/crdt/core/prefetch.hpp>
@@ -63,7 +63,7 @@ public:
     }
 
     /// Like find(), but if no place is found, inserts the one that add() returns, without searching again. add() must
-    /// not change this index. Nothing is inserted if it throws.
+    /// not change this index. If add() throws, nothing is inserted.
     template <class IsSought, class Add>
     [[nodiscard, gnu::always_inline]] Place find_or_insert(std::uint64_t hash, IsSought&& is_sought,
                                                            Add&& add) {

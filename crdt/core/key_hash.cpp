@@ -2,7 +2,7 @@
 
 #include <phoenix/crdt/hash_seed.hpp>
 
-// Inlined, because a call into the library would cost as much as hashing a short key.
+// Inlined, because a call into the xxHash library would cost as much as hashing a short key.
 #define XXH_INLINE_ALL
 #include <xxhash.h>
 

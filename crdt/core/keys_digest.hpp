@@ -1,4 +1,4 @@
-// The digest of a grow_set or a two_phase_set. It lists the elements of a small set, and has hashes of a large one.
+// The digest of a grow_set or a two_phase_set. It lists the elements of a small set, and hashes those of a large one.
 #pragma once
 
 #include <phoenix/crdt/core/sorted_keys.hpp>

@@ -5,7 +5,7 @@ namespace phoenix::crdt::detail {
 
 [[gnu::always_inline]] inline void prefetch(const void* address) noexcept {
     __builtin_prefetch(address);
-    // g++ considers a function that only prefetches to have no effect, and removes calls to it.
+    // Without this asm statement, g++ would treat the function as having no effect, and remove calls to it.
     asm volatile("" : : "r"(address));
 }
 

@@ -4,7 +4,7 @@
 // each other replica. These totals only grow. A replica holds what it minted and received, less what it gave away and
 // spent. It changes only its own totals, and never spends or gives away more than it holds, so the replicas together
 // never spend more than was minted. Source: V. Balegas et al., Extending Eventually Consistent Cloud Databases for
-// Enforcing Numeric Invariants (2015). Minted totals are R[i][i] there, transferred ones R[i][j], and spent ones U[i].
+// Enforcing Numeric Invariants (2015). In its notation, R[i][i] is minted, R[i][j] transferred, and U[i] spent.
 #pragma once
 
 #include <phoenix/crdt/core/replica_totals.hpp>

@@ -4,8 +4,8 @@ namespace phoenix::crdt::detail {
 
 namespace {
 
-/// Orders the children on one side of an element by replica id and counter. Slots would not give the same order in all
-/// states.
+/// Orders the children on one side of an element by replica id and counter. Slots cannot be used, because their order
+/// differs between states.
 bool dot_less(compact_dot a, compact_dot b, const causal_context& context) noexcept {
     return a.slot() == b.slot() ? a.counter() < b.counter()
                                 : context.replica(a.slot()) < context.replica(b.slot());

@@ -1,4 +1,4 @@
-// The lattice part of a sequence: its elements in order, their values, and the join of two such states.
+// The replicated state of a sequence: its elements in order, their values, and the join of two such states.
 //
 // sequence<Value> derives from this class and adds the interface of a list. lattice.hpp documents the common members.
 #pragma once
@@ -120,7 +120,7 @@ void sequence_state<Derived, Value>::merge(const Derived& theirs, Derived* fresh
         }
         return;
     }
-    // First add their replicas to `seen_`. This may throw without harm, because a replica without dots has no effect.
+    // First add their replicas to `seen_`. An exception here is harmless, because replicas without dots have no effect.
     for (std::size_t slot = 0; slot < theirs.seen_.slot_count(); ++slot) {
         seen_.slot_of(theirs.seen_.replica(static_cast<replica_slot>(slot)));
     }

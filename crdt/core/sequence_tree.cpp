@@ -92,7 +92,7 @@ void sequence_tree::settle(node_index added) noexcept {
         rotate_up(added);
     }
     refresh(added);
-    // The ancestors gained exactly one node, so their other children need not be read.
+    // Each ancestor's subtree gained only this node, so the summaries can be updated without reading other children.
     const node fresh = nodes_[added];
     const std::uint64_t live = fresh.span.live ? fresh.span.length : 0;
     for (node_index at = fresh.up; at != none; at = nodes_[at].up) {

@@ -72,7 +72,7 @@ struct sequence_span {
     }
 };
 
-/// A maximal run. `stretches` has the lengths of its live and erased parts in turn; the first is live and may be empty.
+/// A maximal run. `stretches` alternates the lengths of live and erased parts. The first is live, and may be 0.
 struct sequence_run {
     sequence_span span;
     boost::container::small_vector<std::uint64_t, 4> stretches;
@@ -161,7 +161,7 @@ public:
     /// The live element at `index`, which must be less than size().
     [[nodiscard]] place at(std::uint64_t index) const noexcept;
 
-    /// Number of live elements before this one; empty if it is missing or waiting.
+    /// Number of live elements before the element `d`; empty if `d` is missing or waiting.
     [[nodiscard]] std::optional<std::uint64_t> index_of(compact_dot d) const noexcept;
 
     [[nodiscard]] const sequence_span& operator[](node_index at) const noexcept { return nodes_[at].span; }

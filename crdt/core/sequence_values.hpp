@@ -1,7 +1,7 @@
 // The values of a sequence's live elements, by dot. The values of each replica are stored contiguously in chunks.
 //
 // An insertion into the middle of the list does not shift the values of later elements. The value of an erased element
-// is destroyed immediately; its memory is freed with the last live element of the chunk.
+// is destroyed immediately; its memory is freed once all elements of its chunk are erased.
 #pragma once
 
 #include <phoenix/crdt/core/compact_dot.hpp>

@@ -1,8 +1,7 @@
 // The per-replica shares of a counter that supports resetting, forgetting and folding (forgetting.hpp).
 //
-// Each replica has a share, with one total for its increments and one for its decrements. Each total numbers its units
-// from 1, so the total is also the number of its last unit. Two more numbers determine which units count towards the
-// value:
+// Each replica has a share, with one total for its increments and one for its decrements. A total is a count of units,
+// which are numbered from 1 up to the total. Two more numbers determine which units count towards the value:
 //
 // - The floor: units up to it were removed by a reset. A join keeps the higher total and the higher floor.
 // - The start: units up to it have not arrived. The delta of an increment starts at the previous total, and a join keeps
@@ -10,9 +9,10 @@
 //
 // A lane is one total with its floor. Lanes beyond the first two have no starts and do not affect the value.
 //
-// The key of a folded share is the id of the folding replica, with the highest bit of the incarnation set. A first
-// delta writes the totals of the folded share. A second delta writes its starts and resets the former shares. The
-// second delta omits the folded totals, so it adds nothing if it arrives after the counter was reset and forgotten.
+// Folding merges the shares of a node's former incarnations into one folded share. Its key is the id of the folding
+// replica, with the highest bit of the incarnation set. Folding takes two deltas. The first writes the totals of the
+// folded share. The second writes its starts, and resets the former shares. The second delta omits the folded totals,
+// so it adds nothing if it arrives after the counter was reset and forgotten.
 #pragma once
 
 #include <phoenix/crdt/bytes.hpp>
@@ -88,8 +88,8 @@ public:
 
     [[nodiscard]] bool has_garbage() const noexcept { return std::ranges::any_of(shares_, is_reset); }
 
-    /// Drops the shares that were reset in `stable`, and have not changed since. `above` is the object's
-    /// start().totals. Returns the highest total of `here` that was dropped.
+    /// Drops the shares that were reset in `stable`, and have not changed since. `above` is the total from which new
+    /// shares of `here` start (see add()). Returns the highest total of `here` that was dropped.
     std::uint64_t forget(const share_table& stable, const replica_id& here, std::uint64_t above);
 
     void keep_only(std::span<const replica_id> writers);
@@ -98,10 +98,10 @@ public:
     /// incomplete fold, or at least two shares that count.
     void prepare_fold(const replica_id& here, share_table& delta);
 
-    /// Returns true if the folded share counts now.
+    /// The second step of a fold. Returns true if the folded share has replaced the former shares.
     bool complete_fold(const replica_id& here, share_table& delta);
 
-    /// Sets the start of every nonzero total to 0. If none of a total's units have arrived, first lowers it to its
+    /// Sets the start of every nonzero total to 0. If no units have arrived in a lane, first lowers its total to its
     /// floor.
     void drop_starts();
 
@@ -242,8 +242,8 @@ std::uint64_t share_table<Lanes>::add(const replica_id& here, std::size_t lane, 
 template <std::size_t Lanes>
 std::uint64_t share_table<Lanes>::forget(const share_table& stable, const replica_id& here,
                                          std::uint64_t above) {
-    // All new shares of this replica will start above the dropped totals, so a huge total is kept until this
-    // incarnation has ended. Otherwise, dropping a few such totals would exhaust the 64-bit range of every counter.
+    // All new shares of this replica will start above the dropped totals. Dropping a few huge totals would therefore
+    // exhaust the 64-bit range of every counter, so such totals are kept until this incarnation has ended.
     constexpr std::uint64_t step_max = std::uint64_t{1} << 40;
     const std::uint64_t own_max = std::min(above + step_max, highest / 4);
     std::uint64_t used = 0;
@@ -312,7 +312,7 @@ bool share_table<Lanes>::complete_fold(const replica_id& here, share_table& delt
         return prepared.total[floor_of(lane)] == 0 &&
                prepared.total[total_of(lane)] == former_sum(here, lane);
     });
-    // The state changes in one step, so that an exception cannot make it count anything twice.
+    // Replace the state in one step, so that an exception cannot leave any units counted twice.
     share_table change;
     share_table after = *this;
     for (const std::size_t lane : {up, down}) {
@@ -351,7 +351,7 @@ share_table<Lanes> share_table<Lanes>::delta_since(const share_table& theirs) co
         numbers news = each.total;
         const numbers mine = shares_.find(each.key);
         for (const std::size_t lane : {up, down}) {
-            // As in decompose(), a start and the first unit after it form one part.
+            // As in decompose(), a start is always sent together with the first unit after it.
             if (total_min(mine, lane) > theirs.shares_.find(each.key)[total_of(lane)]) {
                 news[start_of(lane)] = mine[start_of(lane)];
             }

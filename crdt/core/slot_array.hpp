@@ -1,5 +1,4 @@
-// An array of replica slots (compact_dot.hpp) whose size is fixed at construction. Up to eight slots need no heap
-// memory.
+// A fixed-size array of replica slots (compact_dot.hpp). Up to eight slots need no heap memory.
 #pragma once
 
 #include <phoenix/crdt/core/compact_dot.hpp>

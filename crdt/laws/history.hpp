@@ -1,7 +1,7 @@
-// Histories: lists of steps that a few replicas take on one object. They can be run, printed and shortened.
+// A history is a list of steps that a few replicas take on one object. It can be run, printed and shortened.
 //
-// Laws are checked only on states that histories reach. Arbitrary states could contain two different writes
-// with the same identifier, which replicas never produce.
+// Laws are checked only on states that a history produces. Arbitrary states could contain two different writes with the
+// same identifier, which replicas never produce.
 #pragma once
 
 #include <phoenix/crdt/replica.hpp>

@@ -16,7 +16,7 @@
 
 namespace phoenix::crdt::laws {
 
-/// Describes a type to the laws: how to change a state at random, and how to print it.
+/// Describes the type under test: how to change a state at random, and how to print it.
 template <class T>
 struct subject {
     /// Calls one mutator on `state` as replica `here` and returns the delta. The choice of the mutator and its

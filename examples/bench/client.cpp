@@ -41,7 +41,7 @@ struct measurement {
     /// Latencies since the last sample.
     net::histogram_snapshot latencies = {};
 
-    /// Samples the client immediately, so that a slow reply from the server does not lengthen the interval.
+    /// Samples the client before the server, so that a slow reply from the server does not lengthen the interval.
     [[nodiscard]] net::task<activity> sample_both() {
         activity now;
         now.client = run.seen.take_sample(run.now());

@@ -21,10 +21,10 @@ public:
     observer& operator=(const observer&) = delete;
     virtual ~observer() = default;
 
-    /// The client is connected to the server.
+    /// Called once the client is connected to the server.
     virtual void begin(const result& /*test*/) {}
 
-    /// An interval has ended.
+    /// Called at the end of each interval.
     virtual void add(const result& /*test*/, const interval& /*last*/) {}
 };
 

@@ -70,7 +70,7 @@ difference find_difference(const metric& what, const rank_test& test, std::vecto
     return found;
 }
 
-/// UTC times sort chronologically as text.
+/// True if every run in `earlier` started before every run in `later`. UTC times sort chronologically as text.
 bool start_before(std::span<const run> earlier, std::span<const run> later) {
     return std::ranges::max(earlier, {}, &run::started).started <
            std::ranges::min(later, {}, &run::started).started;

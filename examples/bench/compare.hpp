@@ -72,19 +72,19 @@ struct difference {
     verdict about_b;
 };
 
-/// The probability that all true ratios lie in their ranges. If A and B are equal, it is also the probability that no
-/// difference is found.
+/// The probability that the true ratios of all metrics lie in their estimated ranges. If A and B perform equally, this
+/// is also the probability that no difference is reported.
 inline constexpr double confidence = 0.97;
-/// With fewer runs on both sides, chance alone could explain any difference.
+/// Runs needed on each side. If both sides have fewer, chance alone could explain any difference.
 inline constexpr std::size_t runs_needed = 6;
 
 struct comparison {
     std::vector<difference> differences;
-    /// True if all runs of one side came first. A change in machine load then looks like a real difference.
+    /// True if one side's runs all preceded the other's. A change in machine load then looks like a real difference.
     bool is_one_after_the_other;
 };
 
-/// Compares the metrics that all runs have. Throws std::runtime_error if settings differ, or if no metric is left.
+/// Compares the metrics that all runs have. Throws std::runtime_error if there are none, or if settings differ.
 [[nodiscard]] comparison compare(std::span<const run> a, std::span<const run> b);
 
 /// Reads the JSON documents of one or more runs. `file` is the name for error messages. Throws std::runtime_error if a

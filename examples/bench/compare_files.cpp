@@ -42,8 +42,8 @@ std::optional<double> number_at(const json::object& document, const metric& what
     return value != nullptr && value->is_number() ? std::optional(value->to_number<double>()) : std::nullopt;
 }
 
-/// Adds the CPU times of both sides. The sum varies less than each of them, since part of the work for a stream moves
-/// between the sides, depending on timing.
+/// Adds the CPU times of both sides. The sum varies less than either time alone, since timing determines which side
+/// does some of the work for a stream.
 void add_total_cpu(run& read) {
     auto& [messages, bits, p50, p99, client, server, total] = read.values;
     if (client && server) {

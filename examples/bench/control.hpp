@@ -37,10 +37,10 @@ inline constexpr std::chrono::seconds silence_max(10);
 /// the other machine does not answer, for example because its cable was pulled.
 [[nodiscard]] net::stream_options connection_options() noexcept;
 
-/// Sends an object and its newline.
+/// Sends an object as one line of JSON.
 [[nodiscard]] net::task<> send_line(net::stream* to, boost::json::object content);
 
-/// Returns the object in a line. Throws std::runtime_error if it contains anything else.
+/// Parses a line as a JSON object. Throws std::runtime_error if the line contains anything else.
 [[nodiscard]] boost::json::object parse_line(std::string_view line);
 
 class controlled_server final : public far_side {
@@ -66,8 +66,8 @@ public:
     /// The address of the server, with the port of its control connection.
     [[nodiscard]] net::endpoint peer() const { return steering_.peer_endpoint(); }
 
-    /// Sends a request and returns the reply. Several coroutines may call this. Throws std::runtime_error with the
-    /// server's error.
+    /// Sends a request and returns the reply. Several coroutines may call this concurrently. Throws std::runtime_error
+    /// if the server replies with an error.
     [[nodiscard]] net::task<boost::json::object> ask(boost::json::object request);
 
 private:

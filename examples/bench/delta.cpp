@@ -134,7 +134,7 @@ public:
         const write_record seen = write_record::from_value(*state->value());
         const net::monotonic_time now = run_.now();
         const net::monotonic_time due = clocks_.here_at(net::monotonic_time(net::nanoseconds(seen.due_ns)));
-        // The client may have skipped earlier values. They count as visible now, too, but each was due earlier.
+        // Values that were overwritten before they arrived count as visible now, too. Each has its own due time.
         const double gap_ns =
             run_.wanted.is_open_loop() ? static_cast<double>(next_.size()) / run_.wanted.rate * 1e9 : 0;
         for (std::uint64_t& next = next_.at(number); next <= seen.number; ++next) {

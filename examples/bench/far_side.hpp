@@ -19,14 +19,14 @@ public:
     far_side& operator=(const far_side&) = delete;
     virtual ~far_side() = default;
 
-    /// Opens a connection for messages. With a phoenix-bench server, the client must send first, since data that
-    /// arrives earlier may be lost.
+    /// Opens a connection for messages. With a phoenix-bench server, the client must send first: any data that the
+    /// server sends before that may be lost.
     [[nodiscard]] virtual net::task<net::stream> connect() = 0;
 
     /// Returns nothing if the server does not report its CPU time.
     [[nodiscard]] virtual net::task<std::optional<sample>> take_sample() = 0;
 
-    /// Keeps a server from ending the test because its client is silent. Runs until it is cancelled.
+    /// Sends regular requests until it is cancelled, so that the server does not time out and end the test.
     [[nodiscard]] virtual net::task<> keep_alive() { co_return; }
 
     /// Announces the end of the test, so that the server does not report closed connections as errors.

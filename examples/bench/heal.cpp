@@ -101,8 +101,8 @@ net::task<> converge_once(client_run* run, net::stream* server, replication::nod
 /// Drops some objects on the client's node, and measures how long their repair takes.
 net::task<> repair_once(client_run* run, net::stream* /*server*/, replication::node* self,
                         std::uint64_t round) {
-    // The nodes compare their objects again 1 s after each repair. Wait for that comparison, or it would repair the
-    // next loss before the measurement begins.
+    // The nodes compare their objects again 1 s after each repair. Wait until that comparison is over. Otherwise, it
+    // would repair the objects that are dropped below before the measurement begins.
     co_await net::sleep_for(1500ms);
     const std::uint64_t before = self->status().convergence.repaired;
     const std::vector<std::byte> nothing = phoenix::crdt::encode(text_register());

@@ -75,7 +75,7 @@ public:
 
     [[nodiscard]] net::task<> answer(server_run* run) override {
         replication::node_options how = server_node(*run);
-        // With a large buffer, only the first new node would get batches, and later ones a state transfer.
+        // Makes every new node need a state transfer. With a large buffer, the first would catch up from the buffer.
         how.delta.buffer_bytes_max = how.delta.frames.frame_bytes_max;
         replication::node self(run->here, node_types(), how);
         const link_bytes counted(run->seen, self);

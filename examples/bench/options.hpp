@@ -40,8 +40,8 @@ struct parsed_command {
     std::optional<int> exit_code;
 };
 
-/// Prints the help, or the error that the parser has found. Throws std::runtime_error for values that are out of range
-/// or do not fit together.
+/// Parses the command line, and prints the help or a syntax error if needed. Throws std::runtime_error for values that
+/// are out of range or conflict with each other.
 [[nodiscard]] parsed_command parse_command(int argc, char** argv);
 
 } // namespace bench

@@ -39,7 +39,7 @@ namespace {
 
 using namespace bench;
 
-/// Adds brackets to an IPv6 address.
+/// Returns "HOST:PORT", with brackets around an IPv6 address.
 std::string with_port(const std::string& host, std::uint16_t port) {
     const bool is_v6 = host.find(':') != std::string::npos && !host.starts_with('[');
     return (is_v6 ? "[" + host + "]" : host) + ":" + std::to_string(port);

@@ -23,7 +23,7 @@ constexpr std::uint64_t parallel_max = 10'000;
 constexpr std::uint64_t bytes_max = 16 << 20;
 constexpr std::uint64_t objects_max = 10'000'000;
 constexpr std::uint64_t pipeline_max = 10'000;
-/// A server keeps one message per connection, or all objects, in memory. This limits their total size.
+/// Limit on the data that a server keeps in memory: one message per connection, or all objects.
 constexpr std::uint64_t total_bytes_max = std::uint64_t{4} << 30;
 
 void expect(bool valid, std::string_view what, std::string_view expected, const std::string& found) {

@@ -26,7 +26,7 @@ struct plan {
     std::uint64_t objects = 100'000;
     /// Messages that a connection sends in a closed loop before it waits for their replies.
     std::uint64_t pipeline = 1;
-    /// Requests to a Redis-compatible server. Each connection sends them in turn. request_text describes their format.
+    /// Requests to a Redis-compatible server. Each connection sends them in turn. resp_protocol.hpp has the format.
     std::vector<std::string> commands = {"SET __key__ __data__", "GET __key__"};
     /// Name for the login at a Redis-compatible server. Not a part of to_json(), since results may be published.
     std::string user;

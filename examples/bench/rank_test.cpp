@@ -14,7 +14,7 @@ namespace {
 /// Returns the score of each rank, beginning with the fastest run. Other work on the machine slows some runs down,
 /// often by 30 % or more, but speeds up none. So the fastest runs get the highest scores, and the slowest 30 % get 0.
 /// With ten runs of 0.3 s on each side, on a busy machine, these scores revealed a slowdown of 10 % in 85 % of cases.
-/// Wilcoxon's equally spaced scores revealed it in 37 %. A paired test, with runs paired by start time, reported false
+/// Wilcoxon's equally spaced scores did so in only 37 %. A paired test, with runs paired by start time, reported false
 /// differences when the machine switched between two speeds.
 std::vector<int> scores_of_places(std::size_t places) {
     constexpr double highest = 100;
@@ -53,7 +53,7 @@ std::vector<double> chances_of_sums(std::span<const int> scores, std::size_t dra
     return std::move(chances[drawn]);
 }
 
-/// Returns how many elements from the start of `chances` add up to at most `chance`.
+/// Returns the length of the longest prefix of `chances` whose sum is at most `chance`.
 template <class Range>
 int count_unlikely(const Range& chances, double chance) {
     const auto is_too_likely = [&chance](double next) {
@@ -104,8 +104,8 @@ ratio_range rank_test::estimate(std::span<const double> a, std::span<const doubl
     };
 
     // If A and B were equally fast, B's expected sum of scores would be proportional to its number of runs. The
-    // estimate is the ratio for which sum_beyond() returns that sum. If a range of ratios does so, the estimate is the
-    // geometric mean of its ends.
+    // estimate is the ratio for which sum_beyond() returns that sum. If a whole range of ratios gives that sum, the
+    // estimate is the geometric mean of the range's ends.
     const std::size_t expected_times_places = static_cast<std::size_t>(sum_of(scores_)) * b.size();
     const std::size_t places = scores_.size();
     const double from = first_with((expected_times_places + places - 1) / places);

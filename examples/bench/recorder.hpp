@@ -47,7 +47,7 @@ public:
         latencies_.record(latency.count() > 0 ? static_cast<std::uint64_t>(latency.count()) : 0);
     }
 
-    /// Sets a function that updates the bytes of a sample, for workloads whose connections belong to a node.
+    /// Sets a function that adds to the byte counts of each sample, for workloads in which a Phoenix node does the I/O.
     void count_bytes_with(std::function<void(sample&)> update) { update_bytes_ = std::move(update); }
 
     [[nodiscard]] std::uint64_t messages() const noexcept { return total_.messages; }

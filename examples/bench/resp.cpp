@@ -100,7 +100,7 @@ net::task<> request_on_one_connection(redis_run* run, std::uint64_t number) {
     co_await exchange(&run->test, &peer, &all, number);
 }
 
-/// True if the first command reads keys that no other command has written yet.
+/// True if the first command is a read, so that its keys must be written before the test.
 bool reads_first(const plan& wanted) {
     const std::string& first = wanted.commands.front();
     return boost::algorithm::istarts_with(first, "GET __key__") ||

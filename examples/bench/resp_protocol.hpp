@@ -22,13 +22,13 @@
 
 namespace bench {
 
-/// The beginning of all keys that __key__ stands for.
+/// The prefix of the keys that are substituted for __key__ in a command.
 inline constexpr std::string_view redis_key_prefix = "phoenix-bench:";
 
 /// Encodes a command and its arguments.
 [[nodiscard]] std::string encode_request(std::span<const std::string> words);
 
-/// An encoded request. Its numbers have 12 digits and can be replaced.
+/// An encoded request. The numbers in it have 12 digits, so write() can overwrite them in place.
 struct request_text {
     /// `command` is a text such as "SET __key__ __data__". An argument with spaces is written in double quotes.
     /// __data__ becomes a value of `data_bytes` bytes. Throws std::runtime_error if the text is empty, if a quote is
@@ -38,13 +38,13 @@ struct request_text {
     void write(std::size_t position, std::uint64_t number) noexcept;
 
     std::string bytes;
-    /// Positions of the numbers in keys that replace __key__.
+    /// Positions in `bytes` of the key numbers, one for each __key__.
     std::vector<std::size_t> keys;
     /// Positions of the numbers that replace __rand_int__.
     std::vector<std::size_t> numbers;
 };
 
-/// Describes an error reply, such as "-OOM command not allowed when used memory > 'maxmemory'."
+/// Returns the exception for an error reply, such as "-OOM command not allowed when used memory > 'maxmemory'."
 [[nodiscard]] std::runtime_error refusal(std::string_view reply);
 
 class reply_counter {
@@ -55,8 +55,8 @@ public:
     /// Number of expected replies that have not ended yet.
     [[nodiscard]] std::uint64_t missing() const noexcept { return missing_; }
 
-    /// Returns the number of replies that end in `received`, which continues the data of the last call. Throws
-    /// std::runtime_error if there is an error among them, even as an element of an array, or if the data is malformed.
+    /// Parses the next bytes from the connection, and returns the number of replies that they complete. Throws
+    /// std::runtime_error if the data is malformed or contains an error reply, even inside an array.
     [[nodiscard]] std::uint64_t count(std::span<const std::byte> received);
 
 private:

@@ -26,7 +26,7 @@ namespace bench {
 class redis_server final : public far_side {
 public:
     /// Connects, and logs in as `user` with the password in the environment variable REDISCLI_AUTH, if it is set. An
-    /// empty `user` is the default one. Throws std::runtime_error if the server refuses this.
+    /// empty `user` means the default user. Throws std::runtime_error if the server refuses the login.
     [[nodiscard]] static net::task<std::unique_ptr<far_side>> open(net::loop* here, std::string address,
                                                                    std::string user);
 

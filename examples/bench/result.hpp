@@ -61,7 +61,7 @@ struct activity {
         return client.messages + (server ? server->messages : 0);
     }
 
-    /// Returns the length of the period by the clock of the side that completes the messages.
+    /// Returns the length of the period, measured on the clock of the side that completes the messages.
     [[nodiscard]] double seconds() const noexcept {
         return server && server->messages > 0 ? server->at_s : client.at_s;
     }
@@ -87,8 +87,8 @@ struct result {
     /// Returns the document that --json prints. README.md describes it.
     [[nodiscard]] boost::json::object to_json() const;
 
-    /// Returns the payload of a part of the test in bits per second. For messages in one direction, this includes
-    /// incomplete ones: with large messages on a slow link, an interval may have no complete message.
+    /// Returns the payload of a part of the test in bits per second. For one-way messages, partly received ones count
+    /// too: with large messages on a slow link, an interval may have no complete message.
     [[nodiscard]] double bits_per_s(const activity& part) const noexcept;
 };
 

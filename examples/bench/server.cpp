@@ -113,10 +113,10 @@ struct test_server::session {
     std::uint64_t accepted = 0;
     /// The error that ended the test, if any.
     std::string failure;
-    /// True if the client has announced the end. It then closes its connections, which is not a failure.
+    /// True if the client has announced the end. Closed connections are then expected, and are not failures.
     bool is_ending = false;
 
-    /// Only the first error counts, since it can cause others.
+    /// Records only the first error, since later ones may be its consequences.
     void fail(std::string reason) {
         if (!is_ending && failure.empty()) {
             failure = std::move(reason);

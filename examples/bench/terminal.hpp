@@ -8,18 +8,18 @@
 
 namespace bench {
 
-/// Flushes `out`. Throws std::runtime_error if it has lost output, for example because its disk is full.
+/// Flushes `out`. Throws std::runtime_error if output was lost, for example because the disk is full.
 void flush_output(std::ostream& out);
 
 class terminal final : public observer {
 public:
-    /// Shows the progress, too, if `is_interactive` is true.
+    /// Also shows a progress line if `is_interactive` is true.
     terminal(std::ostream& out, bool is_interactive) noexcept : out_(out), is_interactive_(is_interactive) {}
 
     terminal(const terminal&) = delete;
     terminal& operator=(const terminal&) = delete;
 
-    /// Removes the progress, so that an error message has a line of its own.
+    /// Erases the progress line, so that an error message has a line of its own.
     ~terminal() override { clear_progress(); }
 
     void begin(const result& test) override;
@@ -31,7 +31,7 @@ private:
 
     std::ostream& out_;
     bool is_interactive_;
-    /// True if the last line contains only the progress, or the ^C of a user.
+    /// True if the last line must be erased: it holds only the progress, or the ^C that the terminal has echoed.
     bool has_progress_ = false;
 };
 

@@ -48,7 +48,7 @@ struct server_run {
     net::channel<net::stream>& connections;
     /// The address at which the server accepts clients. Workloads with a listener of their own use the next port.
     net::endpoint listens;
-    /// Known only to the two sides of this test.
+    /// A random token that only the two sides of this test know. Their nodes authenticate each other with it.
     std::string secret;
 };
 
@@ -57,13 +57,13 @@ struct workload_traits {
     std::string_view summary;
     /// The plural name of a message, such as "round trips".
     std::string_view unit;
-    /// The name of each of the plan::parallel workers.
+    /// The noun for one of the plan::parallel workers, such as "writer".
     std::string_view worker = "connection";
     std::uint64_t default_bytes = 64;
     double default_omit_s = 1;
     bool has_latency = true;
-    /// True if objects arrive in groups, such as all objects of a new node. Intervals then end when a group has
-    /// arrived, which can take seconds.
+    /// True if objects arrive in groups, such as all objects of a new node. Each interval is then extended until the
+    /// current group has arrived, which can take seconds.
     bool receives_objects = false;
     std::uint64_t parallel_max = 10'000;
     std::uint16_t default_port = 7801;

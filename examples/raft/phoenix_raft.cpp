@@ -40,7 +40,7 @@ enum exit_code : int { succeeded = 0, refused = 1, failed = 2 };
 constexpr std::chrono::seconds status_timeout = 3s;
 constexpr std::chrono::seconds file_timeout = 1h;
 
-/// A node with its data directory. A copy of the directory has a different disk id.
+/// A group member: the id of a node, and the id of its data directory (`disk`). A copied directory gets another id.
 struct member {
     std::string node;
     std::string disk;
@@ -95,7 +95,7 @@ struct peer {
     std::string failure;
     std::string leader;
     std::string term;
-    /// Identifies the group. It changes when a peer recovers.
+    /// The id of the group. A recovery (`phoenix-raft recover`) changes it.
     std::string founding;
     /// The term and the index of the last entry. The peer with the highest pair has the most recent log.
     std::pair<std::uint64_t, std::uint64_t> last;
@@ -182,7 +182,7 @@ exit_code show_status(const survey& found) {
     return problems.empty() ? succeeded : refused;
 }
 
-/// Returns the peer with the most recent log. Refuses unless a recovery is both needed and possible.
+/// Returns the peer with the most recent log. Throws refusal unless a recovery is both needed and possible.
 const peer& choose_survivor(const survey& found) {
     const peer* best = nullptr;
     for (const peer& each : found.peers) {

@@ -30,7 +30,7 @@ public:
 };
 
 /// Runs `here` until the reply has arrived. Throws refusal if the reply is an error or is not RESP, and
-/// std::runtime_error if there is no reply in time. The messages begin with the address.
+/// std::runtime_error if there is no reply in time. Both error messages begin with `address`.
 reply ask(phoenix::net::loop& here, const std::string& address, const std::vector<std::string>& command,
           std::chrono::seconds timeout);
 

@@ -32,7 +32,7 @@ void reply_text(const agreed_call& c, const std::string* text) {
 
 // --- Deadlines.
 
-/// Converts a time in milliseconds since 1970. All times in the past become 0.
+/// Converts milliseconds since 1970 to an expiry. A time in the past gives the deadline 0.
 [[nodiscard]] agreed_expiry expiry_at(const agreed_call& c, std::int64_t time) {
     if (time <= c.since_1970) {
         return {};
@@ -61,7 +61,7 @@ template <const time_unit& Unit>
 void agreed_expire(const agreed_call& c) {
     const expire_options options(c.arguments);
     const agreed_expiry wanted = expiry_at(c, time_argument(c[0], c[2], Unit, c.since_1970));
-    // The group's clock and the clients' clock drift apart, so GT and LT compare on the one that the command uses.
+    // The Raft group's clock drifts from Unix time. So GT and LT compare Unix times only if the argument is one.
     constexpr auto time = Unit.is_absolute ? &agreed_expiry::since_1970 : &agreed_expiry::deadline;
     const agreed_value* const found = c.keys.find(c[1]);
     const bool changes =
@@ -435,7 +435,7 @@ void dispatch(const agreed_call& c) {
         agreed_revision(c);
         return;
     }
-    // The client's peer has checked this, too. But a bad log entry would stop all peers, even after restarts.
+    // Validates the request again, since a bad entry in the Raft log would stop all peers, even after restarts.
     const command* const known = c.count() > 0 ? find_command(c[0]) : nullptr;
     const agreed_command* const found = known != nullptr ? find_agreed(known->name) : nullptr;
     if (found == nullptr || !known->accepts(c.count())) {

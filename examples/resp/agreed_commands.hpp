@@ -19,7 +19,7 @@ struct agreed_call {
     agreed_keys& keys;
     /// The command's name, followed by its arguments.
     std::span<const std::string_view> arguments;
-    /// agreed_request::since_1970.
+    /// The time of the request, in milliseconds since 1970.
     std::int64_t since_1970;
     reply_writer& reply;
 
@@ -28,7 +28,7 @@ struct agreed_call {
     [[nodiscard]] std::string_view operator[](std::size_t index) const noexcept { return arguments[index]; }
 };
 
-/// Runs a command. Errors become the reply. Only agreed_keys::apply() may pass a command that writes.
+/// Runs a command. Errors become the reply. Commands that write may be run only from agreed_keys::apply().
 void run_agreed(const agreed_call& c);
 
 /// True if run_agreed() supports all forms of a command. `name` is in lower case.

@@ -35,7 +35,7 @@ void run_request(agreed_keys& keys, const agreed_request& wanted, reply_writer& 
 
 std::vector<std::byte> agreed_keys::apply(const raft::command& next) {
     index_ = next.index.value;
-    // Every peer computes the reply, and keeps it until the client's peer has it. So its size is limited.
+    // The reply's size is limited, since every peer computes it and keeps it until the proposing peer has received it.
     reply_writer reply(2, 2 * agreed_value_bytes_max);
     try {
         const agreed_request wanted = agreed_request::decode(next.data);
@@ -105,7 +105,7 @@ void agreed_keys::pass_time(microseconds now) {
 }
 
 std::optional<microseconds> agreed_keys::next_deadline() const {
-    // About 140 years, which still fit into a count of nanoseconds.
+    // About 140 years in milliseconds. This limit avoids an overflow when the deadline is converted to nanoseconds.
     constexpr std::uint64_t latest = std::uint64_t{1} << 42;
     if (deadlines_.empty()) {
         return std::nullopt;

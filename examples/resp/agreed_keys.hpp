@@ -30,11 +30,11 @@ namespace resp {
 
 namespace raft = phoenix::replication::raft;
 
-/// The expiry of a key, in milliseconds on two clocks. Both are needed, since the group's clock stops without a leader.
+/// A key's expiry, in milliseconds on two clocks. They differ, since the group's clock stops while there is no leader.
 struct agreed_expiry {
     /// The expiry time on the group's clock.
     std::uint64_t deadline = 0;
-    /// The expiry time on the client's clock, for EXPIRETIME.
+    /// The expiry time as a Unix time, for EXPIRETIME.
     std::uint64_t since_1970 = 0;
 };
 
@@ -94,8 +94,8 @@ private:
     raft::snapshot_map<std::string, agreed_value> values_;
     /// One entry for each value that expires.
     std::set<std::pair<std::uint64_t, std::string>> deadlines_;
-    /// The number of deletions in each hash bucket of keys. With these, WATCH notices that a missing key was created and
-    /// deleted again, although deleted keys leave no other trace.
+    /// The number of deletions in each hash bucket of keys. Deleted keys leave no other trace, so WATCH needs these
+    /// counts to notice that a missing key was created and deleted again.
     std::array<std::uint64_t, buckets> deletions_{};
     std::chrono::microseconds now_{0};
     /// The index of the entry that apply() is running.

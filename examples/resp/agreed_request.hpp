@@ -28,14 +28,14 @@ struct key_version {
 /// A version that no key ever has.
 inline constexpr key_version unknown_version{std::numeric_limits<std::uint64_t>::max(), 0};
 
-/// The keys of WATCH. The next block runs only if they all still have these versions.
+/// The keys that a client has passed to WATCH. Its next MULTI block runs only if they all still have these versions.
 using watched_keys = std::map<std::string, key_version, std::less<>>;
 
-/// One command, or the commands of a block.
+/// One command, or the commands of a MULTI block.
 struct agreed_request {
     /// The version of RESP in which the client expects the reply.
     int protocol = 2;
-    /// The cluster time in milliseconds, for commands with absolute times.
+    /// The time of the request on the clock that all peers share, in milliseconds, for commands such as EXPIREAT.
     std::int64_t since_1970 = 0;
     bool is_block = false;
     watched_keys watched = {};

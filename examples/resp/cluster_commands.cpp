@@ -25,7 +25,7 @@ std::string printable(std::string text) {
     return text;
 }
 
-/// A map in a reply. Collects its entries, since their number must be written first.
+/// Builds a map for a reply. The entries are buffered, since RESP puts their count first.
 class pairs {
 public:
     explicit pairs(int protocol) : entries_(protocol) {}

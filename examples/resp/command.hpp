@@ -42,7 +42,7 @@ struct call {
     /// Returns null if the key does not exist. Refuses a key of another type with WRONGTYPE.
     [[nodiscard]] const redis_value* find(std::string_view key, redis_value::type type) const;
 
-    /// Runs a long command up to its first pause, in which other clients are served. executor::resume() continues it.
+    /// Runs a long command until it first pauses to let other clients be served. executor::resume() continues it.
     void begin(steps work);
 
     [[nodiscard]] bool is(std::size_t index, std::string_view word) const noexcept {
@@ -84,7 +84,7 @@ enum class command_flag : std::uint8_t {
     fast = 4,
     admin = 8,
     no_auth = 16,
-    loading = 32,   ///< allowed while this peer loads
+    loading = 32,   ///< allowed while this peer is still loading its keys
     immediate = 64, ///< runs immediately in a MULTI block instead of being queued; unknown to Redis
     deny_oom = 128, ///< adds data, so it is refused above the memory limit
 };
@@ -142,7 +142,7 @@ void run_select(call& c);
 
 // --- key_commands.cpp
 
-/// Returns the name as in the reply of TYPE.
+/// Returns the name that the TYPE command reports for this type.
 [[nodiscard]] std::string_view name_of(redis_value::type type) noexcept;
 
 void run_dbsize(call& c);

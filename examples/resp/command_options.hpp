@@ -34,7 +34,7 @@ inline constexpr time_unit unix_millis{1, true};
 [[nodiscard]] std::int64_t positive_time_argument(std::string_view command, std::string_view text,
                                                   time_unit unit, std::int64_t now);
 
-/// Rounds as TTL does.
+/// Rounds to the nearest second, like the TTL command.
 [[nodiscard]] constexpr std::int64_t to_seconds(std::int64_t milliseconds) noexcept {
     return milliseconds / 1000 + (milliseconds % 1000 >= 500 ? 1 : 0);
 }
@@ -64,7 +64,7 @@ struct string_options {
 struct expire_options {
     explicit expire_options(std::span<const std::string_view> request);
 
-    /// A key without a deadline counts as one that expires later than all others.
+    /// True if the options allow changing the deadline from `before` to `after`. `never` is later than any deadline.
     [[nodiscard]] bool allow(unix_milliseconds before, unix_milliseconds after) const noexcept {
         return (!if_none || before == never) && (!if_any || before != never) &&
                (!if_later || after > before) && (!if_earlier || after < before);

@@ -1,4 +1,4 @@
-// The counters of a key and of its fields. crdt/core/share_table.hpp describes their shares, totals and floors.
+// The counters of a key and of its fields. crdt/core/share_table.hpp defines shares, totals, floors, lanes and folds.
 //
 // The counter of a key also has a total and a floor for the key's deadline. The total counts how often the deadline was
 // written, and the floor how many of those writes were replaced. deadlines.hpp stores the deadlines themselves.
@@ -48,22 +48,22 @@ public:
         }
     }
 
-    /// Marks all writes of the deadline seen here as replaced, counts a new write, and returns the new write's number.
-    /// The number exceeds `above`.
+    /// Counts a new write of the deadline, and marks all earlier writes that this replica has seen as replaced. Returns
+    /// the number of the new write, which is greater than `above`.
     std::uint64_t write_deadline(const crdt::replica_id& here, counter_totals& delta,
                                  std::uint64_t above = 0) {
         replace_deadlines(delta);
         return shares_.add(here, deadlines, 1, above, delta.shares_);
     }
 
-    /// Removes the deadline: marks all of its writes seen here as replaced.
+    /// Removes the deadline by marking all writes of it that this replica has seen as replaced.
     void replace_deadlines(counter_totals& delta) {
         if (!is_bottom()) {
             shares_.reset(deadlines, delta.shares_);
         }
     }
 
-    /// Replaces only the deadlines that this node has written in its incarnations before `here`.
+    /// Like replace_deadlines(), but only for writes by earlier incarnations (runs) of the node `here`.
     void replace_former_deadlines(const crdt::replica_id& here, counter_totals& delta);
 
     /// Calls visit(replica, number) for the writes of the deadline that were not replaced: at most one per replica.
@@ -185,7 +185,7 @@ private:
     template <class Change>
     decltype(auto) change(std::string_view field, Change&& change);
 
-    /// Calls change(field, counter) for each counter, in the same way.
+    /// Calls change(field, counter) for each counter, and updates `present`.
     template <class Change>
     void change_each(Change&& change);
 
@@ -196,7 +196,7 @@ private:
     std::unique_ptr<counters> counters_;
 };
 
-/// The digest of a hash's counters: a copy if it has few counters, and otherwise a crdt::entry_hashes.
+/// The digest of a hash's counters: the counters themselves if there are few, and otherwise their hashes.
 struct field_counters_digest {
     field_counters listed;
     crdt::entry_hashes hashes;

@@ -1,12 +1,12 @@
 // The times that replicas have set as the deadline of a key. Only the last one of each replica is stored.
 //
 // EXPIRE and PERSIST write the deadline of a key. Commands such as INCR and SADD write "never" when they
-// create a key. The counter_totals of the key (counter_totals.hpp) give each of these writes a
-// number, and record which were replaced. This type stores their times.
+// create a key. The key's counter (counter_totals.hpp) numbers these writes, and records which of them were replaced.
+// This type stores the time that each write has set.
 //
-// A SET without options writes no deadline, so it costs nothing extra for keys that never had one. Instead, the string
-// that it writes keeps the key from expiring, until a replica that has seen this string writes a deadline.
-// `entry::strings` records which values no longer keep the key from expiring.
+// A plain SET writes no deadline, so keys that never expire pay nothing for this feature. Instead, the string that SET
+// writes keeps the key from expiring until a replica that has seen the string writes a deadline. The string is then
+// called covered. Each string is identified by its dot: the replica that wrote it, and a sequence number.
 #pragma once
 
 #include <phoenix/crdt/bytes.hpp>
@@ -57,7 +57,7 @@ public:
     /// Returns the replicas that have an entry, sorted.
     [[nodiscard]] std::vector<crdt::replica_id> writers() const;
 
-    /// Drops the entry of a replica, unless it has changed since `stable`.
+    /// Drops a replica's entry, unless the entry has changed since the earlier state `stable` (crdt/forgetting.hpp).
     void forget(const crdt::replica_id& replica, const deadlines& stable) noexcept;
 
     void join(const deadlines& theirs);
@@ -81,8 +81,7 @@ private:
         /// was none.
         std::uint64_t number = 0;
         unix_milliseconds at = 0;
-        /// A dot counter. If the replica wrote a string with this counter or a lower one, that string no longer
-        /// prevents the key from expiring.
+        /// The replica's strings with a sequence number up to this one are covered.
         std::uint64_t strings = 0;
 
         void join(const entry& theirs) noexcept;

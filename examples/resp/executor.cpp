@@ -268,7 +268,7 @@ void executor::add(client_state& client) {
 }
 
 const command& executor::find(const client_state& client, std::span<const std::string_view> request) const {
-    // Clients often repeat a command, so the last one is compared first.
+    // Clients often repeat a command, so try the previous command before searching the table.
     const command* const found = client.last != nullptr && equals_nocase(request[0], client.last->name)
                                      ? client.last
                                      : find_command(request[0]);
@@ -320,7 +320,7 @@ outcome executor::execute(client_state& client, std::span<const std::string_view
     try {
         found = &find(client, request);
         keys = kind_of_keys(*found, request);
-        // Agreed keys do not depend on loading: the group brings this peer up to date before it answers.
+        // Agreed keys are served even during loading, since the Raft group brings this peer up to date first.
         if (keys != key_kind::agreed) {
             refuse_if_loading(*found);
         }

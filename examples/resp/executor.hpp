@@ -84,13 +84,13 @@ struct client_state {
     /// The requests queued since MULTI; null outside a block.
     std::unique_ptr<transaction> block;
     bool runs_block = false;
-    /// The keys of WATCH since the last EXEC. Only keys that begin with "raft:" can be watched.
+    /// The keys passed to WATCH since the last EXEC. Only keys that begin with "raft:" can be watched.
     watched_keys watched;
     /// True after READONLY: reads of keys that begin with "raft:" may be stale.
     bool allows_stale_reads = false;
     /// After EXEC: a block of requests on keys that begin with "raft:", until agreement::answer() takes it.
     std::unique_ptr<transaction> agreed_block;
-    /// A command that has paused, and where its reply begins.
+    /// A command that has paused, and the offset of its reply in the reply buffer.
     steps under_way;
     std::size_t reply_begin = 0;
 };
@@ -118,7 +118,7 @@ struct outcome {
 };
 
 struct executor_options {
-    /// Refuses SET with NX and an expiry, which clients use as a lock: two peers may both grant it.
+    /// Refuses SET with NX and an expiry. Clients use that command as a lock, but it may succeed at two peers at once.
     bool strict_nx = false;
     /// Refuses commands that add data while cluster::used_memory() exceeds this number of bytes; 0 for no limit.
     std::size_t memory_max = 0;

@@ -17,7 +17,7 @@ public:
     /// The cluster time. It is constant while a command runs, but advances when a long command pauses (steps.hpp).
     [[nodiscard]] virtual unix_milliseconds now() const = 0;
 
-    /// A cluster time in the past, up to which all changes by known nodes have reached every known node.
+    /// A past cluster time. All changes that known nodes made before this time have reached every known node.
     [[nodiscard]] virtual unix_milliseconds settled_until() const = 0;
 
     /// The time of this machine's own clock. Absolute times in the commands of clients refer to this clock.
@@ -35,7 +35,7 @@ public:
     /// The current time of the clients, in milliseconds since 1970.
     [[nodiscard]] std::int64_t now() { return from_cluster(clock_.now()); }
 
-    /// Returns at least 1, the earliest deadline.
+    /// Converts a client's time to the cluster time. Returns at least 1, the earliest valid deadline.
     [[nodiscard]] unix_milliseconds to_cluster(std::int64_t time);
     [[nodiscard]] std::int64_t from_cluster(unix_milliseconds time);
 

@@ -128,7 +128,7 @@ void run_hincrby(call& c) {
     c.keys().edit(c[1], [&](redis_value::editor& value) {
         // Usually, only the increment is stored, so that concurrent increments add up. The sum itself is stored in
         // three cases: adding 0 would not create the field, the total of this peer's increments would exceed 64 bits,
-        // or the total of all peers is out of range.
+        // or the total of all peers exceeds 64 bits.
         if ((!exists && amount == 0) || !value.count_field(name, amount) ||
             (is_at_end && value.value().field(name).number() != sum)) {
             value.set_field(name, std::to_string(sum), c.keys().stamp());

@@ -73,7 +73,7 @@ void keyspace::changed_elsewhere(const replication::stored_object& object) noexc
 }
 
 void keyspace::erasing(const replication::stored_object& object) noexcept {
-    // A repair can replace a key by a deleted one without a notification.
+    // A repair can delete a key without notifying observers, so the counts may still include this object.
     if (object.place() < noted_.size()) {
         changed_elsewhere(object);
     }
@@ -156,7 +156,7 @@ unix_milliseconds keyspace::sweep_limit() {
     const unix_milliseconds settled = clock_.settled_until();
     if (sweep_until_ <= swept_until_ && settled > swept_until_) {
         // Peers sweep at staggered times. Most of them then receive the first peer's deletions before their own turn,
-        // and need not repeat them. The order changes each minute.
+        // and need not delete the same keys again. The order of the peers changes each minute.
         constexpr unix_milliseconds minute = 60'000;
         constexpr unix_milliseconds turn = 500;
         constexpr std::uint64_t turns = 8;
@@ -188,7 +188,7 @@ bool keyspace::sweep() {
         const replication::stored_object& object = objects_.at(*place);
         const redis_value* const value = value_of(object);
         if (!objects_.can_change(type_, object.key())) {
-            // Some node of the cluster accepts only shorter keys, so this key cannot be deleted now. It stays
+            // The key is too long for some node of the cluster, so its deletion cannot be sent now. The key stays
             // hidden, and the deletion is tried again in a minute.
             constexpr unix_milliseconds pause = 60'000;
             expired_.set(*place, clock_.now() + pause);

@@ -4,9 +4,9 @@
 //   keys.edit("hits", [](auto& value) { (void)value.count(1); });
 //   keys.size();                                    // number of visible keys
 //
-// A deleted key is an object without contents, until the node forgets it. An expired key is hidden at its deadline, but its state does not change
-// yet. sweep() deletes it once all known nodes have received the changes that were made before the deadline. A keyspace
-// must not outlive the store or the clock. Not thread-safe.
+// A deleted key remains as an empty object (a tombstone) until the node forgets it. An expired key is hidden at its
+// deadline, but stays stored. sweep() deletes it once all known nodes have received the changes that were made before
+// the deadline. A keyspace must not outlive the store or the clock. Not thread-safe.
 #pragma once
 
 #include <phoenix/replication/store/deadline_index.hpp>
@@ -76,7 +76,7 @@ public:
     /// Groups all changes that were not sent yet, so that every other peer applies them in one step.
     void keep_together() noexcept { objects_.keep_together(); }
 
-    /// Deletes some of the expired keys that may be deleted now. Returns true if there may be more.
+    /// Deletes a limited number of the expired keys that are safe to delete. Returns true if there may be more.
     [[nodiscard]] bool sweep();
 
     [[nodiscard]] const expiry_clock& clock() const noexcept { return clock_; }
@@ -111,7 +111,7 @@ public:
     /// Number of types that are hidden by another type of the same key, summed over all keys.
     [[nodiscard]] std::size_t hidden_slots() const noexcept { return hidden_slots_; }
 
-    /// Number of places in the store. A key keeps its place until it is forgotten; some places hold no key.
+    /// Number of places (slots for one key each) in the store; some are empty. A key keeps its place until forgotten.
     [[nodiscard]] std::size_t places() const noexcept { return objects_.places(); }
 
     /// Returns the first place from `from` on that may hold a key, or replication::no_place. Skips deleted keys quickly.
@@ -200,7 +200,7 @@ private:
     /// sweep() may delete them: the deadline, or a later time after a failed attempt.
     phoenix::replication::deadline_index expired_;
     unix_milliseconds hidden_until_ = 0;
-    /// Sweeps delete only keys with deadlines up to swept_until_. At sweep_at_, this limit rises to sweep_until_.
+    /// sweep() deletes only keys with deadlines up to swept_until_. That limit rises to sweep_until_ at time sweep_at_.
     unix_milliseconds swept_until_ = 0;
     unix_milliseconds sweep_until_ = 0;
     unix_milliseconds sweep_at_ = 0;

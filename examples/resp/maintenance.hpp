@@ -5,8 +5,8 @@
 
 namespace resp {
 
-/// Writes or restores a backup if the command line asks for it. Returns the exit code; nothing if the peer is to be
-/// started.
+/// Writes or restores a backup if the command line asks for it. Returns the exit code, or nothing if the command line
+/// asks for neither.
 [[nodiscard]] std::optional<int> run_maintenance(int argc, char** argv);
 
 } // namespace resp

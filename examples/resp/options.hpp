@@ -24,7 +24,7 @@ struct peer_options {
     std::vector<std::uint64_t> members;
     phoenix::net::driver_kind driver = phoenix::net::driver_kind::automatic;
     std::string cluster;
-    /// Peers may use any of these secrets. This node uses the first, and tries the next ones if a peer refuses it.
+    /// Peers may use any of these secrets. This node uses the first, and tries the others if a peer rejects that.
     std::vector<std::string> secrets;
     phoenix::net::log_level log = phoenix::net::log_level::info;
     phoenix::replication::link_compression compression = phoenix::replication::link_compression::automatic;

@@ -14,7 +14,7 @@
 
 namespace resp {
 
-/// Sorts in steps: first it sorts short runs, and then it merges them while the elements are taken.
+/// An incremental merge sort: sort_run() sorts one short run at a time, and take() merges the sorted runs.
 template <class Element, class Name>
 class run_sorter {
 public:

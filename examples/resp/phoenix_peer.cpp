@@ -102,7 +102,7 @@ net::task<> sweep_expired(keyspace* keys) {
     constexpr auto pause = std::chrono::milliseconds(100);
     for (;;) {
         if (keys->sweep()) {
-            // Lets clients be served. After net::yield(), this task could resume before the loop polls its sockets.
+            // Sleeps so that clients are served. net::yield() could resume this task before the loop polls its sockets.
             co_await net::sleep_for(net::nanoseconds(1));
         } else {
             co_await net::sleep_for(pause);

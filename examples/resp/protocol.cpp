@@ -54,7 +54,7 @@ int hex_digit(char c) noexcept {
     return lower >= 'a' && lower <= 'f' ? lower - 'a' + 10 : -1;
 }
 
-/// Reads the text after an opening double quote, and moves `at` past the closing one. Returns false if it is missing.
+/// Reads the text after an opening double quote, and moves `at` past the closing quote. Returns false if there is none.
 bool read_double_quoted(std::string_view line, std::size_t& at, std::string& word) {
     for (; at < line.size(); ++at) {
         const char c = line[at];
@@ -142,7 +142,7 @@ void request_parser::read_requests() {
     ends_.clear();
     requests_.clear();
     current_ = 0;
-    // Only the first request of a group may be an inline command, since unquoted_ holds the arguments of just one.
+    // Only the first request of a group may be an inline command, since unquoted_ has room for only one command.
     while (error_.empty() && begin_ < input_.size() && ends_.size() < read_at_once &&
            (ends_.empty() || input_[begin_] == '*') && read_request()) {
         finish();

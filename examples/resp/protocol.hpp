@@ -115,7 +115,7 @@ private:
     std::vector<read_end> ends_;
     std::vector<std::span<const std::string_view>> requests_;
     std::size_t current_ = 0;
-    /// Arguments of an inline command with quotes, which differ from the input.
+    /// The unquoted arguments of an inline command. They differ from the input, so they cannot be views of it.
     std::vector<std::string> unquoted_;
     std::string held_;
     std::string error_;

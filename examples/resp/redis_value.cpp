@@ -205,8 +205,8 @@ redis_value redis_value::prepare_fold(const crdt::replica_id& here) {
 
 redis_value redis_value::complete_fold(const crdt::replica_id& here) {
     redis_value delta;
-    // The replica that created a counter has written the deadline "never", which would keep its share alive. This write
-    // matters only beside concurrent deadlines, and all of those have arrived.
+    // The replica that created the counter also wrote the deadline "never", which keeps its share from being forgotten.
+    // That write only serves to override concurrent deadlines. None can arrive any more, so it is removed.
     if (counted_.complete_fold(here, delta.counted_) && deadlines_.is_bottom()) {
         counted_.replace_former_deadlines(here, delta.counted_);
     }
@@ -413,7 +413,7 @@ void redis_value::editor::remove_field(std::string_view name) {
     mine_.fields_counted_.reset(name, delta_.fields_counted_);
 }
 
-/// Version 1 of the encoding is the same as version 2 if all starts are 0.
+/// Version 1 of the encoding: the same as version 2, but the starts of all counters are 0 (crdt/core/share_table.hpp).
 struct redis_value_1 {
     explicit redis_value_1(redis_value later = {}) : value(std::move(later)) {
         value.counted_.drop_starts();

@@ -1,4 +1,4 @@
-// The value of one key: a replicated type (CRDT) with a slot for each supported type of Redis.
+// The value of one key: a replicated type (CRDT) with a slot for each supported Redis data type.
 //
 //   add_redis_value(types);
 //   objects.edit<redis_value>("hits", [&](auto& value) { (void)value.count(1); });
@@ -14,7 +14,7 @@
 // - If two peers concurrently create a key with different types, a hash hides a set, and both hide a string.
 //
 // A key has one deadline. A new deadline replaces those that its writer has seen. Of concurrent deadlines, the latest
-// time applies, and "never" is later than any. SET without an expiry sets "never". INCR, SADD and HSET set it only if
+// time applies, and "never" is later than any. SET without an expiry sets "never". INCR, SADD and HSET do so only if
 // they create the key. A value does not know the time: readers compare the deadline with the cluster time, and writers
 // call start_anew() before they change a key that is new, deleted or expired (keyspace.hpp). A deleted key keeps its
 // metadata until the node forgets it (crdt/forgetting.hpp), so that changes that arrive late do not bring it back.
@@ -150,7 +150,7 @@ public:
     void start_above(const crdt::used_numbers& used) noexcept;
     [[nodiscard]] bool has_garbage() const;
     void forget(const redis_value& stable, const crdt::replica_id& here);
-    /// Removes the deadline and the incomplete folds of a deleted key.
+    /// Removes a deleted key's deadline, and the incomplete folds of its counters (crdt/core/share_table.hpp).
     redis_value retire(const crdt::replica_id& here, const redis_value& stable);
     void keep_only(std::span<const crdt::replica_id> writers);
     redis_value prepare_fold(const crdt::replica_id& here);
@@ -163,7 +163,7 @@ public:
     [[nodiscard]] bool leq(const redis_value& theirs) const;
     [[nodiscard]] bool is_bottom() const noexcept;
     friend bool operator==(const redis_value& a, const redis_value& b);
-    /// Describes this state to other replicas. For a hash of 10,000 fields, the digest takes about 1 kB.
+    /// Returns a summary of this state for a peer's delta_since(). It takes about 1 kB for a hash of 10,000 fields.
     [[nodiscard]] digest_type digest(std::uint64_t seed = 0) const;
     [[nodiscard]] redis_value delta_since(const digest_type& theirs) const;
     [[nodiscard]] std::vector<redis_value> decompose() const;
@@ -184,7 +184,7 @@ private:
     counter_totals counted_;
     deadlines deadlines_;
     field_counters fields_counted_;
-    /// New shares of this replica start at this total.
+    /// The total at which this replica's new shares of a counter start (crdt/core/share_table.hpp).
     std::uint64_t above_ = 0;
     content content_;
 };
@@ -205,7 +205,7 @@ public:
     void set_deadline(unix_milliseconds at);
     /// INCR. Returns false and changes nothing if this writer's total of increments or decrements would exceed 64 bits.
     [[nodiscard]] bool count(std::int64_t amount);
-    /// DEL. A deadline stays, and also applies to concurrent additions that survive.
+    /// DEL: removes all contents, but keeps the deadline, which then applies to any surviving concurrent additions.
     void remove();
 
     void add_member(std::string_view member) {
@@ -247,7 +247,7 @@ void redis_value::edit(const crdt::replica_id& here, redis_value& delta, Edit&& 
 
 static_assert(crdt::decomposable<redis_value> && crdt::foldable<redis_value> && crdt::retiring<redis_value>);
 
-/// Registers redis_value, in both versions of its encoding. Version 1 has no starts of counters.
+/// Registers redis_value, in both versions of its encoding. Version 1 is described in redis_value.cpp.
 void add_redis_value(phoenix::replication::type_registry& types,
                      phoenix::replication::durability kept = phoenix::replication::durability::interval);
 

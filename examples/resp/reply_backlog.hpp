@@ -76,7 +76,7 @@ public:
     static constexpr std::size_t block_bytes = 256UL * 1024;
 
 private:
-    /// Returns memory to the system, since the allocator would keep it.
+    /// Unmaps a block. Blocks come from mmap(), since malloc would not return their memory to the system.
     struct unmap {
         void operator()(char* block) const noexcept;
     };

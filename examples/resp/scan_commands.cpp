@@ -22,10 +22,10 @@ void reply_with(call& c, std::size_t cursor, const std::vector<std::string_view>
     }
 }
 
-/// Replies with all elements of the key c[1] that match the pattern, and with cursor 0, which ends the scan. The client
-/// cannot get them in parts, because elements have no permanent place at which a later request could continue. Redis
-/// does the same for small sets and hashes. Each element is written as `width` strings. Long scans pause, so that other
-/// clients are served. If the key changes during a pause, the scan starts again; the third attempt does not pause.
+/// Replies with all elements of the key c[1] that match the pattern, and with cursor 0, which ends the scan. The reply
+/// cannot be split, because elements have no stable position that a cursor could refer to. Redis does the same for
+/// small sets and hashes. Each element is written as `width` strings. Long scans pause, so that other clients are
+/// served. If the key changes during a pause, the scan starts again; the third attempt does not pause.
 template <class Collect, class Name, class Write>
 steps scan_elements(call c, std::string_view pattern, std::size_t width, Collect collect, Name name,
                     Write write) {

@@ -41,7 +41,7 @@ constexpr std::size_t bytes_a_unit = 2048;
 
 /// The delay before each -LOADING reply, since many clients retry immediately.
 constexpr net::nanoseconds loading_pause = 100ms;
-/// Longest pause of a client that writes while the disk cannot keep up.
+/// Maximum time for which a writing client is throttled while the disk cannot keep up.
 constexpr net::nanoseconds behind_pause_max = 1s;
 
 /// The limit on requests that are read ahead during a WAIT.
@@ -73,7 +73,7 @@ net::sleep_awaiter after_others() noexcept {
 struct service {
     executor& run;
     replication::node& self;
-    /// Null if there are no keys that begin with "raft:".
+    /// Null if this server does not support keys that begin with "raft:".
     agreement* agreed;
     const server_options& options;
     /// Until this time, a request that arrives during loading waits, instead of being refused.
@@ -83,7 +83,7 @@ struct service {
     std::size_t request_bytes = 0;
 };
 
-/// Drops the next input. Returns its size, 0 if there was none for `silence`, and no value at the end of the stream.
+/// Reads and drops some input. Returns its size, 0 if none arrives within `silence`, or nothing at end of stream.
 net::task<std::optional<std::size_t>> discard_some(net::stream& peer, net::nanoseconds silence) {
     try {
         const auto data = co_await net::with_deadline(peer.read_some(), silence);
@@ -358,7 +358,7 @@ net::task<bool> connection::wait_for(const outcome& asked) {
             if (std::get<1>(first)) {
                 co_return false;
             }
-            // Nothing more is read ahead, so only the socket's state shows whether the client has left.
+            // The read-ahead limit is reached, so only polling the socket can show whether the client has left.
             const net::monotonic_time due = net::later(began, at_most);
             do {
                 if (has_hung_up()) {

@@ -2,7 +2,7 @@
 //
 //   co_await serve_clients(doors, run, self, {});     // until it is stopped, or all listeners are closed
 //
-// A client may send many requests before it reads a reply. Its replies wait, within the limits of server_options.
+// A client may send many requests before it reads a reply. Its replies are queued, up to the limits in server_options.
 #pragma once
 
 #include <phoenix/net/listener.hpp>
@@ -31,11 +31,11 @@ struct server_options {
     /// incomplete request exceeds 64 KiB is disconnected when it sends more of it.
     std::size_t total_request_bytes_max = 1024UL * 1024 * 1024;
     /// For this time after the start, a request that arrives during loading waits, instead of being refused with
-    /// -LOADING. Meant for a peer that was started without addresses of other peers: such a peer loads for only a few
-    /// seconds, or until it has the data of a peer that connects to it.
+    /// -LOADING. Meant for a peer that was started without addresses of other peers: such a peer stops loading after a
+    /// few seconds, or once it has the data of a peer that connects to it.
     net::nanoseconds opening_max{0};
-    /// A client whose last request arrived while this peer was loading is disconnected after this silence: it has
-    /// probably moved on to another peer. 0: never.
+    /// Idle timeout for a client whose last request arrived while this peer was loading. Such a client has probably
+    /// moved on to another peer. 0 disables the timeout.
     net::nanoseconds refused_silence_max = std::chrono::seconds(300);
     /// Replies to writes are sent once the writes are durable. Requires node_options::directory.
     bool commits_writes = false;
@@ -43,8 +43,8 @@ struct server_options {
 };
 
 /// Returns listener options for TCP keepalive. A client that is silent for `keepalive` is probed, and is disconnected
-/// if it does not answer for another `keepalive`. So is a client that reads no reply for twice `keepalive`. 0 disables
-/// both checks.
+/// if it does not answer for another `keepalive`. A client that reads no reply for twice `keepalive` is also
+/// disconnected. 0 disables both checks.
 [[nodiscard]] net::listener_options client_listener_options(std::chrono::seconds keepalive);
 
 /// Serves clients until it is stopped, or all `doors` are closed. All arguments must outlive the task. Without

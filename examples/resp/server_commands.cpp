@@ -86,7 +86,7 @@ std::string operating_system() {
     return std::string(system.sysname) + " " + system.release + " " + system.machine;
 }
 
-/// Returns a text with six decimals, as Redis does.
+/// Formats a time as seconds with six decimals, as Redis does.
 std::string seconds(const timeval& time) {
     const std::string microseconds = std::to_string(time.tv_usec);
     return std::to_string(time.tv_sec) + "." + std::string(6 - microseconds.size(), '0') + microseconds;

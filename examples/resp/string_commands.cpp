@@ -42,8 +42,8 @@ void add(call& c, std::string_view key, std::int64_t amount) {
     const std::int64_t sum = checked_sum(*before, amount);
     const bool is_at_end = is_at_end_of_range(*before);
     c.keys().edit(key, [&](redis_value::editor& value) {
-        // Usually, store only the increment, so that concurrent increments add up. Store the sum instead if the key is
-        // new and the increment is 0, which would not create it, or if the total of all increments exceeds 64 bits.
+        // Usually, store only the increment, so that concurrent increments add up. Store the sum instead in two cases:
+        // adding 0 would not create a new key, or the total of the increments exceeds 64 bits.
         if ((found == nullptr && amount == 0) || !value.count(amount) ||
             (is_at_end && value.value().string().number() != sum)) {
             value.rewrite_string(std::to_string(sum), c.keys().stamp());

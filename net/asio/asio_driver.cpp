@@ -90,8 +90,8 @@ private:
     asio::cancellation_slot slot_;
 };
 
-/// A pointer to the driver. The handlers of the timer and of wake() share it, since they may run after the driver's
-/// destruction. At most one handler of wake() is pending. It is stored here, so that wake() allocates nothing.
+/// A pointer to the driver. It is shared with the timer and wake() handlers, which may run after the driver is
+/// destroyed. At most one wake() handler is pending, and it lives in `wake_memory`, so wake() allocates nothing.
 class driver_lifeline {
 public:
     explicit driver_lifeline(asio_driver& owner) noexcept : driver(&owner) {}
@@ -163,7 +163,7 @@ public:
         stop_threads();
     }
 
-    // False in a forked child, unless the io_context belongs to a host, which must then call notify_fork().
+    // False in a forked child if the driver owns its io_context. Otherwise, the owner must call notify_fork().
     [[nodiscard]] bool is_usable() const noexcept override { return !mark_ || mark_->is_set(); }
 
     [[nodiscard]] asio::io_context& context() noexcept override { return context_; }
@@ -188,7 +188,7 @@ public:
     }
 
     void stop_listening(handle& target) noexcept override {
-        // shutdown() would also end listening in a process that the host has forked.
+        // Closes the socket, because shutdown() would also stop the listener in a forked process that shares it.
         std::error_code ignored;
         socket_of(target).close(ignored);
     }
@@ -223,7 +223,7 @@ public:
         if (!is_usable()) [[unlikely]] {
             return;
         }
-        // If the flag was true, a pending handler will clear it, and then see everything that this thread did before.
+        // If the flag was already set, a handler is pending. It will clear the flag, and then see this thread's writes.
         if (!lifeline_->wake_is_pending.exchange(true)) {
             asio::post(context_, wake_handler(lifeline_));
         }
@@ -255,7 +255,7 @@ private:
         std::error_code refused;
         socket.assign(asio::generic::stream_protocol(native, 0), descriptor.get(), refused);
         if (refused) {
-            // At the limit fs.epoll.max_user_watches, epoll reports ENOSPC, which would suggest a full disk.
+            // At the limit fs.epoll.max_user_watches, epoll reports ENOSPC. That suggests a full disk, so use ENOBUFS.
             throw std::system_error(refused.value() == ENOSPC ? ENOBUFS : refused.value(),
                                     std::system_category());
         }

@@ -9,8 +9,8 @@
 // must outlive the loop. If a loop is destroyed with running tasks, it cancels them and runs the context until they
 // have ended. To await Asio operations in tasks, or tasks in Asio code, see bridge.hpp.
 //
-// After a fork, call asio::io_context::notify_fork in each process before it uses or destroys the loop, and run the
-// loop in only one of these processes. loop::stop() must not be called from a signal handler; use asio::signal_set.
+// After a fork, each process must call asio::io_context::notify_fork before it uses or destroys the loop. Only one of
+// the processes may run the loop. loop::stop() must not be called from a signal handler; use asio::signal_set.
 #pragma once
 
 #include <phoenix/net/driver.hpp>

@@ -58,7 +58,7 @@ struct spawn_signature<void> {
     using type = void(std::exception_ptr);
 };
 
-/// Shared by the token's cancellation slot and the task, so that the slot can stop the task, even before it runs.
+/// State that lets the token's cancellation slot stop the task, even before the task runs.
 struct stoppable {
     strand* running = nullptr;
     bool stop_wanted = false;
@@ -206,7 +206,7 @@ private:
         asio_awaiter* owner_;
     };
 
-    /// Called when Asio destroys the handler without calling it. During the initiation, await_suspend handles this.
+    /// Called if Asio destroys the handler without calling it. Wakes the coroutine, unless await_suspend still runs.
     void note_dropped() noexcept {
         was_dropped_ = true;
         if (!is_initiating_) {

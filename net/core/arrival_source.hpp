@@ -68,7 +68,7 @@ protected:
     virtual void take_result(const op& ended) noexcept = 0;
     virtual void wait_was_cancelled() noexcept = 0;
     [[nodiscard]] virtual bool is_full() const noexcept = 0;
-    /// Called after an operation has ended, and by pause(). May delete this object.
+    /// Deletes this object if it is closed and no longer in use. Called after each operation, and by pause().
     virtual void finish_if_done() noexcept = 0;
 
     [[nodiscard]] bool can_request() const noexcept { return is_settled() && !stopped_; }

@@ -1,7 +1,7 @@
 // Memory for coroutine frames and other small blocks, from thread-local freelists.
 //
 // A freed block joins the freelists of the thread that frees it, or returns to the heap if the list for its size is
-// full. Under the address sanitizer, all blocks come from the heap, so that it detects use after free.
+// full. Under the address sanitizer, all blocks come from the heap, so that use after free is detected.
 #pragma once
 
 #include <phoenix/config.hpp>
@@ -23,7 +23,7 @@ struct frame_list {
 
 struct frame_lists {
     frame_list classes[frame_classes];
-    bool are_closed = false; ///< the thread is ending, and blocks go to the heap
+    bool are_closed = false; ///< the thread is ending, so freed blocks go to the heap
 };
 
 extern constinit thread_local frame_lists thread_frames;
@@ -71,7 +71,7 @@ struct pooled {
 
     static void operator delete(void* block, std::size_t bytes) noexcept { frame_deallocate(block, bytes); }
 
-    // Blocks in the freelists have only the default alignment.
+    // Over-aligned types use the heap, since blocks in the freelists have only the default alignment.
     static void* operator new(std::size_t bytes, std::align_val_t alignment) {
         return ::operator new(bytes, alignment);
     }

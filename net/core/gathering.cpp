@@ -83,8 +83,8 @@ void gathering::decide(gathered& first) noexcept {
     winner_ = first.index_;
     stop_all();
     if (aim_ == goal::any) {
-        // If the awaiting task is itself a branch of a when_any, that when_any must be decided now. Otherwise, another
-        // of its branches could win before the stopped tasks end.
+        // If the awaiting task is itself a member of an outer when_any, it must win there now. Otherwise, another
+        // member of the outer when_any could win while the tasks that were just stopped are still ending.
         waiting_promise_->announce_result();
     }
 }

@@ -1,4 +1,4 @@
-// Concurrent branches: the common part of when_all and when_any.
+// Runs several tasks concurrently: the common part of when_all and when_any.
 #pragma once
 
 #include <phoenix/net/core/branch.hpp>
@@ -49,7 +49,7 @@ private:
     std::exception_ptr error() noexcept override { return branch<T>::result().error(); }
 };
 
-/// Starts its members and waits until all have ended. The first failure (when_all) or the first end (when_any) decides
+/// Starts its member tasks and waits for all. The first member to fail (when_all) or to end (when_any) decides
 /// the result and stops the other members. Members that have not started by then are never started: they could consume
 /// data, which would be lost with their dropped results.
 class gathering : private waitable {

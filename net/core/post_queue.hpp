@@ -1,8 +1,7 @@
 // Calls posted to a loop by other threads: a bounded ring with many producers and one consumer.
 //
 // Each slot holds a deferred_call, so posting allocates nothing for small callables. The algorithm is Dmitry Vyukov's
-// bounded queue, with a sequence number in each slot. It uses no fences, since the thread sanitizer does not support
-// them.
+// bounded queue, with a sequence number in each slot. It avoids fences, which ThreadSanitizer does not support.
 #pragma once
 
 #include <phoenix/config.hpp>
@@ -50,8 +49,8 @@ public:
             }
         }
         place->call.emplace(std::move(function));
-        // Sequentially consistent: either the consumer sees this call before it sleeps, or this thread sees that
-        // the consumer sleeps.
+        // Sequentially consistent: either the consumer sees this call before it sleeps, or this thread sees that the
+        // consumer is asleep.
         place->sequence.store(position + 1, std::memory_order_seq_cst);
         return true;
     }

@@ -21,8 +21,8 @@ public:
         return taken_[index_of(signal)].load();
     }
 
-    /// Consumes all signals of this kind that have arrived. Returns false if their total still equals `known`, the
-    /// value of count_taken() when the wait began.
+    /// Consumes all signals of this kind that have arrived. `known` is the value of count_taken() when the wait began.
+    /// Returns false if no signal has arrived beyond that count.
     [[nodiscard]] bool take(int signal, std::uint32_t known) noexcept {
         const std::uint32_t arrived = arrived_[index_of(signal)].load();
         if (arrived == known) {

@@ -22,7 +22,7 @@ void stream_core::abandon(bool reset) noexcept {
     if (reset_) {
         sender_.abort(closed);
     } else if (!sender_.is_done()) {
-        // Reads the clock, since the loop's time could be old and would shorten the timeout.
+        // Reads the clock, since the loop's cached time may be stale, which would shorten the timeout.
         loop_.arm(*this, loop_.backend().now() + close_timeout_);
     }
     finish_if_done();

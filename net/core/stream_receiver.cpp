@@ -176,13 +176,13 @@ void stream_receiver::note_received(int result) noexcept {
 }
 
 void stream_receiver::note_end(int result) noexcept {
-    // After a pause, a lack of buffers or an interruption, receiving continues.
+    // These results do not end the stream: receiving was paused, ran out of buffers, or was interrupted.
     if (result > 0 || result == -ECANCELED || result == -ENOBUFS || result == -EINTR) {
         return;
     }
     if (result == 0) {
-        // The kernel reports a broken connection only once. If a send has received the error, later receive calls
-        // report only the end of the stream, although data may be missing. So the sender's error is used.
+        // The kernel reports a broken connection only once. If a send has consumed the error, later receives report
+        // only the end of the stream, although data may be missing. So the sender's error is used.
         result = core_.sender().broken_by();
     }
     end_ = result == 0 ? end_kind::end_of_stream : end_kind::failed;

@@ -1,7 +1,7 @@
 // The receiving half of a stream: data that has arrived and was not read yet.
 //
-// If the driver lends buffers, one receive operation fills many of them. Otherwise, or if none are left, the stream
-// receives into a buffer of its own, which stays small while little arrives.
+// Some drivers lend their own buffers (recv_stream_op in net/op.hpp); one receive then fills many of them. Without such
+// buffers, the stream receives into a buffer of its own, which stays small while little data arrives.
 #pragma once
 
 #include <phoenix/net/core/arrival_source.hpp>

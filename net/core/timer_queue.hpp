@@ -51,8 +51,7 @@ public:
     /// Does nothing if `item` is not armed.
     void disarm(timer& item) noexcept;
 
-    /// Fires the timers that are due at `now`, in the order of their deadlines, except those that are armed during the
-    /// call.
+    /// Fires the timers that are due at `now`, in deadline order. Timers armed during the call wait for the next call.
     void expire(monotonic_time now) noexcept;
 
 private:

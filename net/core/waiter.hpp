@@ -19,8 +19,8 @@ protected:
 
     ~waiter() = default;
 
-    /// Returns true if the coroutine must suspend. If `ready` is false, it then waits in `list`. If `ready` is true, it
-    /// suspends only to let other coroutines run first, once loop_options::inline_budget is used up.
+    /// Returns true if the coroutine must suspend. If `ready` is false, it waits in `list`. If `ready` is true, it
+    /// suspends only if loop_options::inline_budget is used up, so that other coroutines run first.
     template <class Promise>
     [[nodiscard]] bool begin(std::coroutine_handle<Promise> awaiting, bool ready,
                              waiter_list& list) noexcept {
@@ -101,7 +101,7 @@ private:
 
     waiter* first_ = nullptr;
     waiter* last_ = nullptr;
-    // Points to the loop whose coroutines use this list, or to null once that loop was destroyed.
+    // The loop whose coroutines use this list (loop::lifeline). `*loop_` is null once that loop is destroyed.
     std::shared_ptr<const loop*> loop_;
 };
 

@@ -80,7 +80,7 @@ public:
                 rest.push(each);
             }
         }
-        // Moved one by one: a run_queue contains a pointer to itself, so it must not be assigned.
+        // The items are moved one by one: a run_queue contains a pointer to itself, so it must not be assigned.
         while (!rest.empty()) {
             waiting_.push(rest.pop());
         }

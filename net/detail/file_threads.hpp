@@ -1,4 +1,4 @@
-// Threads for those operations on files that would block the loop.
+// Worker threads for file operations that would block the loop.
 //
 // At most two threads are started, on demand. After an operation, its thread wakes the driver, which calls
 // take_finished(). The destructor waits for running operations. A forked child starts its own threads. Only the loop's

@@ -84,7 +84,7 @@ protected:
         }
     }
 
-    /// The destructor of the derived class must call this, since the threads call wake(), which that class implements.
+    /// The destructor of the derived class must call this, since the threads call its override of wake().
     void stop_threads() noexcept;
 
     loop* loop_ = nullptr;

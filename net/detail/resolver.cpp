@@ -25,8 +25,8 @@ namespace phoenix::net::detail {
 
 namespace {
 
-/// getaddrinfo reports a lack of descriptors as an unknown host. So this returns -EMFILE or -ENFILE if no descriptor is
-/// free, and otherwise `code`.
+/// Returns -EMFILE or -ENFILE if no descriptor is free, and otherwise `code`. Needed because getaddrinfo reports a lack
+/// of descriptors as an unknown host.
 int unless_out_of_descriptors(int code) noexcept {
     const int probe = ::open("/dev/null", O_RDONLY | O_CLOEXEC);
     if (probe >= 0) {

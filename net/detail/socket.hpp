@@ -71,12 +71,12 @@ void reset_on_close(int fd) noexcept;
 void stop_listening(int fd) noexcept;
 
 /// Opens a socket, applies the options (also options.accepted), binds it and listens. If the path of a Unix socket
-/// exists, this function connects to the path to find out if the socket is stale. A server that uses the path sees a
-/// connection that closes immediately. Two processes must not do this for the same path at the same time: one could
-/// remove the other's new socket.
+/// exists, this function connects to the path to find out if the socket is stale. A live server there sees a connection
+/// that closes immediately. Two processes must not open the same path at the same time: one could remove the other's
+/// new socket.
 [[nodiscard]] owned_fd open_listener(const endpoint& where, const listener_options& options);
 
-/// Returns a hint if `error` may mean that an IPv6 address lacks its interface, and otherwise an empty text. The kernel
+/// Returns a hint if `error` may mean that an IPv6 address lacks its interface, and otherwise "". The kernel
 /// reports a missing interface only as an invalid argument.
 [[nodiscard]] const char* hint_at_interface(const endpoint& where, std::error_code error) noexcept;
 

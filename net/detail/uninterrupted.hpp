@@ -8,8 +8,8 @@
 
 namespace phoenix::net::detail {
 
-/// Awaits the operation, and repeats it while its result is -EINTR. The cause is a signal, or a cancellation while an
-/// io_uring worker thread runs the operation. If the task was cancelled, the next attempt gives -ECANCELED.
+/// Awaits the operation, and repeats it while its result is -EINTR. EINTR comes from a signal, or from a cancellation
+/// while an io_uring worker thread runs the operation. If the task was cancelled, the next attempt gives -ECANCELED.
 template <class Op>
 task<int> uninterrupted(op_awaiter<Op>& operation) {
     int result = -EINTR;

@@ -6,7 +6,7 @@
 
 namespace phoenix::net::detail {
 
-/// A scope in which new threads start with all signals blocked, except those for their own errors, such as SIGSEGV.
+/// While this object exists, new threads start with all signals blocked, except synchronous ones such as SIGSEGV.
 class without_signals {
 public:
     without_signals() noexcept {

@@ -11,7 +11,7 @@ namespace phoenix::net::sim {
 
 namespace {
 
-/// Returns a JSON string that can stand inside a <script> element, since '<' is escaped. Invalid UTF-8 is copied.
+/// Returns a JSON string that is safe inside a <script> element: '<' is escaped. Invalid UTF-8 is copied as it is.
 std::string quoted(std::string_view text) {
     std::string out = "\"";
     for (const char each : text) {

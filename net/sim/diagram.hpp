@@ -16,7 +16,7 @@
 
 namespace phoenix::net::sim {
 
-/// Text above the drawing. Each field may be empty and contain any characters.
+/// Text above the drawing. Each field may be empty, and may contain any characters.
 struct diagram_heading {
     std::string title{};
     /// The failure. Nodes that it names, as in "node 2", are highlighted.

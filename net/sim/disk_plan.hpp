@@ -34,18 +34,18 @@ struct disk_plan {
     std::uint32_t write_error_rate = 0;
     /// EIO from operations on names: open, rename, remove, and those on directories.
     std::uint32_t name_error_rate = 0;
-    /// EIO from a synchronization. Some sectors may have been written. As on Linux, the remaining sectors are marked as
-    /// written, too, so a second synchronization does not write them. Their old content comes back, either immediately
-    /// or after the next loss of power.
+    /// EIO from a synchronization. Some sectors may have been written. As on Linux, the other sectors are marked clean,
+    /// so a second synchronization does not write them. They revert to their old content, either immediately or at the
+    /// next power loss.
     std::uint32_t sync_error_rate = 0;
     /// Permanent flips of one bit in a sector that is read.
     std::uint32_t corrupt_rate = 0;
     /// Writes that go to other sectors of their file, or to another file.
     std::uint32_t misdirect_rate = 0;
 
-    /// Returns a random plan. Each kind of fault is enabled in half of the plans, but a limited capacity and damaged
-    /// content only in a quarter each. Set `corrupt_rate` and `misdirect_rate` to 0 if a program need not detect
-    /// damage.
+    /// Returns a random plan. Most kinds of fault are enabled in half of the plans. A quarter of the plans limit the
+    /// capacity, and a quarter damage content. Set `corrupt_rate` and `misdirect_rate` to 0 if a program need not
+    /// detect damage.
     [[nodiscard]] static disk_plan drawn_from(std::uint64_t seed);
 
     /// Throws std::system_error(errc::invalid_options) with the name of the field, its value and the allowed range.

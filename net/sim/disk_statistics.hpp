@@ -23,14 +23,14 @@ struct disk_statistics {
     /// Operations that failed because the disk was full.
     std::uint64_t full = 0;
 
-    /// Sectors whose new data a failed synchronization dropped. Later synchronizations do not write that data either.
+    /// Sectors whose new data was dropped by a failed synchronization. Later synchronizations do not write it either.
     std::uint64_t dropped_sectors = 0;
 
     // Effects of power losses on unsynchronized data. A write is torn if only some of its sectors were kept.
     std::uint64_t kept_sectors = 0;
     std::uint64_t lost_sectors = 0;
     std::uint64_t torn_writes = 0;
-    std::uint64_t lost_sizes = 0; ///< files that have an earlier size again
+    std::uint64_t lost_sizes = 0; ///< files that reverted to an earlier size
     std::uint64_t kept_names = 0;
     std::uint64_t lost_names = 0;
 

@@ -38,7 +38,7 @@ struct fault_plan {
     /// Power losses of a machine. Its peers are not notified. The machine starts again when the fault ends.
     fault_rate power_losses;
     /// Maximum number of nodes that random faults keep down at the same time. If services keep state only in
-    /// memory, this must be less than the number of nodes, so that one node stays up.
+    /// memory, this must be less than the number of nodes, so that at least one node stays up.
     std::uint32_t down_max = 1;
 
     /// Suspensions of a process. The kernel of its machine continues.
@@ -59,10 +59,10 @@ struct fault_plan {
     /// Probability that the lookup of a host name fails temporarily (EAI_AGAIN), in millionths.
     std::uint32_t resolve_error_rate = 0;
 
-    /// Fraction of the call sites of loop::buggify() at which it can return true, in millionths. If a call returns
-    /// true, the program takes a rare path.
+    /// Fraction of the call sites of loop::buggify() that are enabled, in millionths. Only an enabled site can return
+    /// true, which makes the program take a rare path.
     std::uint32_t buggify_sites = 0;
-    /// Probability that a call at such a site returns true, in millionths.
+    /// Probability that a call at an enabled site returns true, in millionths.
     std::uint32_t buggify_rate = 0;
 
     /// Returns a random plan. Each fault_rate is enabled with a probability of one half, independently of the others

@@ -53,7 +53,7 @@ enum class happening : std::uint8_t {
     reset,     ///< an injected fault that both sides notice
     silenced,  ///< an injected fault that neither side is told about
 
-    // Events of message `number` from `node` to `peer`. A message is the data that the kernel took from one send.
+    // Events of message `number` from `node` to `peer`. A message is the data that one send call transferred.
     sent,
     arrived, ///< `duration` after it was sent
     lost,    ///< `duration` after it was sent: it was dropped, or its receiver no longer exists

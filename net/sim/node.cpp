@@ -65,7 +65,7 @@ void node::end(ending how, bool by_itself) {
     }
     starts_anew_ = by_itself && starts_anew_;
     if (std::exchange(is_ending_, true)) {
-        // An earlier call is still destroying the loop, and does the rest.
+        // An outer call of end() is still destroying the loop, and will finish the cleanup.
         return;
     }
     // loop_.reset() would set the pointer to null first, but tasks may still call here() while they unwind.

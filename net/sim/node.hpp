@@ -63,23 +63,23 @@ public:
 
     [[nodiscard]] std::uint32_t starts() const noexcept;
 
-    /// The first exception that ended a task. Empty if plan::restart_after is set: the process crashes instead.
+    /// The message of the first exception that ended a task. Always empty if plan::restart_after is set.
     [[nodiscard]] const std::string& failure() const noexcept { return failure_; }
 
     /// Adds a note about this node to the world's journal, if there is one.
     void note(std::string_view text) const;
 
-    /// Options of a loop that logs nothing, since faults cause many messages.
+    /// Returns loop options that disable logging, since faults would flood the log.
     [[nodiscard]] static loop_options silent();
 
 private:
     // The world ends a node only between events, because code that runs on the node must not destroy its own loop.
     friend class world;
 
-    /// Does nothing if the node is up. A node that is ending starts again when it has ended.
+    /// Starts the process, unless it is running. If the process is ending, it restarts once it has ended.
     void start();
-    /// Ends the process. If its program has returned (`by_itself`), and start() was called since then, the
-    /// node starts again. Precondition: is_up().
+    /// Ends the process. `by_itself` means that its program has returned. In that case, the node restarts if start()
+    /// was called in the meantime. Precondition: is_up().
     void end(ending how, bool by_itself = false);
     /// Delivers a signal. Returns false if the process does not handle it. Precondition: is_up().
     [[nodiscard]] bool take_signal(int signal);

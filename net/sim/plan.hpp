@@ -13,7 +13,7 @@ namespace phoenix::net::sim {
 
 /// All rates are in millionths.
 struct plan {
-    /// Travel time of a message: `latency` plus up to `jitter`. With the probability `tail_rate`, up to `tail` more.
+    /// A message takes `latency` plus up to `jitter`. With the probability `tail_rate`, it takes up to `tail` longer.
     nanoseconds latency = std::chrono::microseconds(100);
     nanoseconds jitter = std::chrono::microseconds(100);
     nanoseconds tail = std::chrono::milliseconds(20);
@@ -32,7 +32,7 @@ struct plan {
     /// Capacity of a connection in each direction, unless the receiver has set stream_options::receive_buffer_bytes.
     std::size_t connection_bytes = std::size_t{256} * 1024;
 
-    /// How long a connection is attempted if the peer does not answer, and the interval between attempts.
+    /// Timeout of connect() if the peer does not answer, and the interval between its attempts.
     nanoseconds connect_timeout = std::chrono::seconds(127);
     nanoseconds connect_retry = std::chrono::seconds(1);
 

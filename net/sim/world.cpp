@@ -132,7 +132,7 @@ bool world::silence_connection(const node& one, const node& other) {
 
 void world::end(node& who, ending how, bool comes_back) {
     core_->when_over([this, &who, how, comes_back] {
-        // A node that was already ending comes back only if start() was called meanwhile.
+        // A node that was already ending is restarted only if start() was called meanwhile.
         who.comes_back_ = comes_back && (who.starts_anew_ || !(who.is_ending_ || who.is_over_));
         if (who.is_up()) {
             core_->counted().kills += how == ending::killed ? 1 : 0;

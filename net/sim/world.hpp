@@ -11,7 +11,7 @@
 //
 // Each node has its own loop, and all code above `net` runs on it unchanged. Simulated time passes only while
 // nodes wait, not while they compute. A node is reachable at its address, and its own program can also use the
-// loopback address. Calls to this class inject faults, and the plan sets the rates of random faults (plan.hpp). A fault
+// loopback address. Tests inject faults through this class; the plan (plan.hpp) adds random faults. A fault
 // that ends a node takes effect after the current event. A world and all of its nodes belong to one thread.
 #pragma once
 
@@ -114,9 +114,9 @@ public:
     void change_disk(const node& who, const disk_plan& how);
     void stall_disk(const node& who, nanoseconds time);
 
-    /// Stops random faults: ends active ones, restarts the nodes that they ended, and corrects the clocks that they
-    /// changed. Disks have no further faults and no capacity limit, but a current stall continues until its end.
-    /// Other faults that the test injected remain until the test undoes them, for example with heal() or start().
+    /// Stops random faults: ends the active ones, restarts the nodes that they took down, and undoes their clock jumps.
+    /// Disks have no further faults and no capacity limit, but a current stall continues until its end. Other faults
+    /// that the test injected remain until the test undoes them, for example with heal() or start().
     void calm();
 
     [[nodiscard]] bool is_calm() const noexcept { return calm_since_.has_value(); }

@@ -125,7 +125,7 @@ void ring::enable() {
     }
     enabled_ = true;
     thread_ = ::gettid();
-    // Optional: saves the kernel a descriptor lookup in each call.
+    // Saves the kernel a descriptor lookup in each call. A failure is harmless.
     static_cast<void>(::io_uring_register_ring_fd(&ring_));
 }
 

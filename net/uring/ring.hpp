@@ -51,9 +51,9 @@ private:
     int thread_ = 0;
 };
 
-/// Buffers that the kernel fills with received data, and that the driver then lends to readers. The kernel uses its
-/// buffers in turn, so each of them becomes resident and passes through the caches. It therefore gets only a few at
-/// first, and the others when these have run out.
+/// Buffers that the kernel fills with received data, and that the driver then lends to readers. The kernel cycles
+/// through all buffers that it has, so each one takes physical memory and cache space. The kernel therefore gets only a
+/// few buffers at first, and the rest when those run out.
 class buffer_ring {
 public:
     buffer_ring(ring& owner, std::uint32_t count, std::uint32_t bytes_each);

@@ -107,7 +107,7 @@ public:
             return;
         }
         const std::uint64_t one = 1;
-        // If the counter is full, a wake is pending already.
+        // If the counter is full, a wake-up is already pending.
         static_cast<void>(!::write(wake_.get(), &one, sizeof one));
     }
 
@@ -166,7 +166,7 @@ private:
     // turn submits the cancellations.
     std::vector<op*> late_cancels_;
     bool reaping_ = false;
-    // True if completions were taken since the last turn, to make room for submissions. The next turn must
+    // True if completions were reaped since the last turn, to make room for submissions. The next turn must
     // then not wait, since the coroutines that these completions woke have not run yet.
     bool has_reaped_ = false;
     std::size_t files_in_kernel_ = 0;
@@ -198,7 +198,7 @@ bool uring_driver::submit(op& operation) noexcept {
     }
     const int descriptor = descriptor_of(operation);
     if (operation.kind == op_kind::shutdown) {
-        // With io_uring, a worker thread of the kernel would perform the shutdown, in a race with later operations.
+        // Calls shutdown() directly: io_uring would run it on a worker thread, racing with later operations.
         return done_inline(operation, ::shutdown(descriptor, SHUT_WR) == 0 ? 0 : -errno);
     }
     io_uring_sqe& entry = next_entry();
@@ -262,7 +262,7 @@ bool uring_driver::submit_file(file_op& operation) noexcept {
         operation.descriptor = descriptor_of(operation);
     }
     if (operation.kind == op_kind::open_file) {
-        // Frees descriptors for the new file.
+        // Submits the pending closes first, so that their descriptors are free for the new file.
         submit_closes();
     }
     io_uring_sqe& entry = next_entry();
@@ -372,7 +372,7 @@ void uring_driver::turn(monotonic_time deadline) {
 }
 
 void uring_driver::give_up() noexcept {
-    // Results that have arrived can contain descriptors of new connections, which would otherwise stay open.
+    // Pending completions may contain descriptors of accepted connections, which would otherwise leak.
     reap();
     // The kernel may continue an operation on a file after the ring is closed. It would then use memory that the loop
     // has freed.
@@ -428,7 +428,7 @@ void uring_driver::enter(monotonic_time deadline) noexcept {
 }
 
 void uring_driver::submit_rest() noexcept {
-    // While completions overflow, the kernel accepts no submissions.
+    // The kernel accepts no submissions while the completion queue overflows, so reap between attempts.
     while (::io_uring_sq_ready(&ring_.native()) > 0) {
         check_entered(::io_uring_submit_and_get_events(&ring_.native()));
         reap();

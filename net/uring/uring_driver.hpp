@@ -9,8 +9,8 @@
 
 namespace phoenix::net {
 
-/// Throws std::system_error, with a remedy, if the kernel has no io_uring (ENOSYS), forbids it (EPERM) or is
-/// older than Linux 6.1 (EINVAL), or if the limit for memory (ENOMEM) or descriptors (EMFILE) is too low.
+/// Throws std::system_error, whose message suggests a fix, if the kernel has no io_uring (ENOSYS), forbids it (EPERM)
+/// or is older than Linux 6.1 (EINVAL), or if the limit for memory (ENOMEM) or descriptors (EMFILE) is too low.
 [[nodiscard]] std::unique_ptr<driver> make_uring_driver(const loop_options& options = loop_options());
 
 namespace detail {

@@ -17,14 +17,14 @@ namespace {
 
 /// Bytes to hash in one turn of the event loop, which takes about 0.1 ms.
 constexpr std::size_t bytes_a_turn = 64UL * 1024;
-/// Maximum average rate of hashing for comparisons, which takes about 2 % of a thread's time. After a round that hashed
-/// too much for its interval, the next rounds are skipped.
+/// Maximum average rate of hashing for comparisons. This rate takes about 2 % of a thread's time. If a round hashes
+/// more than the rate allows for one interval, the next rounds are skipped.
 constexpr std::uint64_t bytes_per_second = 5'000'000;
 /// Time until a repair is verified by another comparison.
 constexpr net::nanoseconds until_verification = std::chrono::seconds(1);
-/// The first round in each period of this many intervals is thorough: one per hour with the default interval.
+/// Once in this many intervals (hourly by default), a round is thorough: it also hashes large, busy objects.
 constexpr std::uint64_t intervals_per_period = 120;
-/// Rounds of a peer whose clock is further ahead are ignored.
+/// A peer's digest is ignored if its round is further ahead of this node's clock than this.
 constexpr std::uint64_t clock_ahead_max_us = 60'000'000;
 
 } // namespace
@@ -93,7 +93,7 @@ void anti_entropy::receive(net::monotonic_time now, link_id link, const codec::r
     } else if (is_hashing_) {
         plan_.include({.partner = plan.partner, .checks_memory = plan.checks_memory});
     } else if (plan_.partner && plan_.partner != found->second.peer().node) {
-        // A round with another peer has replaced the one that this peer waits for.
+        // This peer's round was superseded by a pairwise round with another peer, so a new round is needed.
         schedule_round(now, {.is_thorough = plan.is_thorough, .checks_memory = plan.checks_memory});
     } else if (digest_) {
         found->second.compare(*digest_);
@@ -197,7 +197,7 @@ bool anti_entropy::hash(net::monotonic_time now, protocol_output& out) {
             const std::chrono::milliseconds rest((index_.work() - round_work_) * 1000 / bytes_per_second);
             regular_due_ = std::max(regular_due_, next_interval(net::later(now, rest)));
         }
-        // A vote needs the results of all links from the same round, which is the previous one.
+        // The vote on damaged copies needs results from all links, so it uses those of the previous round.
         if (!plan_.partner && digest_ && !digest_->is_pairwise) {
             replace_damaged_copies(out);
         }

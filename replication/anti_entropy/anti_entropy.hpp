@@ -4,12 +4,12 @@
 //   self.add(repair);
 //   repair.repair_now();                            // otherwise at intervals
 //
-// Delta synchronization keeps nodes equal as long as no batch is joined wrongly and no memory is damaged. This protocol
-// finds out whether they are equal. At the same cluster time, all nodes hash the objects that have changed (state_index),
-// and send a digest to each peer. If two digests differ, the node with the lower id searches for the differing objects
-// (difference_search). Each of the two nodes leaves out objects whose changes are still on their way
-// (membership::last_change_at). The searching node then requests the remaining objects, joins them, and offers its
-// own copies to the peer (object_fetcher).
+// Delta synchronization keeps nodes equal unless a merge goes wrong or memory is damaged. This protocol checks that
+// they are equal, in rounds. In each round, all nodes hash their changed objects at the same cluster time
+// (state_index), and send a digest to each peer. If two digests differ, the node with the lower id searches for the
+// differing objects (difference_search). Both nodes skip objects with changes in flight (membership::last_change_at).
+// The searching node requests the other differing objects, joins (merges) them, and offers its own copies to the peer
+// (object_fetcher).
 //
 // In the background, the memory of all objects is checked. If the hash of an unchanged object has changed, the copy is
 // corrupt: it is not sent, and a peer's copy replaces it.
@@ -58,7 +58,7 @@ public:
 
     [[nodiscard]] bool serves_visitors() const noexcept override { return true; }
 
-    /// Starts a comparison with all peers as soon as this node is open, without waiting for the next interval.
+    /// Starts a comparison with all peers as soon as this node has loaded its state, without waiting for the interval.
     /// Each node first checks the memory of all its objects, and includes large objects that have changed recently.
     void repair_now();
 
@@ -66,8 +66,8 @@ public:
     /// peer, or if the peer does not support repairs.
     bool repair_now(std::uint64_t peer);
 
-    /// Checks the memory of the object at this place of the store. If it is damaged, logs an error, schedules a repair,
-    /// and returns true. Objects that have changed since the last round cannot be checked.
+    /// Checks the memory of the object at this place (store/object_table.hpp). If it is damaged, logs an error,
+    /// schedules a repair, and returns true. Objects that have changed since the last round cannot be checked.
     [[nodiscard]] bool is_corrupt(std::size_t place);
 
     /// True while this node searches for differences, or waits for copies of objects.
@@ -98,9 +98,9 @@ private:
     /// Number of objects that were changed by repairs.
     [[nodiscard]] std::uint64_t repaired() const noexcept;
     [[nodiscard]] std::uint64_t interval_us() const noexcept;
-    /// Returns the number of the period that contains a round. Each period has one thorough round.
+    /// Returns the period of a round. A period is a fixed number of intervals, and has one thorough round.
     [[nodiscard]] std::uint64_t period_of(std::uint64_t round) const noexcept;
-    /// Returns the first regular round after `now`.
+    /// Returns the time of the first regular round after `now`.
     [[nodiscard]] net::monotonic_time next_interval(net::monotonic_time now) const;
     void begin_due_rounds(net::monotonic_time now);
     void request_round(std::optional<std::uint64_t> partner);
@@ -111,13 +111,13 @@ private:
     bool hash(net::monotonic_time now, protocol_output& out);
     /// Checks the memory of the next objects, if the round requires it. Returns true when all were checked.
     bool check_memory();
-    /// Schedules further rounds after repairs, and while a requested round leaves differences.
+    /// Schedules another round to verify repairs, or if differences remain after a round that repair_now() requested.
     void follow_up(net::monotonic_time now, protocol_output& out);
     /// Answers the requests of peers, and sends those of this node.
     void serve_links(net::monotonic_time now, protocol_output& out);
     /// Checks the memory of some objects. Returns when to continue.
     net::monotonic_time scrub(net::monotonic_time now);
-    /// Finds out which of the contradictory copies are damaged, and has them replaced.
+    /// Decides by majority which of the contradictory copies are damaged (copy_vote.hpp), and has them replaced.
     void replace_damaged_copies(protocol_output& out);
     [[nodiscard]] std::string describe(field_element name) const;
 
@@ -131,7 +131,7 @@ private:
     repair_context context_;
     std::map<link_id, repair_link> links_;
     std::map<link_id, visitor_link> visitors_;
-    /// The last round that has begun; 0 before the first.
+    /// The id of the latest round, which is its cluster time in microseconds; 0 before the first round.
     std::uint64_t round_ = 0;
     /// The number of the last change before this round. Later changes may be missing in the digest.
     std::uint64_t round_changes_ = 0;
@@ -143,7 +143,7 @@ private:
     bool is_hashing_ = false;
     /// The place of the next object for check_memory().
     std::size_t checked_ = 0;
-    /// Number of rounds that may still follow the last requested one.
+    /// Number of extra rounds that follow_up() may still schedule for the last repair_now().
     int follow_ups_ = 0;
     /// The places of corrupt objects that the next tick() reports.
     std::vector<std::size_t> corrupt_;
@@ -157,7 +157,7 @@ private:
     /// True if the next tick() has work to do, even before next_tick_.
     bool has_news_ = false;
     net::monotonic_time scrub_due_{};
-    /// The place of the next object whose memory is checked.
+    /// The place of the next object for scrub().
     std::size_t scrubbed_ = 0;
     /// The value of repaired() when the last verification was scheduled.
     std::uint64_t verified_ = 0;

@@ -11,8 +11,8 @@ namespace phoenix::replication {
 
 enum class agreement : std::uint8_t {
     unknown, ///< not compared yet, or not comparable while members use different secrets or versions of a type
-    equal,   ///< apart from changes that are still on their way
-    different, ///< until the differences are repaired
+    equal,   ///< equal, except for changes in flight
+    different, ///< differences were found, and are not repaired yet
 };
 
 struct peer_convergence {

@@ -1,4 +1,4 @@
-// An object in which a peer differs from this node.
+// An object that differs between this node and a peer.
 #pragma once
 
 #include <phoenix/replication/anti_entropy/field_element.hpp>

@@ -21,9 +21,9 @@ static_assert(codec::name_bits == field_element::bits);
 constexpr unsigned first_sum_bits = 6;
 /// Maximum number of sums in an answer. If there are more ranges, a question requests only the sums of the first ones.
 constexpr std::uint32_t sums_max = 1024;
-/// If a larger part of the sums differs, they do not give a reliable estimate of the number of differences.
+/// If more than this fraction of the sums differs, the number of differences cannot be estimated reliably.
 constexpr double differing_part_max = 0.9;
-/// Maximum average number of differences in a range. With more, many ranges would have too many for a sketch.
+/// Maximum average number of differences in a range. A higher average would overflow many sketches.
 constexpr double differences_a_range = 15;
 constexpr unsigned sum_bits_max = 24;
 constexpr double objects_a_list = 100;
@@ -33,7 +33,7 @@ constexpr std::size_t ranges_left_max = std::size_t{1} << 22;
 
 /// Returns the number of power sums that suffice for nearly all ranges. `differences` is the average number in a range.
 [[nodiscard]] std::size_t sums_for(double differences) noexcept {
-    // The number of differences in a range has a Poisson distribution. Its standard deviation is the square root of the mean.
+    // The number of differences in a range is Poisson distributed, so its standard deviation is sqrt(mean).
     constexpr double deviations = 1.9;
     const auto needed =
         static_cast<std::size_t>(std::ceil(differences + deviations * std::sqrt(differences)));

@@ -1,4 +1,4 @@
-// Finds the objects in which a peer differs.
+// Finds the objects that differ between this node and a peer. state_index.hpp explains names and states.
 //
 //   difference_search search(index);
 //   while (const auto question = search.ask(peer_limits)) {
@@ -6,15 +6,15 @@
 //       for (const std::uint64_t name : search.take(answer)) { ... }
 //   }
 //
-// The first question contains a sketch of all objects. If there are too many differences for this sketch, the peer
-// divides its objects into ranges, and answers with the sum of the objects' hashes in each range. The number of
-// differing sums gives an estimate of the number of differences. The following questions contain sketches of ranges
-// with about ten differences each. A range that turns out to have too many differences is halved. If all ranges fit
-// into the second question, the last range's sketch is omitted: the peer derives it by subtracting the other sketches
-// from the sketch of all objects. If a large part of the objects differs, a list of all names and states takes fewer
-// bytes than sketches.
+// The first question contains a sketch (key_sketch.hpp) of all objects. If there are too many differences for this
+// sketch, the peer divides its objects into ranges, and answers with the sum of the objects' hashes in each range. The
+// number of differing sums gives an estimate of the number of differences. The following questions contain sketches of
+// ranges with about ten differences each. A range that turns out to have too many differences is halved. If all ranges
+// fit into the second question, the last range's sketch is omitted: the peer derives it by subtracting the other
+// sketches from the sketch of all objects. If many of the objects differ, the questions list all names and states
+// instead, which takes fewer bytes.
 //
-// The index may change between two questions, which at most hides some differences until the next search. Not thread-safe.
+// The index may change between questions. At worst, this hides differences until the next search. Not thread-safe.
 #pragma once
 
 #include <phoenix/codec/limits.hpp>
@@ -32,7 +32,7 @@ namespace phoenix::replication {
 
 class difference_search {
 public:
-    /// Searches only the objects in `part`. `index` must outlive the search, and be up to date whenever a function is called.
+    /// Searches only the objects in `part`. `index` must outlive the search, and be up to date at each call.
     /// `threshold` is repair_options::divergence_threshold.
     explicit difference_search(const state_index& index, const name_range& part = {},
                                double threshold = repair_options().divergence_threshold)
@@ -73,7 +73,7 @@ private:
     /// The totals of the index at the first question.
     state_index::totals first_totals_;
 
-    /// The estimated number of differences determines the length of ranges, and the number of power sums for each.
+    /// The prefix length of ranges and the number of power sums per range, chosen for the estimated differences.
     struct {
         unsigned bits = 0;
         std::size_t sums = key_sketch::sum_count;

@@ -66,7 +66,7 @@ void difference_server::compare_sketches(const name_range& range) {
         return;
     }
     for (const auto& [name, state] : *differing) {
-        // The remainder also contains the differences of a range that the peer has wrongly taken for equal.
+        // A sketch derived from remainder_ can contain names of other ranges, which the peer wrongly considered equal.
         if (range.contains(name)) {
             found_.push_back({name, state + index_.state_of(name)});
         }

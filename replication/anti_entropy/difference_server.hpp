@@ -32,7 +32,7 @@ public:
     /// True from begin() until finish().
     [[nodiscard]] bool is_busy() const noexcept { return is_busy_; }
 
-    /// Continues. Returns true when the answer is complete.
+    /// Compares the next few ranges. Returns true when the answer is complete.
     [[nodiscard]] bool work();
 
     /// The differences that were found, ascending by name.
@@ -57,14 +57,14 @@ private:
     const state_index& index_;
     codec::range_sketches question_;
     bool is_busy_ = false;
-    /// The numbers of ranges and of listed objects that were compared.
+    /// How many ranges, and how many listed objects, have been compared so far.
     std::size_t done_ = 0;
     std::size_t listed_ = 0;
     std::vector<difference> found_;
     std::vector<std::uint64_t> overflowed_;
-    /// Set by a question with a single range. If the next question omits its last sketch
-    /// (codec::range_sketches::omits_last), the differences in its other ranges are subtracted from this value. The
-    /// result is the difference in the last range.
+    /// Set by a question with a single range. The next question may omit its last sketch
+    /// (codec::range_sketches::omits_last). Subtracting the differences in its other ranges from this value then gives
+    /// the difference in the last range.
     std::optional<remainder> remainder_;
 };
 

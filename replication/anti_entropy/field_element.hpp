@@ -24,7 +24,7 @@ public:
         return static_cast<std::uint16_t>(value_);
     }
 
-    /// Precondition: this is not 0.
+    /// Precondition: the value is not 0.
     [[nodiscard]] constexpr field_element inverse() const noexcept {
         // By Fermat's little theorem, the inverse is the power with the exponent prime - 2.
         field_element result(1);

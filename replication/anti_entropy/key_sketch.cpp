@@ -74,7 +74,7 @@ key_sketch& key_sketch::operator-=(const key_sketch& other) noexcept {
 
 std::optional<std::vector<key_sketch::difference>> key_sketch::decode(std::size_t sums) const {
     const polynomial recurrence = find_recurrence(std::span(sums_).first(sums));
-    // The length of the recurrence is the number of differences, if the sums are sufficient for so many.
+    // The degree of the recurrence is the number of differences, provided that there are enough sums to find them all.
     if (recurrence.size() > (sums - 1) / 2 + 1 || recurrence.back() == field_element()) {
         return std::nullopt;
     }

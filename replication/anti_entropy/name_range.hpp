@@ -1,6 +1,6 @@
 // A part of all objects: those whose names begin with the same bits.
 //
-// The name of an object is a hash of its type and key, so ranges of the same length contain about equally many objects.
+// An object's name is a hash of its type and key, so ranges of equal size hold about the same number of objects.
 #pragma once
 
 #include <phoenix/replication/anti_entropy/field_element.hpp>

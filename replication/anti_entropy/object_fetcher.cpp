@@ -18,7 +18,7 @@ namespace {
 /// Maximum number of objects in a request. The answer is a single frame, so larger requests would hardly save time.
 constexpr std::size_t objects_a_request = 512;
 
-/// Returns true if `theirs` contains all changes of an object. The values may differ if one of the copies is damaged.
+/// Returns true if `theirs` contains all changes of `object`. Damage can still make the values of the two differ.
 [[nodiscard]] bool is_contained(const stored_object& object, std::span<const std::byte> theirs) {
     const std::unique_ptr<stored_object> copy = object.type().create(object.key());
     copy->join(theirs, nullptr);

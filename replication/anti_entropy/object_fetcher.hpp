@@ -1,4 +1,4 @@
-// Requests objects from a peer, and joins them into the store.
+// Requests objects from a peer by name (state_index.hpp), and joins (merges) them into the store.
 //
 //   object_fetcher fetcher(objects, index);
 //   fetcher.add(name, object_fetcher::purpose::exchange);
@@ -39,7 +39,7 @@ public:
     };
 
     /// `correct` is the right hash of the object, and is needed only for purpose::replace. Does nothing if the object
-    /// is already in the queue, or if the queue is full. If it is full, the next comparison finds the object again.
+    /// is already queued. Also does nothing if the queue is full; the next comparison then finds the object again.
     void add(std::uint64_t name, purpose why, std::uint64_t correct = 0) {
         constexpr std::size_t wanted_max = std::size_t{1} << 20;
         if (wanted_.size() < wanted_max && wanted_names_.insert(name).second) {
@@ -48,8 +48,8 @@ public:
     }
 
     /// Returns the next request, or nothing if the queue is empty or the last request has not been answered yet.
-    /// `bounds` are the limits of the peer. The peer has all changes of this node up to number `settled`, so its copies
-    /// contain them.
+    /// `bounds` are the limits of the peer. The peer must have all changes of this node up to number `settled`
+    /// (object_store::changes).
     [[nodiscard]] std::optional<codec::object_request> ask(const codec::limits& bounds,
                                                            std::uint64_t settled);
 
@@ -64,7 +64,7 @@ public:
     /// True until all objects have arrived.
     [[nodiscard]] bool is_busy() const noexcept { return !wanted_.empty(); }
 
-    /// Number of objects that have changed because of copies of the peer.
+    /// Number of objects that the peer's copies have changed.
     [[nodiscard]] std::uint64_t repaired() const noexcept { return repaired_; }
 
 private:

@@ -12,7 +12,7 @@ namespace phoenix::replication {
 
 namespace {
 
-/// Space in a frame for the columns of a copy except its key and state.
+/// Bytes that each copy takes in a frame, in addition to its key and state.
 constexpr std::size_t bytes_a_copy = 24;
 
 [[nodiscard]] std::span<const std::byte> bytes_of(std::string_view text) noexcept {
@@ -46,7 +46,7 @@ codec::frame object_server::answer(const codec::object_request& request, const c
     if (request.offset != 0 && large_.name == request.names.front()) {
         return answer_part(request, bounds);
     }
-    // Each state is kept until the frame is complete, since the copies are views.
+    // Owns the encoded states until the frame is complete, since `answer.copies` only points to them.
     std::vector<std::vector<std::byte>> states;
     codec::object_copies answer{.request = request.request};
     std::size_t left = codec::part_bytes_max(0, bounds);

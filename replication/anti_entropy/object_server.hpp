@@ -23,9 +23,9 @@ public:
     object_server(const object_store& objects, state_index& index) noexcept
         : objects_(objects), index_(index) {}
 
-    /// Returns one frame with as many of the requested objects as fit, or with a part of the first one if it is larger
-    /// than a frame. `bounds` are the limits of the peer. Objects that have changed after change number `settled` are
-    /// left out. Otherwise, the peer could get a change before it gets the batch that contains this change.
+    /// Returns one frame with as many of the requested objects as fit. If the first object is larger than a frame, the
+    /// frame has a part of it. `bounds` are the limits of the peer. Objects that have changed after change number
+    /// `settled` are left out, so that the peer never gets a change ahead of the batch that contains it.
     [[nodiscard]] codec::frame answer(const codec::object_request& request, const codec::limits& bounds,
                                       std::uint64_t settled);
 
@@ -33,7 +33,7 @@ public:
     [[nodiscard]] std::set<field_element> take_sent() noexcept { return std::exchange(sent_, {}); }
 
 private:
-    /// The encoded state of a large object, kept while the peer requests its parts. The object may change in the meantime.
+    /// The encoded state of a large object, kept while the peer requests its parts. The object may change meanwhile.
     struct large_object {
         std::uint64_t name = 0;
         std::uint64_t type = 0;
@@ -45,8 +45,8 @@ private:
     /// Returns null if this node does not have the object, if its copy is corrupt or has changed after `settled`, or if
     /// some members do not know the latest version of its type.
     [[nodiscard]] const stored_object* find(std::uint64_t name, std::uint64_t settled);
-    /// Returns the part of an object that the peer lacks, according to the digest of its copy. Returns the whole object if
-    /// the digest is empty.
+    /// Returns the part of an object that the peer lacks, according to the digest of its copy. Returns the whole object
+    /// if the digest is empty.
     [[nodiscard]] std::vector<std::byte> copy_of(const stored_object& object,
                                                  std::span<const std::byte> digest) const;
     /// Returns the next part of large_.

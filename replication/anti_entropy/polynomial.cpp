@@ -19,7 +19,7 @@ void drop_high_zeros(polynomial& all) {
     }
 }
 
-/// Divides `all` by a polynomial whose highest coefficient is 1. Leaves the remainder in `all`, and returns the quotient.
+/// Divides `all` by a polynomial whose highest coefficient is 1. Returns the quotient; `all` becomes the remainder.
 polynomial divide(polynomial& all, const polynomial& by) {
     polynomial quotient;
     const std::size_t degree = by.size() - 1;
@@ -192,7 +192,7 @@ std::optional<std::vector<field_element>> find_roots(const polynomial& of) {
                    "the highest coefficient is 1", of.size());
     std::vector<field_element> roots;
     if (of.size() > 2) {
-        // x^prime - x is the product of x - n for all numbers n.
+        // x^prime - x is the product of all factors x - n, so its divisors are the products of distinct factors.
         const polynomial x{field_element(), field_element(1)};
         if (power_calculator(of).power_of_ones(field_element(), field_element::bits) != x) {
             return std::nullopt;

@@ -17,8 +17,8 @@ namespace {
 constexpr std::size_t inbox_max = 16;
 /// Answers fill frames up to this size, so that they do not delay other frames for long.
 constexpr std::uint32_t answer_bytes = 128UL * 1024;
-/// Changes that are on their way look like differences. If at least this many are on their way, each round compares
-/// only a part of the objects, which is small enough to contain fewer of them.
+/// Changes in flight look like differences. If there are at least this many, each round compares only a part of the
+/// objects. The part is chosen so small that it contains fewer such changes than this.
 constexpr std::uint64_t unsettled_max = 20'000;
 /// The smallest part has 1 / 2^10 of the objects.
 constexpr unsigned part_bits_max = 10;
@@ -136,7 +136,7 @@ std::uint64_t repair_link::last_settled() const noexcept {
 bool repair_link::is_settled(field_element name) const {
     const std::optional<std::size_t> place = with_.index.find(name);
     if (!place) {
-        // This node lacks the object, so only the peer can tell whether a change of it is still on its way.
+        // This node lacks the object, so only the peer can tell whether a change to it is still in flight.
         return true;
     }
     const std::uint64_t changed = with_.index.changed(*place);
@@ -210,7 +210,7 @@ void repair_link::continue_search(protocol_output& out) {
         out.send(id_, codec::encode(*question, bounds_));
         return;
     }
-    // An empty question tells the peer which objects were compared.
+    // The search is over. A last question without ranges tells the peer which part of the objects was compared.
     const name_range part = search_->part();
     codec::range_sketches end{.comparison = searched_round_};
     end.sum_bits = static_cast<std::uint8_t>(part.bits);
@@ -281,7 +281,7 @@ void repair_link::take_copies(net::monotonic_time now, const codec::frame& frame
             record(each);
             joined_.insert(each.name);
         } else {
-            // The peer may have left out its copy because of changes that are on their way.
+            // The peer may have left out its copy because of changes in flight.
             record_unknown(each.name);
         }
     }

@@ -1,6 +1,6 @@
 // Compares this node's objects with those of one peer, and repairs differences.
 //
-// Frames are handled in serve(), when the index is up to date. Not thread-safe.
+// state_index.hpp explains names and states. Frames wait until serve(), when the index is up to date. Not thread-safe.
 #pragma once
 
 #include <phoenix/codec/frame.hpp>
@@ -65,8 +65,8 @@ public:
     /// Sends the digest of a new round to the peer.
     void begin_round(const codec::state_digest& ours, protocol_output& out);
 
-    /// Compares the digests if both nodes have sent theirs in the same round. If they differ, the node with the lower id
-    /// begins a search.
+    /// Compares the digests if both nodes have sent theirs in the same round. If they differ, the node with the lower
+    /// id begins a search.
     void compare(const codec::state_digest& ours);
 
     /// Handles frames, and sends what is due. Returns when to call again if no event comes earlier. Throws if the peer
@@ -93,7 +93,7 @@ public:
     /// True while this node searches for differences, or requests objects from the peer.
     [[nodiscard]] bool is_busy() const noexcept { return search_.has_value() || fetcher_.is_busy(); }
 
-    /// Number of objects that were changed by copies of the peer.
+    /// Number of objects that the peer's copies have changed.
     [[nodiscard]] std::uint64_t repaired() const noexcept { return fetcher_.repaired(); }
 
     [[nodiscard]] const peer_convergence& status() const noexcept { return seen_; }
@@ -104,15 +104,15 @@ private:
     void take_copies(net::monotonic_time now, const codec::frame& frame, protocol_output& out);
     void record(const difference& found);
     void record_unknown(field_element name);
-    /// Returns the objects to compare in this round: all of them, unless many changes are on their way.
+    /// Returns the objects to compare in this round: all of them, unless many changes are in flight.
     [[nodiscard]] name_range next_part();
     void end_comparison(const name_range& part);
-    /// Returns the number of the last change (object_store::changes) up to which the peer has all changes.
+    /// Returns the highest change number (object_store::changes) up to which the peer has all of this node's changes.
     [[nodiscard]] std::uint64_t last_settled() const noexcept;
-    /// False if changes of the object are still on their way between this node and the peer.
+    /// False if changes of the object are still in flight between this node and the peer.
     [[nodiscard]] bool is_settled(field_element name) const;
     void finish_answer(protocol_output& out);
-    /// Offers objects to the peer, in frames that it accepts. `correct` as in codec::object_offer.
+    /// Offers objects to the peer, in frames that it accepts. See codec::object_offer for `correct`.
     void offer(std::span<const std::uint64_t> names, std::span<const std::uint64_t> correct,
                protocol_output& out);
     void continue_search(protocol_output& out);
@@ -132,7 +132,7 @@ private:
     difference_server answers_;
     object_fetcher fetcher_;
     object_server server_;
-    /// No request is sent before this time, so that the rate stays within its limit.
+    /// No request is sent before this time, to stay within repair_options::bytes_per_second_max.
     net::monotonic_time next_request_{};
     /// The names and correct states of objects whose copies at the peer are damaged.
     std::map<std::uint64_t, std::uint64_t> replacements_;
@@ -147,9 +147,9 @@ private:
     differences differing_;
     /// The objects whose copies this node has joined in the present round.
     std::set<field_element> joined_;
-    /// Objects that differ, perhaps only because of changes that are on their way.
+    /// Objects that differ, perhaps only because of changes in flight.
     std::set<field_element> unknown_;
-    /// True if the peer knows of further differing objects.
+    /// True if the peer has left differing objects out of its answers, because their changes are in flight.
     bool has_left_out_ = false;
     /// The objects that differed in the previous round, although each node has joined the other's copy.
     differences earlier_;

@@ -13,14 +13,14 @@ struct repair_options {
     /// this interval. So use the same value on all nodes. 0 turns comparisons off; the node still answers its peers.
     net::nanoseconds interval = std::chrono::seconds(30);
 
-    /// Duration of one check of the memory of all objects, which runs in the background; 0 turns these checks off.
+    /// Time in which a background scan checks the memory of all objects once; 0 turns the scan off.
     net::nanoseconds scrub_interval = std::chrono::hours(24);
 
     /// If more than this fraction of the objects differs, a node sends the hashes of all its objects, instead of
-    /// sketches that show only the differences. With the default value, the messages are shortest.
+    /// sketches that show only the differences. The default minimizes the size of the messages.
     double divergence_threshold = 0.4;
 
-    /// Maximum rate at which this node requests objects for repairs, in bytes per second.
+    /// Maximum rate at which this node requests objects from each peer for repairs, in bytes per second.
     std::size_t bytes_per_second_max = 32UL * 1024 * 1024;
 
     /// Throws errc::invalid_options with the name of the invalid field.

@@ -16,7 +16,7 @@ constexpr unsigned group_bits_step = 2;
 /// Hashing a larger object can take many milliseconds, since its elements must be sorted first.
 constexpr std::size_t large_bytes = 64UL * 1024;
 
-/// Returns a number that is not 0.
+/// Converts a hash to a field element that is never 0.
 [[nodiscard]] field_element to_element(const crdt::hash128& hash) noexcept {
     const field_element made(hash.low);
     return made == field_element() ? field_element(1) : made;

@@ -8,12 +8,12 @@
 //   }
 //
 // The index describes the content of objects: the data that compaction never removes. It leaves out tombstones and the
-// record of seen writes, so nodes can compact at different times. It also leaves out types of which the members use
-// different versions, since some nodes cannot have all of their content yet.
+// record of seen writes, so nodes can compact at different times. It also leaves out a type while members use different
+// versions of it, since some of them cannot hold all of its content yet.
 //
 // Each object has a name, which is a hash of its type and key, and a state, which is a hash of its content. Objects are
-// divided into groups by the first bits of their names. For each group, the index keeps a sketch. Sketches are linear, so
-// the sketch of a larger range is the sum of its groups' sketches. Use only on the store's thread.
+// divided into groups by the first bits of their names. The index keeps a sketch per group. Sketches are linear, so the
+// sketch of a larger range is the sum of its groups' sketches. Use only on the store's thread.
 #pragma once
 
 #include <phoenix/crdt/bytes.hpp>
@@ -40,9 +40,9 @@ public:
     /// encoding of the hashed bytes changes.
     static constexpr std::uint8_t version = 3;
 
-    /// Equal for stores with the same content. Equal for other stores only with a probability of about 2^-122.
+    /// Equal for stores with the same content. For different contents, the chance of a collision is about 2^-122.
     struct totals {
-        /// A hash of the key and of the types that the index covers. Only indexes with equal scopes can be compared.
+        /// A hash of the secret key and of the covered types. Only indexes with equal scopes can be compared.
         std::uint64_t scope = 0;
         /// Number of objects with content.
         std::uint64_t objects = 0;
@@ -89,7 +89,7 @@ public:
     [[nodiscard]] std::vector<field_element> sums(unsigned bits, std::uint64_t first,
                                                   std::size_t count) const;
 
-    /// Returns the place of an object in the store, even if it has no content. Returns nothing if there is none.
+    /// Returns an object's place (store/object_table.hpp), even if it has no content; nothing if the name is unknown.
     [[nodiscard]] std::optional<std::size_t> find(field_element name) const noexcept;
 
     [[nodiscard]] field_element name(std::size_t place) const noexcept { return rows_[place].name; }
@@ -118,8 +118,8 @@ public:
     [[nodiscard]] field_element hash(const stored_object& object);
 
     /// Checks the memory of an object. Returns true if the hash of its content has changed, although the object was not
-    /// written. A corrupt object counts as one without content until set_replaced(). If the key has changed, the
-    /// object stays corrupt and find() no longer returns it, so a repair creates a new object with the original key.
+    /// written. A corrupt object counts as one without content until set_replaced(). If its key is damaged, the object
+    /// stays corrupt and find() no longer returns it. A repair then creates a new object with the original key.
     [[nodiscard]] bool is_corrupt(std::size_t place);
 
     /// Returns the places of the objects whose keys update() has found damaged since the last call.

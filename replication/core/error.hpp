@@ -12,7 +12,7 @@ namespace phoenix::replication {
 enum class errc : int {
     invalid_options = 1, ///< an invalid option, or a type or protocol that cannot be registered
     unknown_type,        ///< an object of a type that is not registered here
-    protocol_violation,  ///< a peer sent what the protocol does not allow at this point
+    protocol_violation,  ///< a peer sent a message that the protocol does not allow at this point
     limit_exceeded,      ///< a size or a number is above its limit
     refused,             ///< one side refused a new connection: see session/close_reason.hpp
     cryptography_failed, ///< a function of OpenSSL failed
@@ -28,7 +28,7 @@ enum class errc : int {
     unavailable, ///< a Raft group has no leader or no quorum, or this node is not ready to take part in it
     invalid_request, ///< a Raft group cannot do this in its present state, such as removing its last voter
     compacted,       ///< the entries of a Raft group were replaced by a snapshot
-    reloading, ///< the node has returned too late, and accepts no writes until it has handed over its changes
+    reloading, ///< the node must reload its data, and accepts no writes until a peer has its earlier ones
 };
 
 [[nodiscard]] const std::error_category& category() noexcept;

@@ -1,4 +1,4 @@
-// Conversions of replica ids, version vectors and keys between the wire, memory and text.
+// Conversions of replica ids, version vectors and keys between their wire, in-memory and text forms.
 #pragma once
 
 #include <phoenix/codec/identity.hpp>

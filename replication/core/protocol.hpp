@@ -45,8 +45,8 @@ struct link_peer {
     /// Optional parts of the wire protocol that the peer supports: codec::welcome::features.
     std::uint64_t features = 0;
     codec::member abilities = {};
-    /// Returns the size of the frames that wait in this link's control lane, in bytes. Call it only while the link is up.
-    /// May be empty in tests.
+    /// Returns the size of the frames that wait in this link's control lane, in bytes. Call it only while the link is
+    /// up. In tests, this function may be unset.
     std::function<std::size_t()> backlog = {};
 
     [[nodiscard]] bool is_visitor() const noexcept { return (features & codec::feature::visitor) != 0; }
@@ -129,19 +129,19 @@ public:
     virtual void receive(net::monotonic_time now, link_id link, const codec::received_frame& frame) = 0;
 
     /// Produces all output that is due. Called at the time that next_tick() returns, and at the end of each turn of the
-    /// event loop in which a frame arrived, a link changed or request_tick() was called. Further calls are
-    /// possible at any time. An exception is logged, and tick() is called again within a second.
+    /// event loop in which a frame arrived, a link changed or request_tick() was called. Further calls are possible at
+    /// any time. If tick() throws, the node logs the exception, and calls tick() again within a second.
     virtual void tick(net::monotonic_time now, protocol_output& out) = 0;
 
     /// Returns when to call tick() if no event comes earlier; net::no_deadline for never.
     [[nodiscard]] virtual net::monotonic_time next_tick() const noexcept { return net::no_deadline; }
 
-    /// True if this protocol also gets links to visitors. A visitor is a process that is not a node, but compares the
-    /// objects of nodes.
+    /// True if this protocol also gets links to visitors. A visitor (visitor.hpp) is a process that inspects a node's
+    /// objects without joining the cluster.
     [[nodiscard]] virtual bool serves_visitors() const noexcept { return false; }
 
-    /// True while this protocol has to finish something over its links. A node that is stopping waits for that, for at
-    /// most a second.
+    /// True while this protocol has to finish something over its links. A stopping node waits up to a second for the
+    /// protocol to finish.
     [[nodiscard]] virtual bool delays_stop() const noexcept { return false; }
 
     void set_host(std::function<void()> request_tick) noexcept { request_tick_ = std::move(request_tick); }

@@ -1,4 +1,4 @@
-// Calls a function when a block is left, also by an exception or because its coroutine is cancelled.
+// Calls a function when a scope is left, whether normally, by an exception, or by the cancellation of its coroutine.
 //
 //   is_saving_ = true;
 //   const scope_exit guard([this] { is_saving_ = false; });

@@ -3,8 +3,7 @@
 //   std::vector<std::size_t> changed;
 //   join_frames(objects, frames, limits, changed);
 //
-// If an exception is thrown, the changes joined so far are kept, and `changed` contains the store indexes of their
-// objects.
+// After an exception, the changes joined so far are kept, and `changed` lists the store indexes of their objects.
 #pragma once
 
 #include <phoenix/codec/batch.hpp>
@@ -33,8 +32,8 @@ namespace phoenix::replication {
 /// Joins the entries of one `batch` frame into `objects`. Appends the store indexes of the objects to `changed`.
 void join_entries(object_store& objects, const codec::batch_view& batch, std::vector<std::size_t>& changed);
 
-/// Joins all entries in these frames. An object in parts is joined after its last part. Throws std::system_error if a frame is
-/// invalid.
+/// Joins all entries in these frames. An object that spans several frames is joined after its last part. Throws
+/// std::system_error if a frame is invalid.
 void join_frames(object_store& objects, std::span<const codec::frame> frames, const codec::limits& limits,
                  std::vector<std::size_t>& changed);
 

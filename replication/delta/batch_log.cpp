@@ -36,8 +36,7 @@ const logged_batch* batch_log::find(const crdt::replica_id& origin, std::uint64_
         return nullptr;
     }
     const std::deque<logged_batch>& log = found->second;
-    // Batch numbers rise by at least one from entry to entry, so the wanted entry is at most `behind` places
-    // before the newest. Only these places are searched.
+    // Batch numbers strictly increase, so the wanted entry is at most `behind` places before the newest.
     const std::uint64_t behind = std::min<std::uint64_t>(log.back().last - number, log.size() - 1);
     const auto first = log.end() - 1 - static_cast<std::ptrdiff_t>(behind);
     const auto batch = std::ranges::lower_bound(first, log.end(), number, {}, &logged_batch::last);

@@ -1,7 +1,7 @@
-// A bounded log of the latest batches of all nodes, for peers that lack them.
-// Batches are kept as encoded frames, which are forwarded unchanged. When the log exceeds a limit, it evicts
-// the oldest batches, even if a peer still needs them. The newest one always stays. trim() evicts batches that no peer
-// needs, even before a limit is reached. Not thread-safe.
+// A bounded log of the latest batches of all nodes, for peers that lack them. Batches are kept as encoded frames, which
+// are forwarded unchanged. When the log exceeds a limit, it evicts the oldest batches, even if a peer still needs them.
+// The newest batch is never evicted. trim() evicts batches that no peer needs, even before a limit is reached.
+// Not thread-safe.
 #pragma once
 
 #include <phoenix/codec/frame.hpp>
@@ -22,8 +22,7 @@ struct logged_batch {
     std::vector<codec::frame> frames;
     std::size_t bytes = 0;
     net::monotonic_time arrived{};
-    /// Id of the peer that sent the batch to this node. For batches that were made here or restored from disk, the id
-    /// of this node.
+    /// Id of the peer that delivered the batch; this node's own id if the batch was made here or restored from disk.
     std::uint64_t from_node = 0;
 };
 
@@ -32,7 +31,7 @@ public:
     batch_log(std::size_t bytes_max, std::size_t batches_max) noexcept
         : bytes_max_(bytes_max), batches_max_(batches_max) {}
 
-    /// Appends a batch that is later than all others of its origin. Batch numbers may be skipped.
+    /// Appends a batch, whose number must exceed all logged numbers of its origin. Gaps are allowed.
     void append(const crdt::replica_id& origin, logged_batch batch);
 
     /// Returns the entry that contains the batch with this number; null if there is none. An entry is a

@@ -36,8 +36,8 @@ void batch_receiver::receive_batch(net::monotonic_time now, const codec::receive
 void batch_receiver::join_batch(net::monotonic_time now, const codec::batch_view& batch,
                                 const codec::received_frame& frame) {
     std::vector<std::size_t> touched;
-    // Advances the clock, so that later local writes get later timestamps than these entries. If an entry is invalid,
-    // those before it stay joined, so the clock must advance first.
+    // Later local writes must get later timestamps than these entries. The clock advances before the join, because the
+    // first entries stay joined even if a later one is invalid.
     with_.reports.receive_timestamp({batch.head().latest.wall_us, batch.head().latest.logical});
     try {
         join_entries(with_.objects, batch, touched);
@@ -82,7 +82,7 @@ void batch_receiver::log(net::monotonic_time now, const codec::batch_head& head,
     ++with_.counters.batches_joined;
     with_.reports.schedule(net::later(now, with_.options.reports.interval));
     if (origin != from_.peer) {
-        // The origin cannot request a report for a forwarded batch, and its writers may be waiting.
+        // Report at once: the origin's writers may be waiting, and it cannot request reports for forwarded batches.
         with_.reports.schedule(now, origin);
     }
 }

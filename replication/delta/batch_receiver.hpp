@@ -36,11 +36,11 @@ public:
     /// Receives a batch in one frame. Throws std::system_error if the peer violated the protocol. Changes
     /// that were joined before the error stay.
     void receive_batch(net::monotonic_time now, const codec::received_frame& frame);
-    /// The same for a part of a batch.
+    /// Like receive_batch(), for one part of a batch that spans several frames.
     void receive_part(net::monotonic_time now, const codec::received_frame& frame);
 
-    /// Acknowledges the frames received so far that belong to a group or to a batch in parts, so that the
-    /// sender sees progress before the group or batch is complete.
+    /// Acknowledges the frames received so far of a group or of a multi-part batch, so that the sender sees progress
+    /// before the group or batch is complete.
     void acknowledge();
 
     [[nodiscard]] std::size_t held_bytes() const noexcept {
@@ -91,7 +91,7 @@ private:
     peer_link& from_;
     std::optional<incoming_batch> parts_;
     std::optional<incoming_group> group_;
-    /// Number of frames received for batches in parts and for groups, and how many of them were acknowledged.
+    /// Number of frames received for multi-part batches and for groups, and how many of them were acknowledged.
     std::uint64_t frames_received_ = 0;
     std::uint64_t frames_acknowledged_ = 0;
 };

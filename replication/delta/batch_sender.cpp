@@ -46,7 +46,7 @@ net::monotonic_time batch_sender::serve(net::monotonic_time now) {
     next_due_ = {};
     find_unsent();
     net::monotonic_time due = net::no_deadline;
-    // Old batches would bring data whose removal this node can no longer send.
+    // A peer that lacks a watermark gets no batches: they could contain data whose removal this node has forgotten.
     is_peer_behind_ = to_.lacks_watermark;
     // The first round serves the origins after the one that was served last, and the second round serves the others.
     // This way, a busy origin does not monopolize the window.
@@ -111,7 +111,7 @@ void batch_sender::send(net::monotonic_time now, const crdt::replica_id& origin,
     sent_.advance(origin, batch.last);
     served_last_ = origin;
     if (to_.awaits_report) {
-        // Sending the report with this batch lets the peer send its next batch without pacing.
+        // Acknowledge the peer's batches along with this one, so that the peer need not delay its next batch.
         to_.is_acknowledgement_due = true;
     }
     ++with_.counters.batches_sent;
@@ -138,7 +138,7 @@ net::monotonic_time batch_sender::earliest(const crdt::replica_id& origin, const
 }
 
 bool batch_sender::is_damaged(net::monotonic_time now, const logged_batch& batch) const {
-    // New batches are not checked, to save time. If a peer refuses one, it is old by the time of a later attempt.
+    // To save time, new batches are not checked. A damaged one is refused by the peer, and detected on a later retry.
     constexpr net::nanoseconds unchecked_max = std::chrono::seconds(1);
     if (now - batch.arrived <= unchecked_max || are_intact(batch.frames, batch.bytes)) {
         return false;

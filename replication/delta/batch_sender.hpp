@@ -4,13 +4,13 @@
 //   const net::monotonic_time due = sender.serve(now);  // at the end of each turn
 //   sender.apply_peer_vector(now, reported);            // the peer has reported these batches
 //
-// Each batch is sent at most once on a link, and never to its origin or to the node that it came from. If the peer is
-// linked to one of these two nodes, it probably gets the batch from there. The batch is then sent only after a delay,
-// and only if the peer has not reported it by then.
+// Each batch is sent at most once on a link, and never to its origin (the node that made it) or to the node that
+// delivered it. A peer that is linked to one of these two nodes probably gets the batch from that node. The batch is
+// then sent only after a delay, and only if the peer has not reported it by then.
 //
 // An acknowledgement costs about as much as a small batch, so the peer delays its reports. The sender requests an
-// immediate report if a caller waits for it, or if many bytes are unacknowledged, as with the ACK frequency extension
-// of QUIC. Not thread-safe.
+// immediate report if a caller waits for one, or if many bytes are unacknowledged. The ACK frequency extension of QUIC
+// works similarly. Not thread-safe.
 #pragma once
 
 #include <phoenix/crdt/replica.hpp>
@@ -29,8 +29,8 @@ namespace phoenix::replication {
 
 class batch_sender {
 public:
-    /// Limits the total size of the batches in flight to the lower of `window_bytes` and
-    /// delta_options::window_bytes. `abilities` has the peer's limits and types.
+    /// Limits the total size of the batches in flight to the lower of `window_bytes` and delta_options::window_bytes.
+    /// `abilities` lists the peer's limits and types.
     batch_sender(delta_context& with, peer_link& to, std::uint64_t window_bytes,
                  const codec::member& abilities = {});
 
@@ -46,17 +46,17 @@ public:
         recheck();
     }
 
-    /// True if some of the batches in flight are to be reported without delay.
+    /// True if the peer is expected to report some of the batches in flight immediately.
     [[nodiscard]] bool awaits_report() const noexcept { return window_.bytes() > unrequested_bytes_; }
 
     /// Makes the next serve() check all batches again.
     void recheck() noexcept { next_due_ = {}; }
 
-    /// True if the peer lacks a batch that cannot be sent to it: a watermark covers the batch, it was evicted, exceeds the peer's
-    /// limits, or contains a type in a version that the peer cannot read (readable_types::needs_other_version).
+    /// True if the peer lacks a batch that cannot be sent: the batch was evicted, is covered by a watermark
+    /// (membership/watermarks.hpp), exceeds the peer's limits, or uses a version of a type that the peer cannot read.
     [[nodiscard]] bool is_peer_behind() const noexcept { return is_peer_behind_; }
 
-    /// Records how many frames of groups and of batches in parts the peer has received so far (see batch_ack in
+    /// Records how many frames of groups and of multi-part batches the peer has received so far (see batch_ack in
     /// codec/WIRE.md). Throws errc::protocol_violation if fewer were sent.
     void acknowledge_parts(net::monotonic_time now, std::uint64_t parts);
 
@@ -78,7 +78,7 @@ private:
     void request_report_if_due(bool has_room);
     [[nodiscard]] net::monotonic_time earliest(const crdt::replica_id& origin,
                                                const logged_batch& batch) const;
-    /// True if the frames no longer match their checksums. The peer would refuse them again and again.
+    /// True if the frames no longer match their checksums. The peer would refuse such frames on every attempt.
     [[nodiscard]] bool is_damaged(net::monotonic_time now, const logged_batch& batch) const;
     [[nodiscard]] bool is_accepted(const logged_batch& batch) const;
     [[nodiscard]] bool is_accepted(const codec::frame& frame) const;
@@ -90,7 +90,7 @@ private:
     /// The limits of this node, lowered to those of the peer.
     codec::limits accepted_;
     readable_types readable_;
-    /// For each origin, a batch number. The peer has, or was sent, all batches up to this number.
+    /// For each origin, the number up to which the peer has all batches, or has been sent them.
     crdt::version_vector sent_;
     /// The origins of batches that still have to be sent, sorted.
     std::vector<crdt::replica_id> unsent_;
@@ -105,7 +105,7 @@ private:
     bool is_report_wanted_ = true;
     net::monotonic_time progress_{};
     bool is_peer_behind_ = false;
-    /// Number of frames sent for batches in parts and for groups, and how many of them the peer has acknowledged.
+    /// Number of frames sent for multi-part batches and for groups, and how many of them the peer has acknowledged.
     std::uint64_t parts_sent_ = 0;
     std::uint64_t parts_acknowledged_ = 0;
     /// The origin of the last batch that was sent. The next serve() starts with the origins after it.

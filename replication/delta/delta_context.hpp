@@ -16,9 +16,9 @@ namespace phoenix::replication {
 /// Each part keeps a reference to the context. The delta machine owns everything in it except the store.
 struct delta_context {
     object_store& objects;
-    /// `options.frames` has the limits of this node, for decoding.
+    /// `options.frames` holds this node's own limits, which apply to decoding.
     const delta_options& options;
-    /// The lowest limits of all members, for encoding.
+    /// The lowest limits of all members, which apply to encoding.
     const codec::limits& lowest;
     joined_batches& joined;
     report_exchange& reports;

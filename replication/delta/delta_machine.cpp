@@ -157,7 +157,7 @@ void delta_machine::tick(net::monotonic_time now, protocol_output& out) {
         own_.close(now);
     }
     if (is_publishing) {
-        // The next objects are published when the peers have reported these.
+        // The next objects are published only after the peers have acknowledged the previous ones.
         request_reports();
     }
     for (auto& [id, link] : links_) {
@@ -203,7 +203,7 @@ net::monotonic_time delta_machine::note_changes(net::monotonic_time now) {
 }
 
 void delta_machine::trim_log() {
-    // This node keeps skipped changes only in its log, which may hold their last copy.
+    // Skipped changes, such as those of unknown types, are not in the store, so the log may hold their last copy.
     if (!objects_.skipped_types().empty()) {
         return;
     }
@@ -212,7 +212,7 @@ void delta_machine::trim_log() {
                          return reports_.is_held_by_all(origin, number);
                      });
     if (!marks_.all().empty()) {
-        // A peer that lacks such a batch gets a state transfer anyway.
+        // Batches that a watermark covers are never sent: a peer that lacks one gets a state transfer.
         joined_.log.trim(0, [this](const crdt::replica_id& origin, std::uint64_t number) {
             return marks_.covers(origin, number);
         });
@@ -255,8 +255,8 @@ void delta_machine::serve(net::monotonic_time now, link_state& link) {
 
 void delta_machine::serve_transfer(net::monotonic_time now, link_state& link) {
     if (link.transfer.has_room()) {
-        // The peer must know which batches cover the transferred objects. So all changes, even those that arrived
-        // without a batch, are first put into batches and reported to it.
+        // The peer must know which batches cover the transferred objects. So this node first puts all changes into
+        // batches, even those that arrived without a batch, and reports these batches to the peer.
         const bool is_ready = (!objects_.may_have_unsent() &&
                                uncovered_.is_held_by(link.peer, incoming_.is_active_beside(link.peer))) ||
                               (uncovered_.publish_some(incoming_.is_active()) && !objects_.may_have_unsent());

@@ -6,15 +6,15 @@
 //   objects.edit<...>(...);                         // changes made here
 //   sync.tick(now, output);                         // at the end of each turn, and at the time next_tick()
 //
-// Local changes are collected in a batch, which gets the next number of this replica when it is closed
+// Local changes are collected in a batch, which gets this replica's next batch number when it is closed
 // (own_batches.hpp). Peers forward it unchanged (batch_sender.hpp), and join it only if no earlier batch of the same
 // replica is missing (batch_receiver.hpp). So a version vector describes all batches that a node has. Peers report
-// their vectors to each other (membership/report_exchange.hpp). As a result, a batch that reached one peer reaches
-// all, even if the node that made it dies, and in a full mesh each node gets it about once. Batches are kept in a
+// their vectors to each other (membership/report_exchange.hpp). As a result, a batch that reached one peer reaches all
+// nodes, even if the node that made it dies. In a full mesh, each node receives it about once. Batches are kept in a
 // bounded log. A peer that needs an evicted batch requests a state transfer instead (outgoing_transfer.hpp,
 // incoming_transfer.hpp).
 //
-// Peers that know the cluster's secret are trusted. A protocol violation ends only the link of the peer that made it,
+// Peers that know the cluster's secret are trusted. A protocol violation closes only the link to the offending peer,
 // and the limits of delta_options hold for all input. But a faulty peer can make nodes diverge permanently and
 // undetected. It could give two batches the same number or two writes the same id, report batches that it has not
 // joined, or transfer changes that are in none of its reported batches.
@@ -85,7 +85,7 @@ public:
     /// batch with these changes arrives in time, this node sends them in a batch of its own.
     void receive(net::monotonic_time now, link_id link, const codec::received_frame& frame) override;
 
-    /// Must also be called after changes in the store. If the frames for a peer cannot be made, only that link fails.
+    /// Must also be called after changes in the store. An error while serving one peer fails only that peer's link.
     void tick(net::monotonic_time now, protocol_output& out) override;
 
     [[nodiscard]] net::monotonic_time next_tick() const noexcept override;
@@ -100,24 +100,24 @@ public:
     /// True if some changes are not sent because they are larger than a member accepts.
     [[nodiscard]] bool has_unsendable_changes() const noexcept { return own_.has_set_aside(); }
 
-    /// True if the state of some objects was not published (uncovered_objects.hpp) because it is larger than a member
-    /// accepts.
+    /// True if some objects were not published (uncovered_objects.hpp) because they are larger than a member accepts.
     [[nodiscard]] bool has_unpublished_state() const noexcept { return uncovered_.has_refused(); }
 
-    /// Puts changes that arrived without their batches (uncovered_objects.hpp) into new batches of this node, unless a
-    /// peer that is not stopping has them all. Called before a node stops, since the changes might exist nowhere else.
+    /// Puts changes that arrived without their batches (uncovered_objects.hpp) into new batches of this node. Does
+    /// nothing if a peer that is not stopping has all of them. Called before a node stops, since the changes might
+    /// exist nowhere else.
     void publish_leftovers(net::monotonic_time now);
 
     /// Continues as a later incarnation of this node. Earlier writes keep their incarnation.
     void begin_incarnation(net::monotonic_time now, std::uint64_t incarnation);
 
-    // --- Nodes that return too late (membership/watermarks.hpp).
+    // --- Stale nodes, which have missed removals that the others have forgotten (membership/watermarks.hpp).
 
-    /// This protocol must be added to the node before the machine.
+    /// Returns the watermark protocol, which must be added to the node before this machine.
     [[nodiscard]] watermarks& marks() noexcept { return marks_; }
 
-    /// Puts changes that no peer has into batches. Returns true once all open peers with a watermark that this node lacks
-    /// have everything that this node has.
+    /// Puts changes that no peer has into batches. Returns true once the relevant peers have everything that this node
+    /// has. A peer is relevant if it is in the phase `open` and has a watermark that this node lacks.
     [[nodiscard]] bool hand_over(net::monotonic_time now);
 
     /// Drops all objects and batches. Preconditions: there are no links, and this incarnation has written nothing.
@@ -128,21 +128,21 @@ public:
     /// Records that the objects in the store contain all changes of these batches.
     void restore_vector(const crdt::version_vector& has);
 
-    /// Joins a batch, or a group of batches, which this node had joined or made. If an earlier batch of its origin is
-    /// missing, the changes are joined, but the batch does not count as joined. If no peer sends both batches, this
-    /// node publishes the changes. Throws std::system_error if a frame is invalid.
+    /// Joins a batch or a group of batches that this node had joined or made before its restart. If an earlier batch of
+    /// its origin is missing, the changes are joined, but the batch does not count as joined. Unless a peer sends both
+    /// batches, this node sends the changes in a new batch. Throws std::system_error if a frame is invalid.
     void restore_batch(net::monotonic_time now, std::vector<codec::frame> frames);
 
-    /// Records that these objects contain changes whose batches are not restored. `has` includes these batches.
+    /// Records that these objects contain changes whose batches are not restored. `has` must cover those batches.
     void restore_leftovers(net::monotonic_time now, const std::vector<std::size_t>& places,
                            const crdt::version_vector& has);
 
     /// Must be called after the last batch was restored. `changes` and `has` are the values that
-    /// object_store::changes() and joined() had before the first batch was restored. A state transfer to a peer that
-    /// has these batches then contains only the objects that have changed since.
+    /// object_store::changes() and joined() had before the first batch was restored. If a peer has the batches in
+    /// `has`, a state transfer to it then contains only the objects that changed later.
     void end_restore(std::uint64_t changes, const crdt::version_vector& has);
 
-    /// Returns a vector of batches that contain all changes of the store's objects. It exceeds joined() if some of the changes
+    /// Returns a version vector that covers all changes in the store. It exceeds joined() if some of the changes
     /// arrived without their batches.
     [[nodiscard]] crdt::version_vector covered() const;
 
@@ -151,7 +151,7 @@ public:
         context_.is_corrupt = std::move(is_corrupt);
     }
 
-    /// Replaces the observer, and returns the former one. `added` is called for each batch from now on, and must
+    /// Replaces the observer, and returns the previous one. `added` is called for each batch from now on, and must
     /// outlive the machine. Null removes the observer.
     batch_observer* set_observer(batch_observer* added) noexcept {
         return std::exchange(joined_.observer, added);

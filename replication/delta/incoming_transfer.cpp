@@ -155,7 +155,7 @@ void incoming_transfer::receive_end(net::monotonic_time now, const peer_link& fr
     if (transfer_target* const target = find(from, message.transfer)) {
         const crdt::version_vector& has = target->finish(message);
         if (!with_.marks.accepts_transfer(from.id)) {
-            // Old batches have arrived from another peer meanwhile, and the transfer lacks the removals of their data.
+            // Another peer has sent old batches meanwhile. Their data may have been removed, which the transfer omits.
             return cancel(now, from);
         }
         const auto& members = with_.reports.members().rows();
@@ -174,8 +174,8 @@ void incoming_transfer::receive_end(net::monotonic_time now, const peer_link& fr
         }
         lacks_objects_ = !with_.reports.is_complete(from);
         advance_vector(has);
-        // A peer that lacks this node's watermark may be stale, and should then send batches instead of objects if it
-        // can. So its offer counts only if it repeats it now that this node has more batches.
+        // A peer that lacks this node's watermark may be stale, and should then send batches rather than objects. So
+        // its offer of a transfer is dropped. The peer repeats the offer if this node still needs a transfer.
         const crdt::version_vector marks = with_.marks.with_marks_of(from.id, {});
         std::erase_if(announced_, [&](const auto& each) {
             const peer_link& other = with_.reports.links().at(each.first);

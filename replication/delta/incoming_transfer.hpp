@@ -5,9 +5,10 @@
 //   transfers.serve(now);                           // requests a transfer if this node needs one
 //
 // A peer that no longer keeps such a batch announces this in a `behind` frame. This node then requests a transfer from
-// one of these peers. A peer is incomplete if it has skipped objects or changes that this node can read
-// (report_exchange::is_complete). Such a peer is asked only if no other peer provides the missing data in time. An
-// incomplete transfer is then better than none, since that data may no longer exist on any node. Not thread-safe.
+// one of the peers that sent such a frame. A peer is incomplete if it has skipped objects or changes that this node can
+// read (report_exchange::is_complete). An incomplete peer is asked only if no other peer provides the missing data in
+// time. An incomplete transfer is then better than none, since that data may no longer exist on any node.
+// Not thread-safe.
 #pragma once
 
 #include <phoenix/codec/frame.hpp>
@@ -45,7 +46,7 @@ public:
     /// if no event comes earlier.
     net::monotonic_time serve(net::monotonic_time now);
 
-    /// Makes the next transfer from each peer a whole one, after this node has dropped its state.
+    /// Makes the next request to each peer ask for all objects. Call it after this node has dropped its state.
     void reset() noexcept { completed_.clear(); }
 
     /// Must be called before report_exchange::link_down().
@@ -72,7 +73,7 @@ private:
     void advance_vector(const crdt::version_vector& has);
     void cancel(net::monotonic_time now, const peer_link& from);
     void end(net::monotonic_time now, const peer_link& from);
-    /// Requests a transfer from a peer whose announcement has batches that this node lacks. Returns when to call
+    /// Requests a transfer from a peer whose `behind` frame lists batches that this node lacks. Returns when to call
     /// serve() again.
     net::monotonic_time request(net::monotonic_time now);
     void check() const noexcept;
@@ -83,8 +84,8 @@ private:
     std::uint64_t requests_ = 0;
     std::map<link_id, crdt::version_vector> announced_;
     std::map<std::uint64_t, completed> completed_;
-    /// True if the last completed transfer came from an incomplete peer. The version vector then covers changes that this node
-    /// lacks, so the next transfer from a complete peer must contain all objects.
+    /// True if the last completed transfer came from an incomplete peer. The version vector then covers changes that
+    /// this node lacks, so the next transfer from a complete peer must contain all objects.
     bool lacks_objects_ = false;
     /// When an incomplete peer may be asked; no_deadline if there is no need to ask one. During a transfer,
     /// no_deadline means that the sender was complete when it was asked.

@@ -37,7 +37,7 @@ struct joined_batches {
         if (joined == 0) {
             sources.add_origin(origin);
         }
-        // The vector advances first. If logging then throws, the batch is only missing from the log, which costs a
+        // The vector advances first. If logging then throws, the batch is only missing from the log, which may cost a
         // state transfer. In the reverse order, two batches could get the same number, and data would be lost.
         vector.advance(origin, batch.last);
         if (observer != nullptr) {

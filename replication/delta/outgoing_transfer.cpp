@@ -29,7 +29,7 @@ net::monotonic_time outgoing_transfer::announce(net::monotonic_time now) {
         return net::no_deadline;
     }
     if (next_announcement_ <= now) {
-        // Repeated while the peer is behind, since its transfer from another node may have failed.
+        // The announcement is repeated, since the peer's transfer from another node may have failed.
         next_announcement_ = net::later(now, with_.options.stall_max / 4);
         // A sample of the missing batches is enough: the peer only checks whether it still lacks any of them.
         constexpr std::size_t sample_max = 32;

@@ -1,4 +1,4 @@
-// Sends state transfers to one peer, if it lacks batches that cannot be sent to it (batch_sender::is_peer_behind).
+// Sends state transfers to one peer that lacks batches which this node cannot send (batch_sender::is_peer_behind).
 //
 //   outgoing_transfer to(context, sender, link, progress);
 //   to.announce(now);                               // the peer needs a transfer

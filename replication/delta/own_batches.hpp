@@ -4,8 +4,8 @@
 //   own.close_if_due(now, in_flight::nothing);      // at the end of each turn
 //   const std::uint64_t number = own.close(now);    // every change made until now is in this batch or an earlier one
 //
-// The changes of each object are joined into one delta until the batch is closed. It is closed at the end of the event
-// loop's turn if no earlier batch of this node is in flight. Otherwise, batches are paced: they are at least
+// The changes of each object are joined into one delta until the batch is closed. The batch is closed at the end of the
+// event loop's turn if no earlier batch of this node is in flight. Otherwise, batches are paced: they are at least
 // delta_options::batch_interval_min apart, and farther apart if a peer has a backlog.
 //
 // Changes kept together (object_store::keep_together) form a group if they fill several batches. Each batch of a group
@@ -29,10 +29,10 @@
 
 namespace phoenix::replication {
 
-/// The amount of this node's own batches that some peer has not acknowledged.
+/// How far the slowest peer is behind in acknowledging this node's own batches.
 enum class in_flight : std::uint8_t {
     nothing,
-    /// The peers may have joined the batches already, since they delay their reports.
+    /// Some batches are unacknowledged, but possibly only because the peers delay their reports.
     little,
     /// A peer has not sent a report that it was asked for, or there is no peer.
     backlog,
@@ -60,7 +60,7 @@ public:
     [[nodiscard]] bool has_set_aside() const noexcept { return !set_aside_.empty(); }
 
 private:
-    /// A batch of a group, without its number: changes that fit into one frame, or a single change that does not.
+    /// A batch of a group, not numbered yet. It holds either changes that fit into one frame, or one larger change.
     struct group_member {
         std::optional<codec::entries_writer> entries;
         std::uint64_t type = 0;
@@ -74,7 +74,7 @@ private:
         std::size_t settled = 0;
         /// Indices in `all` of changes that a member would refuse, in ascending order.
         std::vector<std::size_t> too_large;
-        /// Number of these changes that settle() has set aside.
+        /// Number of entries of `too_large` that settle() has set aside.
         std::size_t too_large_settled = 0;
         /// True if the batches must form a group. They are then collected in `group`.
         bool is_to_group = false;
@@ -95,7 +95,7 @@ private:
     /// Clears the pending changes of the objects before index `end`, since batches contain them now. Changes
     /// that are too large are set aside instead.
     void settle(closing& run, std::size_t end);
-    /// Returns the head of the next batch, or of the one that is `batches` later.
+    /// Returns the head of the next batch, with its number increased by `batches`.
     [[nodiscard]] codec::batch_head next_head(std::uint64_t batches = 0) const;
     [[nodiscard]] std::vector<codec::frame> frames_of(group_member& member,
                                                       const codec::batch_head& head) const;
@@ -110,7 +110,7 @@ private:
     /// The writer and the buffer are used only by close(). They are members so that their memory is reused.
     codec::entries_writer writer_;
     crdt::byte_writer delta_;
-    /// Places of the objects whose changes were set aside because they were too large.
+    /// Store indexes of the objects whose changes were set aside because they were too large.
     std::set<std::size_t> set_aside_;
     /// When the first of the pending changes was seen.
     net::monotonic_time open_since_ = net::no_deadline;

@@ -39,8 +39,8 @@ private:
     std::vector<std::byte> bytes_;
 };
 
-/// Returns true if a receiver accepts an object of this size. `filled` has the receiver's limits, as returned
-/// by delta_options::filled(). Each part of a large object must fit into a frame together with the key.
+/// Returns true if a receiver accepts an object of this size. `filled` holds the receiver's limits, as returned by
+/// delta_options::filled(). Each part of a large object must fit into a frame together with the key.
 [[nodiscard]] bool is_accepted(std::size_t key_bytes, std::size_t object_bytes,
                                const codec::limits& filled) noexcept;
 

@@ -16,13 +16,13 @@ class readable_types {
 public:
     readable_types() = default;
 
-    /// `ids` has the ids of all versions that the peer can read, ascending; empty if unknown.
+    /// `ids` lists all versions that the peer can read, ascending; empty if unknown.
     readable_types(const type_registry& own, const std::vector<std::uint64_t>& ids);
 
     /// True if the peer cannot read the version with this id, but can read another version of the same type.
     [[nodiscard]] bool needs_other_version(std::uint64_t id) const noexcept;
 
-    /// Returns the id of the latest version that the peer can read; the latest of all if it can read none.
+    /// Returns the id of the latest version that the peer can read. If it can read none, returns type.id().
     [[nodiscard]] std::uint64_t version_of(const object_type& type) const noexcept;
 
     /// True if, for each type, the peer can read either all versions or none.

@@ -28,7 +28,7 @@ namespace phoenix::replication {
 struct transfer_mark {
     std::size_t place = 0;
     std::uint64_t until = 0;
-    /// The types of which the peer lacks objects or a part of their state (codec::transfer_end::left_out).
+    /// The types whose objects were left out, entirely or in part (codec::transfer_end::left_out).
     std::set<std::uint64_t> left_out = {};
 };
 
@@ -40,17 +40,17 @@ public:
     transfer_source(std::uint64_t id, const object_store& objects, std::uint64_t since,
                     const transfer_mark& reached = {}, readable_types readable = {});
 
-    /// Leaves out the live data of all other replicas (stored_object::part_of).
+    /// Sends only the live data that these replicas have written, and all removals (stored_object::part_of).
     void keep_only(std::vector<crdt::replica_id> writers) noexcept { writers_ = std::move(writers); }
 
     [[nodiscard]] std::uint64_t id() const noexcept { return id_; }
 
     [[nodiscard]] std::size_t in_flight() const noexcept { return in_flight_; }
 
-    /// Returns the next frame: objects, a part of one, or finally the end. Must not be called after the end. Objects
-    /// that exceed `limits` would make the peer refuse the whole transfer. They are left out, and an error is logged.
-    /// The last frame lists their types, and the types of objects whose state does not fully fit into the version that
-    /// the peer reads. Objects for which `is_corrupt` returns true are left out, too: the peer gets them by a repair.
+    /// Returns the next frame: whole objects, a part of a large object, or the final `transfer_end`. Must not be called
+    /// after that. Objects that exceed `limits` are left out and logged, since the peer would refuse the whole
+    /// transfer. The final frame lists their types, and also the types whose state the peer's version cannot fully
+    /// express. Objects for which `is_corrupt` returns true are left out, too: the peer gets them in a later repair.
     [[nodiscard]] codec::frame next(const object_store& objects, const codec::limits& limits,
                                     protocol_output& out,
                                     const std::function<bool(const stored_object&)>& is_corrupt = {});

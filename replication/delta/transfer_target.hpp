@@ -29,18 +29,17 @@ public:
 
     void begin(const codec::transfer_begin& message);
 
-    /// Joins the objects of a frame into `objects`. Appends the store index of each changed object to `changed`. Returns the
-    /// number of frames taken so far. Throws errc::protocol_violation if a frame is missing.
+    /// Joins the objects of a frame into `objects`. Appends the store index of each changed object to `changed`.
+    /// Returns the number of frames taken so far. Throws errc::protocol_violation if a frame is missing.
     std::uint64_t take(const codec::transfer_objects_view& message, object_store& objects,
                        std::vector<std::size_t>& changed);
 
-    /// The same for a frame with a part of an object, which is joined when its last part has arrived. Objects of more
-    /// than `bytes_max` are refused.
+    /// Like the overload above, for one part of an object. The object is joined when its last part has arrived. Objects
+    /// of more than `bytes_max` are refused.
     std::uint64_t take(const codec::transfer_part& message, object_store& objects, std::size_t bytes_max,
                        std::vector<std::size_t>& changed);
 
-    /// Checks that the transfer is complete, and returns has(). Throws errc::protocol_violation if frames or
-    /// objects are missing.
+    /// Returns has() if the transfer is complete. Throws errc::protocol_violation if frames or objects are missing.
     [[nodiscard]] const crdt::version_vector& finish(const codec::transfer_end& message) const;
 
     /// The batches that the sender had at the start of the transfer and that this node may lack.

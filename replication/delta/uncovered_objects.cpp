@@ -153,7 +153,7 @@ std::size_t uncovered_objects::publish(std::size_t place) {
     with_.objects.write_state(object, state);
     const codec::limits accepted = with_.options.filled(with_.lowest);
     if (!is_accepted(object.key().size(), state.size(), accepted)) {
-        // If it were published, the oversized state would absorb later small changes, and block them, too.
+        // An oversized pending delta cannot be sent. Later small changes would be joined into it, and be stuck too.
         with_.out.log(net::log_level::error, "too large",
                       "the state of an object is not sent: " +
                           describe_too_large(object, state.size(), accepted));

@@ -26,14 +26,14 @@ class uncovered_objects {
 public:
     explicit uncovered_objects(delta_context& with) noexcept : with_(with) {}
 
-    /// Returns a list for the caller to fill: the places of the objects that a transfer from this peer changes.
+    /// Returns the list to which the caller appends the store indexes of objects changed by a transfer from this peer.
     [[nodiscard]] std::vector<std::size_t>& changed_by(const peer_link& from) noexcept;
 
     void add(const std::vector<std::size_t>& places);
 
     [[nodiscard]] bool is_empty() const noexcept { return places_.empty() && unnumbered_.empty(); }
 
-    /// The batch with the objects that were published most recently. If they filled several batches, this is the first.
+    /// The batch with the most recently published objects; the first one if they filled several batches.
     [[nodiscard]] const crdt::version_vector& last_batch() const noexcept { return last_batch_; }
 
     /// Records that the batches in `has` contain all changes that were added.
@@ -42,21 +42,20 @@ public:
     /// Batches that contain all changes of the tracked objects.
     [[nodiscard]] const crdt::version_vector& covered_by() const noexcept { return covered_by_; }
 
-    /// Publishes the objects if it is time, or stops tracking them if batches with their changes have arrived.
-    /// `is_receiving` is true during a transfer to this node, and `is_under_way` until the peers have last_batch().
-    /// Returns when to call again if no event comes earlier.
+    /// Publishes the objects if the wait is over, or stops tracking them if batches with their changes have arrived.
+    /// `is_receiving` is true during a transfer to this node, and `is_under_way` is true until the peers have
+    /// last_batch(). Returns when to call again if no event comes earlier.
     net::monotonic_time serve(net::monotonic_time now, bool is_receiving, bool is_under_way);
 
     /// Publishes some of the objects, unless batches with their changes have arrived. Returns true if none are left.
     bool publish_some(bool is_receiving);
 
-    /// True if all changes of the tracked objects are in batches that the peer is known to have. This is unknown
-    /// while another peer transfers state to this node (`is_fed_elsewhere`), since the batches that contain
-    /// the transferred changes are recorded only when the transfer ends.
+    /// True if all changes of the tracked objects are in batches that the peer is known to have. Set `is_fed_elsewhere`
+    /// while another peer transfers state to this node. The batches that contain the transferred changes are unknown
+    /// until that transfer ends.
     [[nodiscard]] bool is_held_by(const peer_link& peer, bool is_fed_elsewhere) const;
 
-    /// True if nothing needs to be published, because a peer that is not stopping has all changes of the tracked
-    /// objects.
+    /// True if publishing is unnecessary, because a peer that is not stopping has all changes of the tracked objects.
     [[nodiscard]] bool is_elsewhere() const;
 
     /// True if the state of some objects was not published, because it is larger than a member accepts.
@@ -91,10 +90,10 @@ private:
     /// Objects with changes that no batch contains. Either object_store::find_unsent() has found these objects, or a
     /// faulty peer has transferred changes that are in none of its reported batches.
     std::vector<std::size_t> unnumbered_;
-    /// Objects from `unnumbered_` and `places_` that a member would refuse. Published again once they or the limits have
-    /// changed.
+    /// Objects from `unnumbered_` and `places_` that a member would refuse. Publishing is retried once the objects or
+    /// the limits have changed.
     std::vector<std::size_t> refused_;
-    /// The number of the last change when the first of these was refused, and the earliest time of another attempt.
+    /// The store's change number when the first object was added to `refused_`, and the earliest time of a retry.
     std::uint64_t refused_at_ = 0;
     net::monotonic_time retry_due_{};
 };

@@ -38,8 +38,7 @@ namespace {
     return {how.id, how.incarnation != 0 ? how.incarnation : wall_us(owner)};
 }
 
-/// A guard that keeps a flag set during its lifetime. Its destructor makes the store refuse changes, since they would
-/// never be sent.
+/// A guard that keeps a flag set while run() is active. Afterwards it freezes the store: changes would never be sent.
 class running_mark {
 public:
     running_mark(bool& mark, object_store& objects) noexcept : mark_(mark), objects_(objects) {
@@ -161,7 +160,7 @@ net::task<> node_impl::run() {
         co_await recover();
     }
     life_.begin(loop_.now());
-    // Causes the first tick(), which sets the timer that ends loading. Without peers, nothing else would cause it.
+    // Triggers the first tick(), which starts the loading timeout. Without peers, nothing else would trigger a tick.
     work_.set();
     // If run() is cancelled, the node first lets its peers take over its data.
     co_await net::shielded(net::with_scope(&node_impl::serve, this), stop_requested_);

@@ -90,7 +90,7 @@ private:
     /// Continues in a later incarnation, and ends all links.
     void begin_incarnation(std::uint64_t incarnation);
 
-    /// Its destructor wakes the tasks that wait for this node, even if run() ends with an error.
+    /// A guard whose destructor wakes the tasks that wait for this node, even if run() ends with an error.
     struct ending_mark {
         explicit ending_mark(node_impl& self) noexcept : self(self) {}
 
@@ -111,7 +111,7 @@ private:
     [[nodiscard]] net::task<> synchronize();
     void tick();
     void advance_life();
-    /// Makes this node load again if it is stale.
+    /// Makes this node reload its data if it is stale (membership/watermarks.hpp).
     void advance_reload();
     void begin_handover(std::uint64_t to);
     void reload();
@@ -171,7 +171,7 @@ private:
     net::event is_over_;
     /// The number of object_store::skipped_types() when this node last announced them to the members.
     std::size_t skipped_types_ = 0;
-    /// The shares of the buffers; their sizes are 0.
+    /// The share of each buffer. The `used` fields stay 0: status() fills them in.
     memory_status memory_;
     std::uint64_t reloads_ = 0;
     /// True while this node is stale, and waits until a peer has all of its changes.

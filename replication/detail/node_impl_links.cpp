@@ -131,7 +131,7 @@ std::uint64_t node_impl::kept_time() const {
 }
 
 void node_impl::overtaken(std::uint64_t highest) {
-    // This process may be the later one despite its lower incarnation, if its clock was behind when it started.
+    // Despite its lower incarnation, this process may be the newer of the two, if its clock was behind at its start.
     const bool is_latest = life_.shared_clock().was_behind(loop_.now(), wall_us(loop_)) &&
                            life_.shared_clock().began_by(loop_.now(), wall_us(loop_)) > highest;
     if ((delta_.reports().has_opened() && !is_latest) || is_overtaken_) {

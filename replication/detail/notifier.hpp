@@ -4,9 +4,9 @@
 //   children.spawn(subscribers.run());
 //   subscribers.notify(has_sent);          // at the end of each tick
 //
-// Frames are sent at the end of the event loop's turn. If there are any, callbacks run only in a later turn. Reports
-// and acknowledgements are an exception: they may wait, so that subscribers see changes of other nodes sooner.
-// Use it only on the loop's thread.
+// Frames are sent at the end of the event loop's turn. If a turn has frames to send, callbacks run only in a later
+// turn. Reports and acknowledgements are an exception: callbacks may delay them, so that subscribers see changes of
+// other nodes sooner. Use it only on the loop's thread.
 #pragma once
 
 #include <phoenix/net/event.hpp>

@@ -19,8 +19,7 @@ constexpr std::uint8_t first_own_kind = 192;
 
 constexpr net::nanoseconds retry_pause = std::chrono::seconds(1);
 
-/// Returns true if the peer accepts the kind. Nodes of the previous release announce no features, and refuse optional
-/// frames.
+/// Nodes of the previous release announce no features, and refuse optional frames.
 [[nodiscard]] bool is_accepted(codec::frame_kind kind, const session_peer& peer) noexcept {
     return !codec::is_optional(kind) || peer.features != 0;
 }

@@ -24,7 +24,7 @@
 
 namespace phoenix::replication::detail {
 
-/// The component in the log records of a node and its protocols.
+/// The component name in the log records of a node and its protocols.
 inline constexpr std::string_view node_component = "replication.node";
 
 class protocol_host {
@@ -48,9 +48,9 @@ public:
     /// Removes a session from all protocols. Does nothing if it is not up.
     void link_down(net::monotonic_time now, const session& gone) noexcept;
 
-    /// Passes a frame to its protocol. Throws the protocol's exceptions, and errc::protocol_violation for a required
-    /// kind that no protocol has registered, or that a visitor (visitor.hpp) may not send. Frames of unknown optional
-    /// kinds are skipped.
+    /// Passes a frame to its protocol. Propagates the protocol's exceptions. Throws errc::protocol_violation if a
+    /// visitor (visitor.hpp) may not send this kind of frame, or if the kind is unknown and not optional. Frames of
+    /// unknown optional kinds are skipped.
     void receive(net::monotonic_time now, const session& from, const codec::received_frame& frame);
 
     /// Calls tick() of all protocols, and sends their output. Returns true if the output contained frames other than

@@ -8,8 +8,8 @@
 
 namespace phoenix::replication::detail {
 
-/// The wrapped protocol must do its work in tick(), and only when next_tick() is due. Other ticks are skipped, since
-/// timing them would cost more than the ticks themselves.
+/// The wrapped protocol must do its work in tick(), and only when next_tick() is due. The wrapper skips all other
+/// ticks, since timing them would cost more than the ticks themselves.
 class timed_protocol final : public protocol {
 public:
     /// Both arguments must outlive this object.

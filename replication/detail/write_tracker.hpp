@@ -25,8 +25,8 @@ public:
     write_tracker(net::loop& owner, delta_machine& sync, const durable_vectors& on_disk) noexcept
         : loop_(owner), delta_(sync), on_disk_(on_disk) {}
 
-    /// Puts all local writes into batches, asks the peers to report them at once, and returns a mark for them. Call it
-    /// also right before this process changes its incarnation, so that later marks cover the earlier writes, too.
+    /// Puts all local writes into batches, asks the peers to report them at once, and returns a mark for them. Also
+    /// call it right before this process changes its incarnation, so that later marks cover the earlier writes, too.
     [[nodiscard]] write_mark mark();
 
     [[nodiscard]] std::size_t holders(const write_mark& mark, copy_kind kind) const;
@@ -46,7 +46,7 @@ private:
     /// The last batch of each incarnation of this process.
     crdt::version_vector written_;
     std::uint64_t reports_seen_ = 0;
-    /// Set briefly after new reports.
+    /// Set and at once reset after new reports, to wake the waiting coroutines.
     net::event reported_;
 };
 

@@ -198,7 +198,7 @@ private:
 
     static constexpr std::size_t segment_bytes = 16UL * 1024 * 1024;
 
-    /// Returns the size of the records at the beginning of `bytes`. Sets `count_` at the last record of the backup.
+    /// Returns the size of the complete records at the start of `bytes`. Sets `count_` when it reads the end_record.
     [[nodiscard]] std::size_t whole_records(std::span<const std::byte> bytes) {
         std::size_t used = 0;
         begin_ = next_;
@@ -269,7 +269,7 @@ net::task<backup_size> write_backup(std::string directory, std::string to) {
             if (e.code() != std::errc::no_such_file_or_directory) {
                 break;
             }
-            // The node may have deleted a file that it no longer needs.
+            // Retry, since the running node may have deleted an obsolete file during the backup.
         }
     }
     if (!done) {

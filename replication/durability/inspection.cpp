@@ -23,7 +23,7 @@ namespace {
 /// The readable part of a snapshot.
 class snapshot_frames {
 public:
-    /// `id` is the number of the snapshot that the frames will belong to.
+    /// `id` is the id of the repaired snapshot, into which the kept frames will be written.
     explicit snapshot_frames(std::uint64_t id) noexcept : id_(id) { begin.transfer = id; }
 
     /// Keeps the content of the frame if `keeps` is set; otherwise only counts its objects.

@@ -68,7 +68,7 @@ net::task<> persistence::recover(bool has_peers) {
 }
 
 bool persistence::is_healed() const {
-    // The lost data is replaced once this node has all batches of at least one peer.
+    // The damaged data counts as replaced once this node has all batches of at least one peer.
     return delta_.covered().leq(delta_.joined()) &&
            std::ranges::any_of(delta_.links(), [&](const auto& each) {
                const crdt::version_vector& has = each.second.peer.has;

@@ -61,14 +61,14 @@ public:
     /// peers, throws errc::unreadable_data. Throws errc::storage_in_use if another process uses the directory.
     [[nodiscard]] net::task<> recover(bool has_peers);
 
-    /// Writes until the task is cancelled. Call it after recover().
+    /// Writes the journal and snapshots until the task is cancelled. Call it after recover().
     [[nodiscard]] net::task<> run();
 
     /// Must be called in each turn of the event loop, before the delta machine's tick().
     void tick();
 
     /// Waits until all changes made here so far are durable. Throws errc::not_durable if the journal is interrupted
-    /// meanwhile, or has been since the last snapshot.
+    /// during the wait, or was interrupted since the last snapshot.
     [[nodiscard]] net::task<> until_durable();
 
     /// False if the disk is full or has failed, so that changes might not become durable soon.
@@ -85,7 +85,7 @@ public:
     /// Makes all pending and future calls of until_durable() throw.
     void close() noexcept;
 
-    /// The batches and the member list of a node at some moment.
+    /// The result of save(). has_saved() tells whether everything up to this position is durable.
     struct position {
         crdt::version_vector batches;
         std::uint64_t record = 0;
@@ -177,7 +177,7 @@ private:
     std::optional<coverage> next_;
     /// True from a state transfer or an interruption until the next snapshot: the journal lacks some batches.
     bool has_gap_ = false;
-    /// True if the missing batches may include changes of this node.
+    /// True from an interruption until the next snapshot: the journal may lack even this node's own changes.
     bool is_interrupted_ = false;
     bool is_closed_ = false;
     bool is_damaged_ = false;

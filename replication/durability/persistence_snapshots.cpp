@@ -31,7 +31,8 @@ bool persistence::needs_snapshot() const noexcept {
     if (journal_->is_full() && grown > 0) {
         return true;
     }
-    // After the node has dropped its state, the old data stays on disk until the new state contains all of it.
+    // If the node has dropped its objects to load them again, no snapshot is written until it has regained all batches
+    // that are on its disk.
     return (has_gap_ || grown > std::max(options_.snapshot_after_bytes, snapshot_bytes_)) &&
            (is_interrupted_ || durable_.entries().leq(delta_.joined()));
 }
@@ -120,13 +121,13 @@ net::task<> persistence::write_snapshot() {
 }
 
 net::task<crdt::version_vector> persistence::end_snapshot() {
-    // The snapshot may contain changes made after its start. The batches of these changes must be durable before the
-    // snapshot is complete: if they were lost, no other node would ever receive the changes.
+    // The snapshot may contain changes made after its start. Their batches must be durable before the snapshot is
+    // complete: if a crash lost the batches, no other node would ever receive these changes.
     delta_.close_batch(loop_.now());
     const crdt::version_vector covered = delta_.covered();
     journal_->use_reserve(true);
     if (journal_->is_full() && !journal_->fits_reserve()) {
-        // The snapshot would otherwise deadlock: it waits for disk space that is freed only once it is complete.
+        // Avoids a deadlock: the snapshot waits for the journal, and the journal for space that the snapshot will free.
         journal_->interrupt("the disk is full");
     }
     if (is_interrupted_) {

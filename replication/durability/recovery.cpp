@@ -60,7 +60,7 @@ net::task<> recovery::restore_snapshot(const snapshot_head& head) {
     if (content.is_complete) {
         delta_.restore_vector(content.has);
         for (crdt::version_vector& each : content.watermarks) {
-            // `phoenix-journal --repair` may have dropped objects, and the batches with them.
+            // Skips watermarks that the snapshot does not cover: `phoenix-journal --repair` may have cleared `has`.
             if (each.leq(content.has)) {
                 delta_.marks().raise(std::move(each));
             }
@@ -84,7 +84,7 @@ void recovery::restore(const record& found) {
         return;
     }
     if (found.kind == batch_record) {
-        // The observer would append the batch to the journal, which contains it already.
+        // The observer is detached, since it would append the batch to the journal a second time.
         batch_observer* const observer = delta_.set_observer(nullptr);
         delta_.restore_batch(loop_.now(), std::move(frames));
         delta_.set_observer(observer);

@@ -31,7 +31,7 @@ inline constexpr auto members_record = record_kind{2};
 
 struct recovered_data {
     journal_content journal;
-    /// The latest snapshot; 0 if there is none.
+    /// The id of the latest snapshot; 0 if there is none.
     std::uint64_t snapshot_id = 0;
     std::uint64_t snapshot_bytes = 0;
     /// True if snapshot and journal lack some batches, so a new snapshot must be written soon.
@@ -72,7 +72,7 @@ private:
     const std::uint64_t cluster_;
     const bool has_peers_;
     recovered_data found_;
-    /// Batches that contain all changes of the snapshot's objects.
+    /// A version vector that covers every change in the snapshot's objects.
     crdt::version_vector covered_;
     /// The types that this node knew when it last ran.
     std::vector<std::uint64_t> former_types_;

@@ -231,8 +231,7 @@ public:
             const auto begin = codec::decode<codec::transfer_begin>(frame, limits_);
             target_.begin(begin);
             total_ = begin.objects;
-            // A preliminary value. The `behind` frame at the end of the snapshot replaces it with the exact one, unless
-            // that frame cannot be read.
+            // A fallback, in case the `behind` frame at the end of the snapshot, with the exact value, is unreadable.
             content.covered = target_.has();
             content.latest = target_.latest();
             return;

@@ -43,7 +43,7 @@ struct snapshot_head {
 };
 
 struct snapshot_content {
-    /// The batches that the objects contain.
+    /// The batches whose changes are all in the objects.
     crdt::version_vector has;
     /// The node's latest timestamp when the snapshot was begun.
     crdt::timestamp latest;

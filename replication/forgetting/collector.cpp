@@ -117,7 +117,7 @@ bool collector::search(net::monotonic_time now) {
     if (search_place_ != no_place && copied_bytes_ < with_.options.copies_bytes_max) {
         return false;
     }
-    // Pauses that were not needed in the last interval count, too. So a few searches in a row do not wait.
+    // Idle time in the last search interval counts towards the pause, so a few searches can run back to back.
     const net::monotonic_time rested_from = std::max(rest_until_, now - with_.options.search_interval);
     rest_until_ = net::later(rested_from, pause_per_search * std::exchange(search_time_, {}) +
                                               static_cast<std::int64_t>(copied_bytes_) * pause_per_byte);
@@ -145,8 +145,8 @@ bool collector::is_known_to_all() const {
 }
 
 bool collector::may_erase() const {
-    // A copy that was made before a removal must not arrive after the removal was forgotten. Likewise, a snapshot must
-    // keep its removals, since replaying the journal on top of it could otherwise restore removed data.
+    // A copy of an object that predates a removal must not arrive after the removal was forgotten. Likewise, a snapshot
+    // must keep its removals, since replaying the journal on top of it could otherwise restore removed data.
     return !with_.delta.is_transferring() && !with_.is_copying();
 }
 

@@ -2,8 +2,9 @@
 //
 // A collection records the number of the latest change, and then waits for two barriers (membership/barriers.hpp).
 // After the first, all members have the removals, and this node has all writes that are concurrent with them. After the
-// second, all members have these writes too. The batches that this node had joined between the two barriers become its
-// watermark. The node then erases the removed objects that have not changed since the collection began.
+// second, all members have these writes too. This node's version vector at the end of the first barrier becomes its
+// watermark (membership/watermarks.hpp). The node then erases the removed objects that have not changed since the
+// collection began.
 //
 // An object that still exists may change at any time. The collector therefore copies its state before the first
 // barrier, and later forgets only the removal records that are in the copy. Not thread-safe.
@@ -66,8 +67,8 @@ private:
     crdt::version_vector stable_;
     /// The next place that erase() visits.
     std::size_t erased_until_ = 0;
-    /// Usually the member with the lowest id retires removed objects on behalf of all members. If objects with change
-    /// numbers up to `left_until_` still remain at `revisit_due_`, this node retires them itself.
+    /// Usually the member with the lowest id retires removed objects (crdt::retiring) on behalf of all members. If
+    /// objects with change numbers up to `left_until_` still remain at `revisit_due_`, this node retires them itself.
     std::uint64_t left_until_ = 0;
     net::monotonic_time revisit_due_ = net::no_deadline;
     bool has_left_any_ = false;

@@ -1,7 +1,7 @@
 // Removes crdt::expiring objects after their deadlines.
 //
 // Readers stop seeing such an object at its deadline. The object is removed only once all changes made before the
-// deadline have reached every member, since one of them may have extended the deadline. Not thread-safe.
+// deadline have reached every member, since one of these changes may have extended the deadline. Not thread-safe.
 #pragma once
 
 #include <phoenix/net/time.hpp>

@@ -1,9 +1,10 @@
-// Folds the counter shares of this node's former incarnations, once in each incarnation (crdt/forgetting.hpp).
+// Folds counters: merges the shares of this node's former incarnations into one share (crdt/forgetting.hpp). This
+// happens once in each incarnation.
 //
-// The node prepares the folds of several thousand objects, and then waits for a barrier. After the barrier, all members
-// agree on the counts in the former shares, every later reset includes the folded shares, and this node has all earlier
-// resets. Only then does it complete the folds. If the members change in the meantime, the node first waits for another
-// barrier.
+// The node prepares the folds of several thousand objects, and then waits for a barrier (membership/barriers.hpp).
+// After the barrier, all members agree on the counts in the former shares, every later reset includes the folded
+// shares, and this node has all earlier resets. Only then does the node complete the folds. If the members change in
+// the meantime, the node first waits for another barrier.
 //
 // A node that was removed from the members could return with a reset that misses the folded shares. Folding therefore
 // waits for such a node, unless it was removed permanently. Not thread-safe.
@@ -42,7 +43,7 @@ public:
 private:
     enum class step : std::uint8_t { waiting, preparing, completing, done };
 
-    /// False while the disk is full, or during an upgrade of a type, for example.
+    /// False if counters cannot be folded now, for example while the disk is full or a type is being upgraded.
     [[nodiscard]] bool can_fold() const;
     [[nodiscard]] bool is_needed() const;
     void prepare_some();

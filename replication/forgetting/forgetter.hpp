@@ -4,9 +4,10 @@
 //   forgetter forgetting({objects, delta, barrier, options, is_copying, clock});
 //   self.add(forgetting);                           // after the other protocols of the context
 //
-// The forgetter sends no frames of its own. It also answers the barriers of other nodes, once all changes of this node
-// are in batches and on its disk. Nothing is forgotten merely because it is old, so an absent member delays forgetting,
-// folding and the removal of expired objects. tests/models/forgetting.py is a model of the rules. Not thread-safe.
+// The forgetter sends no frames of its own. It makes the barrier protocol answer the requests of other nodes, once all
+// changes of this node are in batches and on its disk. Nothing is forgotten merely because it is old, so an absent
+// member delays forgetting, folding and the removal of expired objects. tests/models/forgetting.py is a model of the
+// rules. Not thread-safe.
 #pragma once
 
 #include <phoenix/codec/delta_messages.hpp>

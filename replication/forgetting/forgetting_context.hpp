@@ -26,8 +26,7 @@ struct forgetting_context {
     /// Returns the current time. Unlike loop::now(), it advances during a turn of the event loop.
     std::function<net::monotonic_time()> clock;
 
-    /// True if this node has the lowest id of all members. That member makes the changes that only one node needs to
-    /// make.
+    /// True if this node has the lowest id of all members. That member does the work that only one node needs to do.
     [[nodiscard]] bool is_first_member() const {
         const std::vector<std::uint64_t> others = barrier.participants();
         return others.empty() || objects.self().node < others.front();

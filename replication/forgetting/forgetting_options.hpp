@@ -15,8 +15,8 @@ struct forgetting_options {
     /// Minimum time between two collections of removed objects.
     net::nanoseconds interval = std::chrono::seconds(1);
 
-    /// Time between two searches for records of removed data inside objects that still exist. A search also follows each
-    /// fold. Each search checks only the objects that have changed since the previous search.
+    /// Time between two searches for records of removed data inside objects that still exist. A search also runs after
+    /// counters were folded. Each search checks only the objects that have changed since the previous search.
     net::nanoseconds search_interval = std::chrono::seconds(60);
 
     /// A search copies the states that it finds, and pauses when the copies reach this size, in bytes.

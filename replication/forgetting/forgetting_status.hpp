@@ -10,7 +10,7 @@
 namespace phoenix::replication {
 
 struct forgetting_status {
-    /// The batches whose removals may have been forgotten. A node that lacks any of them must load again.
+    /// The batches whose removals may have been forgotten. A node that lacks any of them may have to reload its data.
     crdt::version_vector watermark;
     /// The number of objects that are removed but not yet forgotten. `pinned_bytes` is a lower bound on their memory,
     /// plus the size of the states that the current collection has copied.
@@ -22,8 +22,8 @@ struct forgetting_status {
     std::uint64_t blocked_by = 0;
     /// The time since the present collection began. A collection usually takes some milliseconds.
     net::nanoseconds waiting{0};
-    /// The node for which this node's fold waits; 0 if there is none. This may be a former member that has not been
-    /// removed permanently with node::forget.
+    /// The node that delays the folding of counters (folder.hpp); 0 if there is none. This may be a former member that
+    /// has not been removed permanently with node::forget.
     std::uint64_t fold_blocked_by = 0;
     /// Counters since the start of the process.
     std::uint64_t forgotten_objects = 0;

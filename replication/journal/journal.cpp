@@ -17,7 +17,7 @@ namespace {
 constexpr std::string_view journal_component = "replication.journal";
 
 /// Number of segment generations that are skipped after a restart. The previous process may have begun segments whose
-/// first record was lost. If their generations were reused, the remaining records in them would not look stale.
+/// first record was lost. If a new segment reused such a generation, the leftover records would pass as valid.
 constexpr std::uint32_t lost_generations_max = 64;
 
 [[nodiscard]] std::size_t size_of(std::span<const std::span<const std::byte>> pieces) noexcept {
@@ -207,7 +207,7 @@ net::task<> journal::write_queue() {
                 const std::uint64_t interruptions = interruptions_;
                 file_ = co_await segments_.enter(bytes, queue_.front().first);
                 if (interruptions != interruptions_) {
-                    co_return; // the record for this segment was dropped; a later one can use the segment
+                    co_return; // the queued records were dropped; later records can use this segment
                 }
             }
         }

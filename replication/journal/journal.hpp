@@ -7,13 +7,13 @@
 //   co_await log.until_durable(number);
 //
 // Records are written immediately. They are synced (flushed to disk) together when a caller waits for one of them, and
-// at least once per journal_options::sync_interval. Records are kept in segments: files of a fixed size that are
-// allocated in advance, and reused once forget_before() has released their records. So an append neither changes the
-// size of a file nor allocates disk space.
+// at least once per journal_options::sync_interval. Records are kept in segments: preallocated files of a fixed size. A
+// segment is reused once forget_before() has released its records. So an append neither changes the size of a file nor
+// allocates disk space.
 //
 // If the disk is full, records wait in memory, and has_room() returns false until a new segment can be allocated. If
 // too many records wait, the journal is interrupted: it drops them, and continues in a new segment. A failed write or
-// sync also interrupts the journal, which then drops all records that are not durable, and never reuses the segment,
+// sync also interrupts the journal, and drops all records that are not durable. The failed segment is never reused,
 // since the kernel may have lost data. After an interruption, users must append the dropped data again, or write a
 // snapshot.
 //
@@ -72,8 +72,8 @@ public:
     /// Waits until a record is durable. Throws errc::not_durable if the journal was interrupted before that.
     [[nodiscard]] net::task<> until_durable(std::uint64_t number);
 
-    /// Makes all records durable before the process ends, and then appends an all_durable record that says so. Throws
-    /// like until_durable().
+    /// Makes all records durable, and then appends a record_kind::all_durable record. Call it before the process exits.
+    /// Throws like until_durable().
     [[nodiscard]] net::task<> finish();
 
     /// False if the disk is full, so that records of `bytes` bytes might not become durable soon.
@@ -88,7 +88,8 @@ public:
     /// True if no segment can be allocated, and no suitable one is free. The reserved segment does not count as free.
     [[nodiscard]] bool is_full() const noexcept { return segments_.is_full(); }
 
-    /// Sets whether the reserved segment may be used. It is for records that must be durable before space is freed.
+    /// Sets whether the reserved segment may be used. While the disk is full, this segment is kept for records that
+    /// must be durable before any space can be freed.
     void use_reserve(bool may) noexcept { segments_.use_reserve(may); }
 
     /// True if all unwritten records fit into the reserved segment.
@@ -150,13 +151,13 @@ private:
     std::uint32_t generation_;
     /// True if the next segment follows an interruption.
     bool follows_gap_ = false;
-    /// segment_begin::replaces_from of the first segment that this process begins; empty afterwards.
+    /// The value for segment_begin::replaces_from in this process's first segment; empty once that segment exists.
     std::optional<std::uint64_t> replaces_from_;
 
     std::deque<chunk> queue_;
     std::size_t queued_bytes_ = 0;
-    /// Size of the records that were appended again after the restart. It raises the backlog limit of append() until
-    /// the first records are durable.
+    /// Size of the records that were appended again after the restart. Until the first sync, append() adds this size to
+    /// its backlog limit.
     std::size_t repeated_bytes_ = 0;
     /// Free space in the segment of the last chunk, in bytes.
     std::uint64_t room_ = 0;

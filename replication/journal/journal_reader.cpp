@@ -43,8 +43,8 @@ struct segment_file {
     co_return co_await read_file(from, bytes);
 }
 
-/// Returns a substitute for the damaged first record of a segment. Returns nothing if the segment is not needed: its
-/// records are older than `from`, or their write was interrupted.
+/// Reconstructs the damaged first record of a segment from the later ones. Returns nothing if the segment is not
+/// needed, because its records are older than `from` or were not written completely.
 [[nodiscard]] std::optional<segment_begin> find_damaged_begin(std::span<const std::byte> content,
                                                               std::uint64_t from) {
     std::optional<segment_begin> guess;
@@ -151,7 +151,7 @@ void put_in_order(std::vector<segment_file>& all, std::vector<journal_file>& fre
             all[latest].begin.replaces_from = begin.first; // it has all records from this number on
             all[latest].is_durable = is_durable;
         }
-        // After a gap, only the first segment that follows it can say which earlier records are durable.
+        // For the records before a gap, only the `durable` field of the first segment after the gap is reliable.
         durable = begin.follows_gap ? begin.durable : std::max(durable, begin.durable);
     }
 }
@@ -198,7 +198,7 @@ void put_in_order(std::vector<segment_file>& all, std::vector<journal_file>& fre
     co_return all;
 }
 
-/// Keeps the records that are not known to be durable, and also those of the last segment unless it is nearly full.
+/// Collects journal_content::tail: the records that a restarted journal appends again.
 class tail_keeper {
 public:
     /// All records up to number `durable` are durable. `last` is null if there is no segment.
@@ -255,7 +255,7 @@ private:
 
     std::deque<numbered_record> records_;
     std::uint64_t durable_;
-    /// From this number on, even durable records are kept, up to another `keep_bytes_` bytes.
+    /// From this number on, even durable records are kept, as long as they fit into the remaining `keep_bytes_`.
     std::uint64_t kept_from_ = no_record;
     std::uint64_t keep_bytes_ = 0;
 };
@@ -277,8 +277,8 @@ bool is_segment_name(std::string_view name) noexcept {
 
 net::task<> allocate_segment(net::file& to, std::uint64_t bytes) {
     // If the space were only allocated, the first write to each block would also change the file's metadata, which
-    // slows down the sync. So the file is filled with zeros. The writes are 4 KiB each: after larger ones, the kernel
-    // would account each later small write as a large one (write_bytes in /proc/PID/io).
+    // slows down the sync. So the file is filled with zeros. Each write is 4 KiB: with larger writes here, the kernel
+    // would count every later small write as a large one (write_bytes in /proc/PID/io).
     constexpr std::uint64_t at_once = 4096;
     const std::vector<std::byte> zeros(std::min(bytes, at_once));
     try {
@@ -362,7 +362,7 @@ net::task<journal_content> read_journal(std::string folder, std::uint64_t from,
     tail.move_to(found);
     if (!found.tail.empty() && found.is_tail_contiguous &&
         found.next - found.tail.size() == all.back().begin.first) {
-        // The new segment will replace the last one, so it must not declare more records durable than the last one did.
+        // A new segment will replace the last one, and must not declare more records durable than the replaced one.
         found.durable = std::min(found.durable, all.back().begin.durable);
         found.does_tail_follow_gap = all.back().begin.follows_gap;
     }

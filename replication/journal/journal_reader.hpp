@@ -3,8 +3,8 @@
 //   const journal_content found = co_await read_journal("/var/lib/tea", snapshot.next_record, visit);
 //   journal log(loop, "/var/lib/tea", options, self, found, progressed);    // appends after the last intact record
 //
-// After a process crash, the last records may exist only in the page cache. If an earlier sync failed, another sync
-// might not write them, so the journal appends them again. After a power failure, the last records may be incomplete:
+// After a process crash, the last records may exist only in the page cache. The journal appends them again, because a
+// sync alone might not write them if an earlier sync failed. After a power failure, the last records may be incomplete:
 // the journal then ends before the first incomplete one. Damage anywhere else is reported, and the later records are
 // still visited.
 #pragma once
@@ -42,7 +42,7 @@ struct journal_content {
     std::vector<journal_file> used;
     /// Files that can be reused.
     std::vector<journal_file> free;
-    /// Files whose records are repeated in the last file of `used`. They can be reused once that file is durable.
+    /// Files whose records were copied to the last file of `used`. They can be reused once the copy is durable.
     std::vector<journal_file> repeated;
     /// The number of the next record.
     std::uint64_t next = 1;

@@ -24,7 +24,7 @@ namespace phoenix::replication {
 /// The meaning of a record. Each user of a journal defines kinds of its own, from 1 on.
 enum class record_kind : std::uint32_t {
     segment_begin = 0, ///< the first record of each segment (segment.hpp)
-    /// An empty record. It shows that all records before it were durable, so that damage to them is noticed.
+    /// An empty record. It shows that all earlier records were durable, so damage to them cannot pass as a torn write.
     all_durable = 0xFFFF'FFFF,
 };
 
@@ -46,12 +46,12 @@ struct record : record_head {
 
 inline constexpr std::size_t record_header_bytes = 32;
 
-/// Returns the size of a record with this payload in a segment.
+/// Returns the size of a record in a segment, including its header and padding.
 [[nodiscard]] constexpr std::size_t record_bytes(std::size_t payload_bytes) noexcept {
     return record_header_bytes + ((payload_bytes + 7) & ~std::size_t{7});
 }
 
-/// Appends a record. Its payload is the concatenation of `pieces`. Precondition: it is smaller than 4 GiB.
+/// Appends a record whose payload is the concatenation of `pieces`. Precondition: the payload is smaller than 4 GiB.
 void append_record(std::vector<std::byte>& to, const record_head& head,
                    std::span<const std::span<const std::byte>> pieces);
 

@@ -13,7 +13,7 @@ namespace {
 constexpr std::uint32_t format = 1;
 constexpr std::size_t alignment = 8;
 
-/// The last bytes of a segment's first record. None is zero, so they differ from the contents of a new file.
+/// The last bytes of a segment's first record. None of them is zero, whereas a new file contains only zeros.
 constexpr std::uint64_t end_mark = 0x50'48'4F'45'4E'49'58'21;
 
 /// The payload of a segment's first record.

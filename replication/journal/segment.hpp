@@ -38,7 +38,7 @@ struct segment_begin {
     /// The number of the first record that follows.
     std::uint64_t first = 0;
     /// In earlier segments, records from this number on are ignored, since their write was interrupted. The number
-    /// exceeds `first` if this segment repeats records that an earlier process wrote but may not have synced.
+    /// exceeds `first` if this segment begins with copies of records that an earlier process may not have synced.
     std::uint64_t replaces_from = 0;
     /// All records up to this number are durable in earlier segments.
     std::uint64_t durable = 0;

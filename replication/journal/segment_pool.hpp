@@ -1,6 +1,6 @@
 // The segment files of a journal: those with records, and free ones for later records.
 //
-//   segment_pool segments(loop, folder, options, before, first, [] { ... });
+//   segment_pool segments(loop, folder, segment_bytes, before, first, [] { ... });
 //   children.spawn(segments.run());
 //   auto next = co_await segments.enter(bytes, number);         // the records from this number on go to this file
 //   segments.forget_before(number);                             // and earlier records are no longer needed
@@ -43,8 +43,8 @@ public:
     /// nothing if interrupt() is called while it waits.
     [[nodiscard]] net::task<std::optional<segment_writer>> enter(std::uint64_t bytes, std::uint64_t first);
 
-    /// Must be called when the journal drops records. Ends a waiting enter(), and keeps the files whose records were to
-    /// be appended again.
+    /// Must be called when the journal drops records. Ends a waiting enter(). Old files whose records were being
+    /// appended again stay in use, since the copies may be lost.
     void interrupt();
 
     /// Must be called after a failed write or sync of the last file, which is then never reused.
@@ -56,8 +56,8 @@ public:
     /// Releases the files that contain only records before this number.
     void forget_before(std::uint64_t number);
 
-    /// True if a file is needed but cannot be allocated. That is, at most the reserved file is free, or enter() is
-    /// waiting for an unusually large file.
+    /// True if allocation fails and no suitable file is free: either at most the reserved file is left, or enter() is
+    /// waiting for a file that is larger than a normal segment.
     [[nodiscard]] bool is_full() const noexcept {
         return is_full_ && (spares(segment_bytes_) <= 1 || spare_bytes_ > segment_bytes_);
     }
@@ -75,8 +75,8 @@ private:
     [[nodiscard]] bool may_enter(std::uint64_t bytes) const noexcept;
     /// Reuses or deletes a file whose records are no longer needed.
     void release(journal_file&& unneeded);
-    /// Releases the files whose records are repeated in the last one. This is needed if the disk is full, and earlier
-    /// processes have used up all free files by repeating records.
+    /// Releases the files of `repeated_` whose records are also in its last file. Each restart copies records to a free
+    /// file, so several restarts on a full disk can use up all free files.
     [[nodiscard]] net::task<> free_duplicates();
     /// Allocates files until there are enough free ones.
     [[nodiscard]] net::task<> keep_spares();
@@ -94,8 +94,8 @@ private:
     /// Files whose records this process appends again. They are released once record `repeated_until_` is durable.
     std::deque<journal_file> repeated_;
     std::uint64_t repeated_until_;
-    /// True if the last file of `repeated_` makes the other files in that list redundant, except for those that begin
-    /// with an earlier record.
+    /// True if free_duplicates() is safe: the last file of `repeated_` has all records of each other file in that list
+    /// that begins at or after its own first record.
     bool may_free_duplicates_ = false;
     std::vector<std::string> unwanted_;
     std::uint64_t files_made_;

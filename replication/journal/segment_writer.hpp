@@ -55,13 +55,12 @@ private:
     segment_writer(net::file opened, std::uint64_t capacity) noexcept
         : file_(std::move(opened)), capacity_(capacity) {}
 
-    /// Records that these bytes were appended.
     void advance(std::span<const std::byte> written) noexcept;
 
     net::file file_;
     /// The same file, for direct writes; nothing if they are not supported.
     std::optional<net::file> direct_;
-    /// Exists together with direct_. Begins with the bytes of the last, incomplete block.
+    /// Null unless direct_ is set. Begins with the bytes of the file's last, incomplete block.
     std::unique_ptr<blocks> buffer_;
     std::uint64_t capacity_;
     std::uint64_t size_ = 0;

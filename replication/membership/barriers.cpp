@@ -13,7 +13,7 @@ namespace phoenix::replication {
 
 namespace {
 
-/// A row is dropped after this many intervals without a new version. A node that is still waiting will have repeated
+/// A row expires if it is not updated for this many repeat intervals. A node that is still waiting will have repeated
 /// its request by then.
 constexpr int intervals_kept = 12;
 
@@ -45,7 +45,7 @@ void barriers::receive(net::monotonic_time /*now*/, link_id link, const codec::r
     auto row = codec::decode<codec::barrier>(frame.payload(), frames_);
     const auto from = links_.find(link);
     const std::uint64_t node = row.about.node;
-    // A peer sends the member list and its reports first, so rows about unknown nodes need not be kept.
+    // Rows about unknown nodes can be ignored: a peer sends its member list and reports before its rows.
     const bool is_known = reports_.members().rows().contains(node) || reports_.peers().find(node) != nullptr;
     if (from == links_.end() || node == self_.node || !is_known) {
         return;

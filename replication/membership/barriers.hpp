@@ -34,7 +34,7 @@ namespace phoenix::replication {
 
 class barriers final : public protocol {
 public:
-    /// The first three arguments must outlive the protocol. `frames` are limits that all members accept. Add the
+    /// The first three arguments must outlive the protocol. `frames` holds limits that all members accept. Add the
     /// protocol to a node after the delta machine.
     barriers(const crdt::replica_id& self, report_exchange& reports, const codec::limits& frames,
              const report_options& how) noexcept
@@ -61,14 +61,14 @@ public:
     /// Returns the ids of the other nodes that must answer, in ascending order.
     [[nodiscard]] std::vector<std::uint64_t> participants() const;
 
-    /// Tells all nodes that this one has folded counters.
+    /// Tells all nodes that this node has folded counters (forgetting/folder.hpp).
     void announce_fold() noexcept {
         ++own_folds_;
         ++folds_heard_;
         needs_seal_ = true;
     }
 
-    /// Increases after a fold by any node, once this node has joined its changes.
+    /// A counter that increases after a fold by any node, once this node has joined the changes of that fold.
     [[nodiscard]] std::uint64_t folds_heard() const noexcept { return folds_heard_; }
 
     /// True if there are requests or answers that seal() has not returned yet.
@@ -77,7 +77,7 @@ public:
     /// Returns the next row of this node. Precondition: the joined batches contain all changes of this node's objects.
     [[nodiscard]] codec::barrier seal();
 
-    /// Sends a row from seal(). Precondition: the node would still have these batches after a crash, if it has a disk.
+    /// Sends a row from seal(). Precondition: on a node with a disk, all batches joined before seal() are durable.
     void publish(codec::barrier row);
 
 private:
@@ -90,11 +90,11 @@ private:
 
     struct link_state {
         /// The rows in `claimed` are accepted once this node has joined the batches in `until`. Later rows queue in
-        /// `waiting`. If `until` rose with each row, no row would be accepted under constant load.
+        /// `waiting`. Raising `until` for each new row instead would starve all rows under constant load.
         rows claimed = {};
         crdt::version_vector until = {};
         rows waiting = {};
-        /// The nodes whose rows the peer needs.
+        /// The nodes whose rows still have to be sent to the peer.
         std::set<std::uint64_t> unsent = {};
     };
 

@@ -45,7 +45,7 @@ public:
     }
 
     /// Calls visit(key) once for each key that has changed since count() was `seen`, in ascending order. Returns false,
-    /// without any call, if the log is too short.
+    /// without any call, if the log no longer reaches back that far.
     template <class Visit>
     [[nodiscard]] bool visit_since(std::uint64_t seen, Visit&& visit) const {
         if (seen < forgotten_) {

@@ -3,10 +3,9 @@
 //   handover stop(reports, met, now, at_most);
 //   if (stop.is_done(now, named)) { ... }          // after each tick, and at the time next()
 //
-// The process may end once a peer that is not stopping has everything that this node had when the handover
-// began. Without such a peer, the node waits for one, up to a limit. It does not wait if all configured peers,
-// and all other nodes that it has been linked to, are stopping as well. Then no node is left to take over. Not
-// thread-safe.
+// The process may end once a peer that is not stopping has everything that this node had when the handover began.
+// Without such a peer, the node waits for one, up to a limit. It does not wait if no node is left to take over, that
+// is, if all configured peers and all nodes that it has been linked to are stopping as well. Not thread-safe.
 #pragma once
 
 #include <phoenix/crdt/version_vector.hpp>
@@ -22,8 +21,7 @@ namespace phoenix::replication {
 
 class handover {
 public:
-    /// `met` contains the nodes linked so far. `reports` must outlive this object. Precondition: each
-    /// local write is in a batch.
+    /// `met` contains the nodes linked so far. `reports` must outlive this object. Precondition: no pending changes.
     handover(const report_exchange& reports, std::set<std::uint64_t> met, net::monotonic_time now,
              net::nanoseconds at_most)
         : reports_(reports), met_(std::move(met)), wanted_(reports.joined()), due_(net::later(now, at_most)) {

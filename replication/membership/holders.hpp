@@ -13,8 +13,8 @@
 
 namespace phoenix::replication {
 
-/// Returns the number of nodes that have joined all of `batches`. A node does not count if it has skipped changes of one
-/// of `types`, and cannot read any version of that type.
+/// Returns the number of nodes that have joined all of `batches`. A node does not count if it has skipped changes of a
+/// type in `types` of which it knows no version.
 [[nodiscard]] std::size_t count_holders(const peer_table& peers, const member_list& members,
                                         const type_registry& types,
                                         const crdt::version_vector& batches) noexcept;

@@ -5,7 +5,7 @@
 //   life.report_received(link, now, wall_us);         // after each report
 //   life.advance(now, named);                         // after each tick, and at the time next()
 //   life.stop(now);
-//   if (life.is_over()) { ... }                       // its process may end
+//   if (life.is_over()) { ... }                       // the process may exit
 //
 // loading.hpp and handover.hpp define the transitions. Not thread-safe.
 #pragma once
@@ -34,7 +34,7 @@ public:
 
     void begin(net::monotonic_time now);
 
-    /// Returns to the phase `loading`, or restarts its time limits. Precondition: the node is not stopping.
+    /// Enters the phase `loading` again, and restarts the loading timeouts. Precondition: the node is not stopping.
     void load_again(net::monotonic_time now);
 
     /// Applies the cluster time from the last report on a link. `wall_us` is as in the constructor.

@@ -1,4 +1,4 @@
-// Time limits for the start and the end of a node.
+// Time limits for starting and stopping a node.
 #pragma once
 
 #include <phoenix/net/time.hpp>

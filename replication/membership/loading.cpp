@@ -10,8 +10,8 @@ namespace phoenix::replication {
 
 namespace {
 
-/// Maximum number of times that a broken link to one process delays loading. If the link always breaks, for example at
-/// an invalid object, this node must still finish loading.
+/// Maximum number of times that a broken link to one process delays loading. Loading must end even if the link breaks
+/// every time, for example because of an invalid object.
 constexpr std::size_t breaks_max = 3;
 
 } // namespace

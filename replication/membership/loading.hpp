@@ -6,8 +6,8 @@
 // A node has caught up once it is linked with all of its configured peers and has joined everything that they had when
 // the last of them was linked. Peers that are still loading count as well, so nodes that start together finish loading
 // at about the same time. The wait is limited if a peer is unreachable, or if its link breaks before this node has
-// joined everything that the peer had. A node without configured peers waits for an incoming link, but not as long. Not
-// thread-safe.
+// joined everything that the peer had. A node without configured peers waits for an incoming link, with a shorter
+// timeout. Not thread-safe.
 #pragma once
 
 #include <phoenix/crdt/replica.hpp>
@@ -42,8 +42,8 @@ private:
     /// True if this node and its linked peers together have everything that the peers with broken links had.
     [[nodiscard]] bool is_promise_kept() const;
     void ask();
-    /// Asks the linked peers again if the links have changed. Starts the wait for links again after a link has broken,
-    /// and ends it at its time limit.
+    /// Asks the linked peers for their batches again if the links have changed. Restarts the wait for links after a
+    /// link has broken, and ends the wait on timeout.
     void update_links(net::monotonic_time now, const named_peers& named);
     void check() const noexcept;
 

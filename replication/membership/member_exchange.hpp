@@ -3,8 +3,8 @@
 //   member_exchange exchange(members, limits, nodes_max, [] { ... });     // called when the list has changed
 //   self.add(exchange);
 //
-// Each peer receives the whole list first, and then the changes. Peers of the previous release do not support
-// this, and receive nothing. Not thread-safe.
+// Each peer receives the whole list first, and then the changes. Peers of the previous release do not support this
+// protocol, and receive nothing. Not thread-safe.
 #pragma once
 
 #include <phoenix/codec/limits.hpp>
@@ -35,8 +35,8 @@ public:
     void merge(const codec::member& row) { apply({&row, 1}); }
 
     /// Like member_list::forget(), but also returns false if the node is linked to this one. Set `is_reported` if a
-    /// peer has reported the node. It can then be forgotten even if it has no row, since peers of the previous release
-    /// do not send rows.
+    /// peer has reported the node. The node can then be forgotten even without a row in the member list; peers of the
+    /// previous release send no rows.
     bool forget(std::uint64_t node, bool is_reported = false, bool is_for_good = false);
 
 private:

@@ -21,7 +21,7 @@ void merge_into(std::vector<std::uint64_t>& list, const std::vector<std::uint64_
     list = std::move(both);
 }
 
-/// Joins two rows of one node. The listing outlasts incarnations, but the abilities do not.
+/// Joins two rows of one node. A later incarnation replaces the types and limits, but not the membership status.
 void join(codec::member& known, const codec::member& row) {
     const auto listing =
         std::max(std::pair(known.listing, known.is_dismissed), std::pair(row.listing, row.is_dismissed));

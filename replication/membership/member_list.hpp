@@ -4,10 +4,9 @@
 //   members.merge(row);                             // from a peer
 //   if (const std::uint64_t node = members.find_without(type)) { ... }      // `node` does not know the type yet
 //
-// New types and higher limits are used only once every listed node supports them, whether it is linked or
-// not. A node whose types are unknown is assumed to support all types, and the same holds for limits. A node
-// of the previous release announces its types only to its peers, and newer peers pass them on to the other
-// members.
+// New types and higher limits are used only once every listed node supports them, whether it is linked or not. A node
+// whose types are unknown is assumed to support all types, and the same holds for limits. A node of the previous
+// release announces its types only to its peers, and newer peers pass them on to the other members.
 //
 // Each row describes one node. Rows form a lattice: nodes that have received the same rows, in any order, have
 // equal lists. A long absence alone never removes a node. Not thread-safe.
@@ -24,7 +23,7 @@
 
 namespace phoenix::replication {
 
-/// Returns the minimum of `own` and the known limits of the node `to`, for frames, entries, keys and objects.
+/// Returns `own` with its limits for frames, entries, keys and objects lowered to the known limits of the node `to`.
 [[nodiscard]] codec::limits lowered(codec::limits own, const codec::member& to) noexcept;
 
 class member_list {
@@ -35,8 +34,8 @@ public:
     /// Joins a row. Returns true if it contained anything new.
     bool merge(const codec::member& row);
 
-    /// Removes a node from the list until it returns. Returns false for the local node, for one that is
-    /// unknown or was removed in this way already, and if the members are configured.
+    /// Removes a node from the list until it returns. Returns false if the members are configured, or if the node is
+    /// the local one, is unknown, or was already removed with the same `is_for_good`.
     bool forget(std::uint64_t node, bool is_for_good = false);
 
     void restore(std::uint64_t node);
@@ -55,7 +54,7 @@ public:
     /// Returns a node that was removed, but not for good; 0 if there is none.
     [[nodiscard]] std::uint64_t find_absent() const noexcept;
 
-    /// Counts the changes by which a node was added, removed or restored, or got a later incarnation.
+    /// The number of times that a node was added, removed or restored, or got a later incarnation.
     [[nodiscard]] std::uint64_t arrivals() const noexcept { return arrivals_; }
 
     /// Returns `own`, lowered to the limits of all listed nodes.
@@ -64,8 +63,8 @@ public:
     /// Returns `own`, lowered to the limits of one node, for frames that go only to that node.
     [[nodiscard]] codec::limits limits_for(std::uint64_t node, const codec::limits& own) const noexcept;
 
-    /// False if `from` has skipped objects or changes of a type that `to` knows. A state transfer from `from` to `to`
-    /// would lack them.
+    /// False if `from` has skipped objects or changes of a type that `to` knows. A state transfer between them would
+    /// then be incomplete.
     [[nodiscard]] bool has_all_for(std::uint64_t from, std::uint64_t to) const noexcept;
 
     [[nodiscard]] const std::map<std::uint64_t, codec::member>& rows() const noexcept { return rows_; }

@@ -29,7 +29,7 @@ public:
     [[nodiscard]] virtual const member_list& members() const noexcept = 0;
 
     /// Returns how many other nodes have joined all batches in `batches`. A node counts even if it lacks objects that
-    /// exceed its limits. It does not count if it has skipped changes of a type that it lacks but this node knows.
+    /// exceed its limits. It does not count if it has skipped changes of a type that this node knows and it does not.
     [[nodiscard]] virtual std::size_t holders(const crdt::version_vector& batches) const noexcept = 0;
 
     /// Returns a cluster time, in microseconds since 1970, such that all earlier changes have reached every member.

@@ -1,4 +1,5 @@
-// The nodes around this one: those that it is linked to, and those that its peers are linked to. Not thread-safe.
+// The nodes within two hops: those that this node is linked to, and those that its peers are linked to.
+// Not thread-safe.
 #pragma once
 
 #include <phoenix/crdt/replica.hpp>

@@ -50,7 +50,8 @@ struct peer_link {
 
     std::optional<joined_claim> claim;
 
-    /// True if the peer lacks a watermark of this node, or this node one of the peer (watermarks.hpp).
+    /// `lacks_watermark` is true if the peer lacks a watermark (watermarks.hpp) of this node. `has_further_watermark`
+    /// is true if this node lacks a watermark of the peer.
     bool lacks_watermark = false;
     bool has_further_watermark = false;
 
@@ -74,7 +75,7 @@ struct peer_link {
     std::optional<codec::node_phase> reported_phase;
 
     question_log questions;
-    /// The last question of report_exchange::ask_all().
+    /// The number of the last question that report_exchange::ask_all() asked on this link.
     std::uint64_t last_of_all = 0;
 };
 

@@ -26,7 +26,7 @@ struct known_peer {
     std::uint64_t joined_us = 0;
     /// This peer has joined everything that any member had at this cluster time.
     std::uint64_t settled_us = 0;
-    /// When another peer last reported something new about this one; empty if none has since the last retire().
+    /// When another peer last relayed news about this peer; empty if there was none since the last retire().
     std::optional<net::monotonic_time> relayed;
     /// True after peer_table::retire(), until there is news of the node or it can be reached again.
     bool is_retired = false;
@@ -41,7 +41,7 @@ public:
     /// `self` is the id of the local node.
     explicit peer_table(std::uint64_t self) noexcept : self_(self) {}
 
-    /// Returns a node's entry, empty if this incarnation is new. Returns null if a later incarnation is known.
+    /// Returns a node's entry, which is reset if this incarnation is new. Returns null if a later incarnation is known.
     known_peer* meet(const crdt::replica_id& replica);
 
     [[nodiscard]] const known_peer* find(std::uint64_t node) const noexcept;
@@ -52,7 +52,7 @@ public:
     /// Adds batches that a node is reported to have joined. Returns true if any of them was new.
     bool raise_vector(const crdt::replica_id& replica, const crdt::version_vector& has);
 
-    /// Adds the batches of `origin` up to `number` in the same way.
+    /// Like the overload above, for the batches of `origin` up to `number`.
     bool raise_vector(const crdt::replica_id& replica, const crdt::replica_id& origin, std::uint64_t number);
 
     /// Raises known_peer::joined_us and known_peer::settled_us. Returns true if one of them increased.

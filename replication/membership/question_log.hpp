@@ -1,5 +1,5 @@
-// Lets a node find out whether the reports of a linked node are up to date. A question is only a number in a report.
-// The other node returns this number once it has reported all batches that it had when it received the question.
+// Lets a node find out whether the reports of a linked node are up to date. A question is just a number in a report.
+// The other node echoes this number once it has reported all batches that it had when the question arrived.
 //
 //   const std::uint64_t number = questions.ask();          // goes out with the next report
 //   if (questions.is_answered(number)) { ... }

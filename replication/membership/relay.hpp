@@ -1,7 +1,7 @@
-// Relays reports about other nodes to one peer. Nodes with a link to the peer are left out, since they report to it
-// themselves. Each change is sent once. If the peer is new or its links have changed, the relay goes through all nodes,
-// page by page, and sends the reports that the peer still lacks. The next page is sent once the peer has acknowledged
-// the previous one. Not thread-safe.
+// Relays reports about other nodes to one peer. Each node is described by one row. Nodes with a link to the peer are
+// left out, since they report to it directly. Each change is sent once. If the peer is new or its links have changed,
+// the relay goes through all nodes, page by page, and sends the reports that the peer still lacks. The next page is
+// sent once the peer has acknowledged the previous one. Not thread-safe.
 #pragma once
 
 #include <phoenix/codec/delta_messages.hpp>
@@ -30,8 +30,8 @@ public:
     relay(const crdt::replica_id& to, const peer_table& peers, const neighbourhood& around) noexcept
         : to_(to), peers_(peers), around_(around) {}
 
-    /// Adds the rows of the next report to `rows`. If another page follows, also asks the peer a question,
-    /// whose answer shows that this page has arrived.
+    /// Adds the rows of the next report to `rows`. If another page follows, also asks the peer a question
+    /// (question_log.hpp), whose answer shows that this page has arrived.
     void add_rows(net::monotonic_time now, question_log& questions, std::vector<codec::peer_report>& rows);
 
     /// True if another page follows.

@@ -169,7 +169,7 @@ void report_exchange::send(net::monotonic_time now, peer_link& to) {
     }
     own.tells_neighbours = has_page || to.neighbours_revision != around_.revision();
     own.neighbours = own.tells_neighbours ? around_.linked() : std::vector<std::uint64_t>();
-    // A node that stops before it has opened may have a wrong time. Peers would adopt that time, so it is not sent.
+    // A node that stops while loading sends no time: its clock may be wrong, and peers would adopt it.
     if (has_time && (has_opened_ || phase_ == codec::node_phase::loading)) {
         PHOENIX_ASSERT(objects_.pending() == 0,
                        "a report with a time covers everything that was written before it",
@@ -245,8 +245,8 @@ bool report_exchange::receive(net::monotonic_time now, peer_link& from, const co
             joined_us.emplace_back(about, each.joined_us);
         }
     }
-    // The times of an earlier report stay pending until this node has joined all batches that the peer had then. Newer
-    // times must not replace them: under constant load, no time would then ever be applied.
+    // The times of an earlier report stay pending until this node has joined all batches that the peer had then. If
+    // newer times replaced them, no time would ever be applied under constant load.
     if (!from.claim && !joined_us.empty()) {
         from.claim = peer_link::joined_claim{from.has, std::move(joined_us)};
         settle_claim(now, from);
@@ -380,7 +380,7 @@ void report_exchange::settle_claim(net::monotonic_time now, peer_link& from) {
 }
 
 std::uint64_t report_exchange::settled_here() const noexcept {
-    // A node does not know all other nodes before it has opened.
+    // A node does not know all other nodes until it has finished loading.
     return has_opened_
                ? std::min(objects_.wall_time(), earliest_time(peers_, members_, &known_peer::joined_us))
                : 0;

@@ -6,12 +6,12 @@
 //   reports.schedule(now);                          // there is something new to report
 //   reports.serve(now, peer);                       // sends a report if one is due
 //
-// A node reports its own version vector, and relays those of nodes that the receiver is not linked to.
-// Reports acknowledge batches. Some also contain the sender's time: once a node has joined all batches in the
-// vector of such a report, it has everything that the sender had at that time. A node remembers the latest
-// such time of every other member. The earliest of these is the node's settled time: the node has everything
-// that any member had then. settled_until() returns the earliest settled time of all members, so every member
-// has all changes that were made before then.
+// A node reports its own version vector, and relays those of nodes that the receiver is not linked to. Reports
+// acknowledge batches. Some reports also contain the sender's time: once a node has joined all batches in the vector of
+// such a report, it has everything that the sender had at that time. A node remembers the latest such time of every
+// other member. The earliest of these is the node's settled time: the node has everything that any member had then.
+// settled_until() returns the earliest settled time of all members, so every member has all changes that were made
+// before then.
 //
 // Peers are trusted: report_guard.hpp refuses only impossible values and too many entries. Not thread-safe.
 #pragma once
@@ -68,12 +68,12 @@ public:
     /// std::system_error if the peer violated the protocol.
     bool receive(net::monotonic_time now, peer_link& from, const codec::report& message);
 
-    /// Records that a peer has a batch that it sent, and schedules the report that acknowledges it. The peer also has
-    /// all earlier batches of the same origin, since nodes join batches in order.
+    /// Records that a peer has the batch that it has just sent, and schedules a report as the acknowledgement. The peer
+    /// also has all earlier batches of the same origin, since nodes join batches in order.
     void receive_batch(net::monotonic_time now, peer_link& from, const crdt::replica_id& origin,
                        std::uint64_t number);
 
-    /// Records a peer's timestamp, so that later local writes get later ones. Ignores it if it is too far ahead.
+    /// Advances the local timestamp clock to a peer's timestamp, unless that timestamp is too far ahead.
     void receive_timestamp(const crdt::timestamp& latest);
 
     /// The number of timestamps that receive_timestamp() has ignored because they were too far ahead.
@@ -91,7 +91,7 @@ public:
     /// Schedules a report to the process `origin`, if it is linked.
     void schedule(net::monotonic_time due, const crdt::replica_id& origin) noexcept;
 
-    /// True if a report that is due contains the current time. All local changes must be in batches before it is sent.
+    /// True if a report with the current time is due. All local changes must be put into batches before it is sent.
     [[nodiscard]] bool needs_closed_batch(net::monotonic_time now) const noexcept;
 
     /// Sends a report to the peer if one is due. If only an acknowledgement is due, the report has nothing but the new
@@ -112,7 +112,7 @@ public:
     /// Sets the phase, which is reported to peers. It is `open` at first.
     void set_phase(codec::node_phase phase) noexcept;
 
-    /// False from the start of loading until the node opens. Stays false if the node stops without having opened.
+    /// True once the node has finished loading (phase `open`). Stays false if the node stops while it is loading.
     [[nodiscard]] bool has_opened() const noexcept { return has_opened_; }
 
     /// Asks every linked peer to report everything that it has.
@@ -122,7 +122,7 @@ public:
     /// then, and all nodes that it knows.
     [[nodiscard]] bool is_answered() const noexcept;
 
-    /// Returns and clears peer_link::clock_ahead. Empty while the peer loads: it does not know the cluster time yet.
+    /// Returns and clears peer_link::clock_ahead. Returns nothing for a loading peer, which lacks the cluster time.
     [[nodiscard]] std::optional<std::chrono::microseconds> take_clock_ahead(link_id link);
 
     // --- membership
@@ -190,7 +190,7 @@ private:
     report_guard guard_;
     change_history history_;
     std::map<link_id, peer_link> links_;
-    /// A report is already scheduled on every link by this time, so schedule() ignores this time and later ones.
+    /// Every link already has a report scheduled at or before this time, so schedule() can ignore later times.
     net::monotonic_time all_due_ = net::no_deadline;
     codec::node_phase phase_ = codec::node_phase::open;
     bool has_opened_ = true;

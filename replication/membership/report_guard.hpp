@@ -29,10 +29,10 @@ public:
     /// Checks the identity of `origin` and the number of one of its batches.
     void check_origin(const crdt::replica_id& from, const crdt::replica_id& origin, std::uint64_t number);
 
-    /// Checks that a vector of `known` entries has room for `added` more.
+    /// Checks that `known` plus `added` vector entries do not exceed report_options::origins_max.
     void check_room(const crdt::replica_id& from, std::size_t known, std::size_t added) const;
 
-    /// Checks the identity of a node, and that there is room for it.
+    /// Checks the identity of a node, and that adding the node does not exceed report_options::nodes_max.
     void check_node(const crdt::replica_id& from, const crdt::replica_id& replica) const;
 
     static void check_time(const crdt::replica_id& from, std::uint64_t time_us);

@@ -1,4 +1,4 @@
-// Options of reports, by which nodes acknowledge batches.
+// Options for reports, the messages with which nodes acknowledge batches.
 #pragma once
 
 #include <phoenix/net/time.hpp>

@@ -7,8 +7,8 @@ namespace phoenix::replication {
 
 namespace {
 
-/// Maximum number of transfers tracked. When the list is full, its last entry is dropped and treated as data of any
-/// age. This can only cause an unnecessary reload.
+/// Maximum number of transfers tracked. When the list is full, its last entry is dropped, and that transfer's data
+/// counts as arbitrarily old. At worst, this causes an unnecessary reload.
 constexpr std::size_t transfers_max = 8;
 
 [[nodiscard]] bool share_an_origin(const crdt::version_vector& a, const crdt::version_vector& b) {
@@ -24,8 +24,8 @@ void state_sources::add_origins(const crdt::version_vector& all) {
 }
 
 void state_sources::add_transfer(crdt::version_vector source, const crdt::version_vector& joined) {
-    // If the sender of an earlier transfer had a watermark, and this node has all batches of that sender, this node has
-    // the watermark too. So only the origins of such a transfer still matter.
+    // Once this node has all batches that the sender of an earlier transfer had, it also has every watermark that the
+    // sender had. Only the origins of that transfer still matter then.
     std::erase_if(transfers_, [&](const crdt::version_vector& each) {
         const bool is_joined = each.leq(joined);
         if (is_joined) {

@@ -14,7 +14,7 @@ namespace phoenix::replication {
 
 class state_sources {
 public:
-    /// Records data of this origin that may be of any age: its first batch, or data from disk.
+    /// Records that the node may hold arbitrarily old data of this origin: from its first batch, or from disk.
     void add_origin(const crdt::replica_id& origin) { origins_.advance(origin, 1); }
 
     void add_origins(const crdt::version_vector& all);

@@ -12,7 +12,7 @@ namespace phoenix::replication {
 
 namespace {
 
-/// Maximum length of a list of watermarks. Any further watermark is joined into the last one. This can only cause
+/// Maximum length of a list of watermarks. Any further watermark is joined into the last one. At worst, this causes
 /// unnecessary reloads.
 constexpr std::size_t marks_max = 8;
 
@@ -85,7 +85,7 @@ void watermarks::tick(net::monotonic_time /*now*/, protocol_output& out) {
     }
     for (auto& [id, link] : links_) {
         // Adopt the peer's watermarks once their batches are joined. This node may have received its state from the
-        // peer, in which case it lacks the same removal records.
+        // peer, in which case it lacks the removal records that the peer has forgotten.
         std::erase_if(link.theirs, [this](const crdt::version_vector& mark) {
             const bool is_joined = mark.leq(reports_.joined());
             if (is_joined) {

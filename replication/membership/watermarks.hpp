@@ -5,10 +5,10 @@
 //   marks.raise(stable);                            // before anything is forgotten
 //   if (const peer_link* const source = marks.find_source()) { ... }    // this node must load again
 //
-// A watermark is a version vector that all members had joined. A peer that lacks it is new, or was not a member at that
-// time. Instead of batches, such a peer receives the watermark and then a state transfer. A stale node
-// (state_sources.hpp) refuses this transfer, since joining it would keep removed data alive. It hands over its own
-// changes, drops its state, and loads again.
+// A watermark is a version vector that all members had joined when a node forgot removals. A peer that lacks these
+// batches is new, or was not a member at that time. Instead of batches, such a peer receives the watermark and then a
+// state transfer. A stale node (state_sources.hpp) refuses this transfer, since joining it would keep removed data
+// alive. The stale node instead hands over its own changes, drops its state, and loads again.
 //
 // A node usually has one watermark. It has several after a merge of clusters that had each forgotten data
 // independently. Joining these watermarks would make the nodes on both sides look stale. Not thread-safe.
@@ -35,7 +35,7 @@ namespace phoenix::replication {
 
 class watermarks final : public protocol {
 public:
-    /// All arguments must outlive the protocol. `frames` are limits that all members accept.
+    /// All arguments must outlive the protocol. `frames` holds limits that all members accept.
     watermarks(report_exchange& reports, const state_sources& sources, const codec::limits& frames) noexcept
         : reports_(reports), sources_(sources), frames_(frames) {}
 
@@ -57,8 +57,8 @@ public:
     /// True if a watermark contains this batch.
     [[nodiscard]] bool covers(const crdt::replica_id& origin, std::uint64_t number) const noexcept;
 
-    /// False if this node is stale for a watermark of the peer. If both are stale for each other, neither could load from
-    /// the other. They then exchange their changes, and removals that only one of them has forgotten are lost.
+    /// False if this node is stale for a watermark of the peer. Exception: if each node is stale for the other, neither
+    /// could reload, so they exchange their changes. Removals that only one of them has forgotten are then lost.
     [[nodiscard]] bool accepts_transfer(link_id from) const;
 
     /// Returns the watermarks of the peer that this node lacks, joined with `has`.
@@ -69,8 +69,8 @@ public:
     [[nodiscard]] std::optional<std::vector<crdt::replica_id>>
     writers_to_hand_over(std::optional<link_id> link = {}) const;
 
-    /// Returns an open peer from which this node must load again; null if there is none. No reload is needed while
-    /// another peer still has the missing removals.
+    /// Returns a peer in the phase `open` from which this node must reload; null if there is none. No reload is needed
+    /// while another peer still has the missing removals.
     [[nodiscard]] const peer_link* find_source() const;
 
 private:

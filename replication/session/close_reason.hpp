@@ -3,8 +3,8 @@
 //   session_closed         a running session was closed
 //     handshake_refused    the connection was closed before a session began
 //
-// The side that closes a connection sends the reason in a `bye` frame, if it can, and the other side throws the same
-// reason.
+// The side that closes a connection sends the reason in a `bye` frame, if it can, and the other side throws an
+// exception with that reason.
 #pragma once
 
 #include <phoenix/codec/frame.hpp>
@@ -35,7 +35,7 @@ enum class close_reason : std::uint16_t {
     cut,          ///< an operator has cut the link to this peer
 };
 
-/// Returns a short text; "unknown reason" for values of later versions.
+/// Returns a short text; "unknown reason" for values that later releases have added.
 [[nodiscard]] std::string to_text(close_reason reason);
 
 /// The end of a session that one side closed. what() contains the reason, preceded by "the peer reports" if the peer
@@ -54,9 +54,9 @@ public:
     /// True if the peer closed the connection. The peer then needs no `bye`.
     [[nodiscard]] bool is_by_peer() const noexcept { return is_by_peer_; }
 
-    /// With close_reason::overtaken: the highest known incarnation of the refused node, which must take a higher one or
-    /// stop writing. With close_reason::own_node, if this node closed the connection: the incarnation of the peer,
-    /// which equals this node's incarnation if the node has dialled itself. In all other cases, the result is 0.
+    /// With close_reason::overtaken: the highest known incarnation of the refused node, which must move to a higher
+    /// incarnation or stop writing. With close_reason::own_node, if this node closed the connection: the peer's
+    /// incarnation (this node's own if it has dialled itself). Otherwise 0.
     [[nodiscard]] std::uint64_t highest_incarnation() const noexcept { return highest_incarnation_; }
 
     /// Returns the frame that tells the peer the reason.
@@ -86,7 +86,7 @@ public:
     explicit handshake_refused(const codec::bye& received) : session_closed(errc::refused, received) {}
 };
 
-/// Returns the exception if it is an `Expected`; empty for others and for null.
+/// Returns the exception if it is an `Expected`; nothing if it has another type, or if `failure` is null.
 template <class Expected>
 [[nodiscard]] std::optional<Expected> failure_as(const std::exception_ptr& failure) {
     try {

@@ -4,9 +4,9 @@
 //   co_await one.run();                             // until it is stopped, or set_dropped() ends it
 //
 // Only a handshake tells which node is at an address. The address is dialled again when the session with that node has
-// ended. It is also redialled at intervals, to notice if another node has taken it over, in two cases: if the session
-// uses another connection, such as one that the peer opened, or if the address led to the dialling node itself. Use
-// only on the loop's thread.
+// ended. Another node may take over the address, so it is also redialled at intervals in two cases: if the session uses
+// another connection, such as one that the peer opened, or if the address led to the dialling node itself. Use only on
+// the loop's thread.
 #pragma once
 
 #include <phoenix/crdt/replica.hpp>

@@ -4,8 +4,8 @@
 //   peers.add("peers.internal:7000");               // before or while it runs
 //   co_await peers.run();
 //
-// One name can stand for all nodes of a cluster, including the local one. An address to which its name no longer
-// resolves is dropped as soon as no peer answers there. Use only on the loop's thread.
+// One name can stand for all nodes of a cluster, including the local one. If a name no longer resolves to an address,
+// that address is dropped as soon as no peer answers there. Use only on the loop's thread.
 #pragma once
 
 #include <phoenix/net/endpoint.hpp>

@@ -60,8 +60,8 @@ net::task<greeting> greeter::greet(frame_stream& frames, handshake::side side, s
     }
     if (who_.self.incarnation != incarnation && !net::loop::is_cancellation(met.failure) &&
         !PHOENIX_PLANTED(greeted_in_earlier_life)) {
-        // This node changed its incarnation during the handshake. A peer that authenticated the old one would wait
-        // forever for its report, and send no changes, so the handshake must fail. A refusal by the peer is ignored,
+        // This node changed its incarnation during the handshake. The handshake must fail: otherwise the peer would
+        // wait forever for a report from the old incarnation, and send no changes. A refusal by the peer is ignored,
         // since it may apply only to the old incarnation.
         met.welcomed.reset();
         met.failure = std::make_exception_ptr(
@@ -70,7 +70,7 @@ net::task<greeting> greeter::greet(frame_stream& frames, handshake::side side, s
     }
     if (met.failure) {
         for (const codec::frame& each : parting_after(state, met.failure)) {
-            // The frame fits into the transport's buffer, which is sent even if the transport is then destroyed.
+            // The frame fits into the send buffer, which is still sent after the transport is destroyed.
             static_cast<void>(frames.try_write(each));
         }
     }

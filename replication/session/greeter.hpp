@@ -4,8 +4,8 @@
 //   const greeting met = co_await doorman.greet(frames, handshake::side::acceptor, 0, admit);
 //   if (met.welcomed) { ... }                        // `frames` can carry a session with *met.welcomed
 //
-// A stranger can send only small frames, and has to finish the handshake in time. If too many strangers
-// connect to this node, it closes the oldest of their connections. Use only on the loop's thread.
+// A stranger can send only small frames, and has to finish the handshake in time. If too many strangers connect to this
+// node, the oldest of their connections is closed. Use only on the loop's thread.
 #pragma once
 
 #include <phoenix/codec/limits.hpp>

@@ -161,9 +161,8 @@ std::vector<codec::frame> handshake::take_proof(const codec::frame& frame) {
     }
     expected_ = expected::welcome;
     const std::uint64_t highest = highest_incarnation_of_(peer_.replica.node);
-    // This node may know of a later incarnation of the peer. It then refuses the peer only while the peer is loading
-    // (and so sends 0 as its time). A peer that has loaded is accepted, because it may have batches that the other
-    // nodes lack.
+    // A peer with an outdated incarnation is refused only while it is loading its state (and so sends 0 as its time).
+    // Once it has loaded, it is accepted, because it may have batches that the other nodes lack.
     if (peer_.replica.incarnation < highest && (their_time_us_ == 0 || PHOENIX_PLANTED(overtaken_refused))) {
         throw handshake_refused(close_reason::overtaken,
                                 "expected an incarnation of node " + std::to_string(peer_.replica.node) +

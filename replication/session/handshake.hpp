@@ -35,7 +35,7 @@
 
 namespace phoenix::replication {
 
-/// Limited, because an acceptor computes an HMAC with each fallback, even for a stranger.
+/// Maximum number of fallback secrets. It is low because an acceptor computes an HMAC for each, even for a stranger.
 inline constexpr std::size_t secret_fallbacks_max = 15;
 
 struct handshake_options {
@@ -45,8 +45,8 @@ struct handshake_options {
     std::string cluster;
     /// Secret that all nodes of the cluster share: at least 16 bytes, preferably 32 random ones.
     std::string secret;
-    /// Further secrets, for the time in which the cluster changes its secret. Peers may authenticate with them, and
-    /// this node tries them if a peer rejects `secret`. At most secret_fallbacks_max.
+    /// Additional secrets, used while the cluster rotates its secret. Peers may authenticate with them, and this node
+    /// tries them if a peer rejects `secret`. At most secret_fallbacks_max.
     std::vector<std::string> secret_fallbacks;
     /// Maximum difference between the cluster times of two nodes that meet for the first time. Not checked if
     /// one of them is loading, which means that it has just started and is still catching up with its peers.
@@ -113,8 +113,8 @@ public:
     /// with a codec error for a malformed payload. Must not be called after an exception or after completion.
     [[nodiscard]] std::vector<codec::frame> receive(const codec::frame& frame);
 
-    /// Returns the last frames for a peer that receive() refused: the reason, preceded by this side's proof if the
-    /// peer still needs it to trust the reason.
+    /// Returns the last frames for a peer that receive() refused. They contain the reason. If the peer is authenticated
+    /// but has not got this side's proof yet, the proof comes first, so that the peer can trust the reason.
     [[nodiscard]] std::vector<codec::frame> parting(const handshake_refused& why) const;
 
     /// True if both sides have proved themselves and welcomed each other.
@@ -145,7 +145,7 @@ private:
     [[nodiscard]] digest256 mac_of(side which, std::size_t secret) const;
     /// Returns true if the peer's proof is valid. An acceptor then adopts the secret with which the peer made it.
     [[nodiscard]] bool accept_mac(const digest256& theirs);
-    /// `types` is the list that a peer of the previous release compares with its own.
+    /// Returns the welcome frame. A peer that runs the previous release compares `types` with its own list.
     [[nodiscard]] codec::frame welcome(const std::vector<codec::type_entry>& types) const;
 
     side side_;

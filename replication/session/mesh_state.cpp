@@ -15,7 +15,7 @@ mesh_state::mesh_state(net::loop& owner, handshake_options identity, session_opt
 
 void mesh_state::check_overtaken(const session_closed& closed) const {
     const std::uint64_t highest = closed.highest_incarnation();
-    // An incarnation above number_max is invalid.
+    // An incarnation above number_max is invalid, so such a report is ignored.
     if (closed.is_by_peer() && highest >= who.self.incarnation && highest <= number_max) {
         handler.overtaken(highest);
     }

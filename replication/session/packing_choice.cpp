@@ -27,7 +27,7 @@ constexpr double low_use = 0.5;
 constexpr net::nanoseconds trial_time = std::chrono::milliseconds(20);
 constexpr net::nanoseconds proven_interval = std::chrono::milliseconds(100);
 
-/// A link without observations for this time counts as idle.
+/// A link counts as idle if observe() was not called for this long.
 constexpr net::nanoseconds idle_time = std::chrono::milliseconds(250);
 
 /// While compressed frames do not fill the network, its speed cannot be measured. After this time, compression ends, so
@@ -144,7 +144,7 @@ void packing_choice::try_methods(std::span<const std::byte> sample,
                                  const std::function<net::monotonic_time()>& read_time) {
     PHOENIX_ASSERT(stage_ == stage::plain, "methods are compared while none is in use", stage_);
     wants_sample_ = false;
-    // The first half fills the window, since a new compressor is slower and compresses less.
+    // Only the second half is measured. The first half warms up the compressor, which starts out slower and weaker.
     const auto first = sample.first(sample.size() / 2);
     const auto second = sample.subspan(first.size());
     std::vector<std::byte> out(codec::compressed_bytes_max(second.size()));

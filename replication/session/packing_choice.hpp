@@ -8,11 +8,11 @@
 //   send(choice.method() == codec::compression::none ? plain : packed);
 //
 // Compression pays only while the network is the bottleneck, so the automatic choice starts without it. It measures the
-// speed of the network, and the speed and ratio of each method on frames that wait to be sent. If a method promises to
-// be faster, it is tried. It stays in use only if more data gets through than the network could carry uncompressed. A
-// method that fails this test is not tried again until after a pause that grows with each failure. So a wrong choice,
-// for example because the peer is too busy to decompress, costs little. Snappy is never chosen, since lz4 is faster and
-// compresses better.
+// speed of the network, and the speed and ratio of each method on frames that wait to be sent. If a method looks faster
+// than sending uncompressed, it is tried. It stays in use only if more data gets through than the network could carry
+// uncompressed. A method that fails this test is not tried again until after a pause that grows with each failure. So a
+// wrong choice, for example because the peer is too busy to decompress, costs little. Snappy is never chosen, since lz4
+// is faster and compresses better.
 //
 // All times come from the caller, so a simulation makes the same choices each time. Not thread-safe.
 #pragma once
@@ -56,12 +56,12 @@ public:
 
 private:
     static constexpr net::nanoseconds interval = std::chrono::milliseconds(10);
-    /// A link with less data in an interval is not observed.
+    /// Without compression, is_due() returns false until this many bytes were written in the interval.
     static constexpr std::uint64_t busy_bytes = 64 * 1024;
 
     struct candidate {
         codec::compression method;
-        /// The method is not tried before this time, because it or another one has failed.
+        /// The method is not tried before this time, because a trial of this or another method has failed.
         net::monotonic_time rests_until{};
         net::nanoseconds rest{0};
     };
@@ -80,7 +80,7 @@ private:
         proven,   ///< the method brought a gain
     };
 
-    /// Returns true if data had to wait from `before` until now.
+    /// Returns true if outgoing data was backed up in the interval that began at `before`.
     [[nodiscard]] bool had_to_wait_since(const mark& before) const noexcept;
     void update_network_speed(const mark& before);
     void judge_method(double raw_speed);

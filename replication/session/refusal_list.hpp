@@ -17,9 +17,9 @@ class refusal_list {
 public:
     static constexpr std::size_t size_max = 64;
 
-    /// Adds a refusal, which replaces an earlier one of the same node. If the list is full, removes the oldest refusal
-    /// of a node that has not proved that it knows the secret, or the oldest of all if there is none. Returns false if
-    /// the node was listed with the same reason.
+    /// Adds a refusal, which replaces an earlier one of the same node. If the list is full, removes the oldest refusal,
+    /// preferring those of unauthenticated nodes. `is_proven` is true if the node has authenticated. Returns false if
+    /// the node was already listed with the same reason.
     bool add(refusal_status refused, close_reason reason, bool is_proven);
 
     void erase(std::uint64_t node) noexcept { rows_.erase(node); }

@@ -20,7 +20,7 @@ namespace {
 /// After a compressed block of at least this size, the session lets other tasks run.
 constexpr std::size_t long_block_bytes = 32 * 1024;
 
-/// Fewer bytes do not show how well a method compresses.
+/// Minimum size of a sample that shows how well a method compresses.
 constexpr std::size_t sample_bytes_min = 16 * 1024;
 
 /// True for the session's own frames, such as pings. They are sent at once, so they never wait for compression.
@@ -128,7 +128,7 @@ net::task<> session::read(session_receiver& receiver) {
             end(session_closed(close_reason::protocol_violation, e.what()));
         }
         if (frames_.unpacked_bytes() - yielded_at_ >= long_block_bytes) {
-            // A few received bytes can contain many frames, so the rest of the node gets a turn after each large block.
+            // A few compressed bytes can expand into many frames, so yield to other tasks after each large block.
             yielded_at_ = frames_.unpacked_bytes();
             co_await net::yield();
         }
@@ -226,7 +226,7 @@ net::task<> session::write() {
             }
             raw_bytes_ += next.header().raw_length;
             if (next.header().raw_length >= long_block_bytes && next.kind() == codec::frame_kind::packed) {
-                // Compressing a block takes up to a millisecond, so the rest of the node gets a turn before the next.
+                // Compressing a block takes up to a millisecond, so yield to other tasks before the next block.
                 co_await net::yield();
             }
         }

@@ -10,7 +10,7 @@
 // their sender must do so. A backlog of control frames above session_options::control_bytes_max ends the session. Use
 // only on the loop's thread.
 //
-// Frames can be compressed (packing_choice.hpp). Pings, pongs and the reason for closing are always sent as they are.
+// Frames can be compressed (packing_choice.hpp). Pings, pongs and the reason for closing are never compressed.
 #pragma once
 
 #include <phoenix/codec/frame.hpp>
@@ -84,7 +84,7 @@ public:
         std::uint64_t sent_bytes = 0;
     };
 
-    /// The traffic of this session, and of the earlier ones with the same process.
+    /// The traffic of this session, plus that of earlier sessions with the same peer process.
     [[nodiscard]] traffic total() const noexcept {
         return {earlier_.received_bytes + connection().received_bytes(),
                 earlier_.sent_bytes + connection().sent_bytes()};
@@ -164,7 +164,7 @@ private:
     /// The time of the last check that found new data, and the total of received bytes at that time.
     net::monotonic_time heard_{};
     std::uint64_t heard_bytes_ = 0;
-    /// The total of unpacked bytes when read() last gave the loop a turn.
+    /// The total of unpacked bytes when read() last yielded to other tasks.
     std::uint64_t yielded_at_ = 0;
     /// The number of sent pings. Each ping carries its own number as its token.
     std::uint64_t pings_ = 0;

@@ -34,7 +34,7 @@ public:
     /// Sets the scope in which sessions run. Call once, before start().
     void run_in(net::scope& children) noexcept { children_ = &children; }
 
-    /// Starts a session after a complete handshake. If the peer is refused, tells it the reason and returns the reason.
+    /// Starts a session after a complete handshake. If the peer is refused, sends and returns the reason.
     [[nodiscard]] std::optional<handshake_refused> start(frame_stream frames, const session_peer& peer,
                                                          handshake::side side, const std::string& address);
 
@@ -52,8 +52,8 @@ private:
     void retire(session& gone, const std::string& why);
     void log_end(const session& gone, const std::exception_ptr& end, bool was_admitted) const;
 
-    /// Lets a session continue the byte counts of the last one with the same process. If two nodes dial each other, the
-    /// first session often carries most of the data before the second one replaces it.
+    /// Carries over the byte counts from the previous session with the same peer process. If two nodes dial each other,
+    /// the first session often carries most of the data before the second one replaces it.
     void continue_counts(session& added) noexcept;
 
     struct ended_session {
@@ -62,7 +62,7 @@ private:
     };
 
     mesh_state& state_;
-    /// The sessions that ended last. New ones overwrite the oldest.
+    /// A ring buffer of the most recently ended sessions.
     std::array<ended_session, 64> ended_{};
     std::size_t next_ended_ = 0;
     net::scope* children_ = nullptr;

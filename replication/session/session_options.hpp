@@ -29,8 +29,8 @@ struct session_options {
     /// Time limit for telling the peer why this node closes a session.
     net::nanoseconds close_timeout = std::chrono::seconds(1);
 
-    /// Maximum backlog of control frames. A session with a larger backlog ends. Each new peer gets this node's
-    /// whole version vector, which must fit: 24 bytes for each of up to report_options::origins_max processes.
+    /// Maximum backlog of control frames. A session with a larger backlog ends. The limit must hold this node's whole
+    /// version vector, which each new peer gets: up to report_options::origins_max entries of 24 bytes.
     std::size_t control_bytes_max = 64UL * 1024 * 1024;
 
     net::nanoseconds connect_deadline = std::chrono::seconds(5);
@@ -40,8 +40,8 @@ struct session_options {
     net::nanoseconds first_pause = std::chrono::milliseconds(50);
     net::nanoseconds longest_pause = std::chrono::seconds(2);
 
-    /// Interval at which an address that needs no connection is dialled again, since it may have been reassigned. Such
-    /// an address led to this node itself, or to a node that is already linked over another connection.
+    /// Interval at which an address is dialled again if it led to this node itself, or to a node that is already linked
+    /// over another connection. The address may have been reassigned to another node.
     net::nanoseconds recheck_interval = std::chrono::minutes(1);
 
     /// Interval at which a name is resolved again while all its peers are linked. Otherwise, the interval is between

@@ -41,7 +41,7 @@ public:
 
     [[nodiscard]] std::vector<session*> all() const;
 
-    /// Throws handshake_refused if a connection to `peer`, in which this node is on `side`, must not become a session.
+    /// Throws handshake_refused if a connection to `peer` must not become a session. `side` is this node's side.
     void check(const crdt::replica_id& peer, handshake::side side) const;
 
     /// Precondition: check() passes, and there is no session with that process.
@@ -58,7 +58,7 @@ public:
     void set_cut(std::uint64_t node, bool is_cut);
     [[nodiscard]] bool is_cut(std::uint64_t node) const noexcept;
 
-    /// Returns how often set_cut() has restored the link to this node.
+    /// Returns how often set_cut() has restored the link to `node`.
     [[nodiscard]] std::uint64_t heals(std::uint64_t node) const noexcept;
 
     /// Waits until there is no session with the process and the link to its node is not cut.

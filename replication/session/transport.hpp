@@ -76,7 +76,7 @@ public:
     /// Written data that the kernel has not taken yet.
     [[nodiscard]] virtual std::size_t queued_bytes() const noexcept = 0;
 
-    /// Returns the progress of the written data, which takes a system call for a socket. The default implementation
+    /// Returns the progress of the written data. For a socket, this costs a system call. The default implementation
     /// counts data as delivered once the kernel has taken it.
     [[nodiscard]] virtual transport_progress progress() const noexcept {
         return {.written_bytes = sent_bytes(),

@@ -43,7 +43,7 @@ void deadline_index::shrink() noexcept {
         try {
             times_.rehash(0);
         } catch (const std::bad_alloc&) {
-            // The table keeps its size.
+            // Shrinking is optional.
         }
     }
 }

@@ -1,8 +1,8 @@
 // An index of objects by the time at which each must be checked next, for expiry or for deletion.
 //
-// Objects are identified by their places in the store. Each entry takes about 130 bytes. An object whose check is
-// postponed need not be moved: pop() still returns it at the earlier time, and the caller then adds it again. So an
-// object whose deadline is often extended causes little work. Not thread-safe.
+// Objects are identified by their places (indexes) in the store. Each entry takes about 130 bytes. Postponing a check
+// needs no update: pop() still returns the object at the earlier time, and the caller then adds it again. So extending
+// a deadline often is cheap. Not thread-safe.
 #pragma once
 
 #include <cstddef>

@@ -8,7 +8,7 @@
 
 namespace phoenix::replication {
 
-/// An observer that keeps the places or addresses of objects. It must not change the store.
+/// An observer that holds store indexes (places) of objects, or pointers to them. It must not change the store.
 class erasure_observer {
 public:
     virtual ~erasure_observer() = default;

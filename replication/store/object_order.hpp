@@ -9,7 +9,7 @@
 
 namespace phoenix::replication {
 
-/// An object with its position in the order by type and key. Whole keys are compared only if their `bytes` match.
+/// A sort key for an object. The full keys of two objects are compared only if their `bytes` are equal.
 struct object_order {
     std::uint64_t type;
     /// The first eight bytes of the key after the prefix that all keys share, as an order-preserving integer.

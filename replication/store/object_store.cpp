@@ -12,8 +12,8 @@ namespace phoenix::replication {
 
 namespace {
 
-/// Maximum number of skipped types. A node sends the list of them to other nodes, which accept this length by default
-/// (codec::limits::types_max).
+/// Maximum number of skipped types. The list is sent to other nodes, so it must not exceed the default of
+/// codec::limits::types_max.
 constexpr std::size_t skipped_types_max = 4096;
 
 std::string type_text(std::uint64_t id) {

@@ -5,10 +5,11 @@
 //   objects.edit<crdt::pn_counter>("hits", [](auto counter) { counter.increment(3); });
 //   objects.read<crdt::or_set<std::string>>("basket").contains("tea");
 //
-// An object exists from its first change until it is forgotten. Local changes are joined into the object's state and into its pending
-// delta, which is later sent to other nodes in a batch (delta/delta_machine.hpp). Deltas from other nodes are joined
-// only into the state. All changes, local and remote, are numbered in one sequence, so that a transfer can be limited
-// to the latest ones. References into a state are valid until a change or the next turn. Use only on the thread of its node.
+// An object exists from its first change until forget() erases it. Its index in the store is called its *place*. Local
+// changes are joined into the object's state and into its pending delta, which is later sent to other nodes in a batch
+// (delta/delta_machine.hpp). Deltas from other nodes are joined only into the state. All changes, local and remote, are
+// numbered in one sequence, so that a state transfer can be limited to recent changes. References into a state are
+// valid until the next change or turn of the event loop. Use only on the thread of its node.
 #pragma once
 
 #include <phoenix/crdt/core/hash_index.hpp>
@@ -101,7 +102,7 @@ public:
     std::optional<std::size_t> join(std::uint64_t type, std::string_view key,
                                     std::span<const std::byte> delta);
 
-    /// The same for a whole state. Returns the object's place if the state contained anything new.
+    /// Like join(), but for a whole state. Returns the object's place if the state contained anything new.
     std::optional<std::size_t> join_state(std::uint64_t type, std::string_view key,
                                           std::span<const std::byte> state);
 
@@ -117,18 +118,18 @@ public:
     /// joining `stable`.
     void compact(std::size_t place, std::span<const std::byte> stable) { objects_.at(place).compact(stable); }
 
-    /// The same, with the object's present state as `stable`.
+    /// Like the overload above, with the object's current state as `stable`.
     void compact(std::size_t place) { objects_.at(place).compact(); }
 
-    /// Returns the ids, ascending, of types whose objects or changes this node has skipped, because the type is not
-    /// registered here or because they exceed this node's limits.
+    /// Returns the ids of the types for which this node has skipped objects or changes, in ascending order. Data is
+    /// skipped if its type is not registered here, or if it exceeds this node's limits.
     [[nodiscard]] const std::vector<std::uint64_t>& skipped_types() const noexcept { return skipped_types_; }
 
     /// Adds a type to skipped_types(). Throws errc::limit_exceeded if there are too many.
     void skip_type(std::uint64_t id);
 
-    /// Selects for each type the latest version that all members know. Changing an object of a type without such a
-    /// version throws errc::unsupported_type. State that the selected version cannot express is not sent until all
+    /// Selects for each type the latest version that all members know. If there is no such version, changing an object
+    /// of that type throws errc::unsupported_type. State that the selected version cannot express is not sent until all
     /// members know the latest version; find_unsent() then finds it. Call this when the members have changed.
     void select_versions(const wire_versions::member_search& find_without);
 
@@ -152,10 +153,10 @@ public:
     /// Writes the object's whole state in the selected version, and returns that version's id.
     std::uint64_t write_state(const stored_object& object, crdt::byte_writer& out) const;
 
-    /// Writes the object's whole state in the version with this id, which must be one of its type.
+    /// Writes the object's whole state in the version with this id, which must be a version of the object's type.
     static void write_state(const stored_object& object, std::uint64_t version, crdt::byte_writer& out);
 
-    /// Makes an object's state pending. Used if other nodes might otherwise never get some part of it. `part` is the
+    /// Adds `part` to the object's pending delta, for data that other nodes might otherwise never get. `part` is the
     /// object itself, or a result of its part_of().
     void publish(std::size_t place, const stored_object& part);
 
@@ -167,10 +168,10 @@ public:
     /// Returns the objects with pending changes, sorted by type id and key; valid until a change or sweep_pending().
     [[nodiscard]] std::span<stored_object* const> sorted_pending();
 
-    /// Clears an object's pending delta, which is in a batch now. The object stays listed until sweep_pending().
+    /// Clears an object's pending delta once a batch contains it. Call sweep_pending() afterwards.
     void settle(stored_object& object) noexcept;
 
-    /// Keeps a pending delta out of batches until its object changes. The object stays listed until sweep_pending().
+    /// Keeps a pending delta out of batches until its object changes. Call sweep_pending() afterwards.
     void set_aside(stored_object& object) noexcept;
 
     /// Makes the changes of an object pending again after set_aside().
@@ -222,8 +223,8 @@ public:
     /// Returns false if changing an object with this type and key would throw.
     [[nodiscard]] bool can_change(const object_type& type, std::string_view key) const noexcept;
 
-    /// The number of the last change; 0 before the first. Joining a batch and making changes pending count as changes,
-    /// even if the object stays equal. So an object's last change is never earlier than the last batch containing it.
+    /// The number of the last change; 0 before the first. Joining a delta, publish() and resume() count as changes even
+    /// if the state stays the same. So an object's last change is never older than the last batch containing it.
     [[nodiscard]] std::uint64_t changes() const noexcept { return changes_; }
 
     /// The objects, for searches by place. Only the store may change them.
@@ -243,29 +244,29 @@ public:
         return objects_.find(type, key);
     }
 
-    // --- Forgetting (crdt/forgetting.hpp). `stable` is an encoded stable state, or empty if the present one is stable.
+    // --- Forgetting. `stable` is an encoded stable state (crdt/forgetting.hpp); empty means the current state.
 
     /// Removes everything in an object that this node has seen. Throws like edit().
     void remove(std::size_t place);
 
-    /// The number of the last change that left an object removed.
+    /// The number of the last change after which its object was in the removed state.
     [[nodiscard]] std::uint64_t last_removal() const noexcept { return last_removal_; }
 
-    /// Drops the records of removed data. Erases the object, and returns true, if its present state is stable and nothing
-    /// is left of it. Precondition for that case: its last change is earlier than first_change_in_use().
+    /// Drops the object's tombstones. If `stable` is empty and nothing is left of the object, also erases it and
+    /// returns true. An empty `stable` requires that the object's last change is earlier than first_change_in_use().
     bool forget(std::size_t place, std::span<const std::byte> stable = {});
 
     [[nodiscard]] std::uint64_t first_change_in_use() const noexcept;
 
-    /// These two make a change that readers cannot see, without notifying observers. They return false if there is
-    /// nothing to change, or if the object cannot be changed now.
+    /// retire() and fold() make a change that readers cannot see, without notifying observers. They return false if
+    /// there is nothing to change, or if the object cannot be changed now.
     bool retire(std::size_t place, std::span<const std::byte> stable = {});
     bool fold(std::size_t place, fold_step step);
 
     /// Frees memory after many objects were erased.
     void shrink();
 
-    /// Makes all states bottom, without telling other nodes. Preconditions: nothing is pending, and the present
+    /// Resets all objects to bottom, without telling other nodes. Preconditions: nothing is pending, and the present
     /// incarnation has written nothing.
     void drop_all();
 
@@ -289,7 +290,7 @@ private:
     template <crdt::delta_crdt T>
     friend class object;
 
-    /// Its destructor completes a local change and notifies the observers, even if the change throws.
+    /// A guard whose destructor completes a local change and notifies the observers, even if the change throws.
     template <class Object>
     struct notification {
         ~notification() {
@@ -348,8 +349,7 @@ private:
     /// Calls write(object), which returns true if it has made a pending change.
     template <class Write>
     bool write_invisibly(std::size_t place, Write&& write);
-    /// If no type has this id, adds it to the skipped types and returns null. Throws errc::limit_exceeded if there are
-    /// too many.
+    /// Returns the type with this id. If there is none, calls skip_type() and returns null.
     [[nodiscard]] const object_type* find_or_skip(std::uint64_t id);
 
     /// Calls change(object), which returns true if the object has changed. Returns the object in that case,
@@ -386,7 +386,7 @@ private:
     std::vector<const object_type*> upgraded_;
     std::size_t unchecked_ = 0;
     std::uint64_t last_removal_ = 0;
-    /// The highest numbers of this replica in the objects that were erased.
+    /// The highest dot and counter total that this replica used in erased objects. New objects start above them.
     crdt::used_numbers used_;
     std::vector<change_observer*> observers_;
     std::vector<erasure_observer*> erasure_observers_;

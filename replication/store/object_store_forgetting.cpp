@@ -14,7 +14,7 @@ bool object_store::write_invisibly(std::size_t place, Write&& write) {
         return false;
     }
     if (pending_.size() == pending_.capacity()) {
-        // Once the object has changed, note_pending() must not throw.
+        // Reserve now, so that note_pending() cannot throw after the object has changed.
         pending_.reserve(2 * pending_.size() + 1);
     }
     if (!write(object)) {
@@ -52,7 +52,7 @@ bool object_store::forget(std::size_t place, std::span<const std::byte> stable) 
     if (!stable.empty()) {
         objects_.note_rebuild();
         if (is_bottom && !object.is_removed()) {
-            // Only records of removals were left, as in an lww_map without keys. A later collection erases the object.
+            // The object held only tombstones, like an lww_map without keys. Mark it, so that the collector erases it.
             note_change(object);
             note_removal(object, true);
         }

@@ -1,4 +1,4 @@
-// The objects of a store, by name and by place.
+// The objects of a store, indexed by type and key, and by place.
 //
 // A place is a small number that an object keeps as long as it exists. A new object gets the lowest free place. Places
 // form groups of 64, so that searches can skip whole groups, and empty groups take almost no memory. Not thread-safe.
@@ -37,7 +37,7 @@ public:
         return *(*groups_[place / group_size].objects)[place % group_size];
     }
 
-    /// Returns null if the place is free. Any number is allowed.
+    /// Returns null if the place is free. `place` may be out of range.
     [[nodiscard]] stored_object* find_at(std::size_t place) const noexcept {
         const std::size_t group = place / group_size;
         return group < groups_.size() && (groups_[group].used & bit_of(place)) != 0 ? &at(place) : nullptr;
@@ -48,7 +48,7 @@ public:
         return is_named(recent_, type, key) ? recent_ : find(type, key, hash_of(type, key));
     }
 
-    /// Tries the place `hint` first, and updates it. A later find() of the same object needs no search.
+    /// Looks up an object, so that the next find() of it needs no search. Tries the place `hint` first, and updates it.
     void locate(const object_type& type, std::string_view key, std::size_t& hint) const noexcept {
         recent_ = find_at(hint);
         if (const stored_object* const found = find(type, key)) {
@@ -97,7 +97,7 @@ public:
     /// The memory of the removed objects, without the parts of their states that are on the heap.
     [[nodiscard]] std::size_t removed_bytes() const noexcept { return removed_bytes_; }
 
-    // --- Each of these searches returns the first matching place from `from` on, or no_place.
+    // --- Each of these searches returns the first matching place at or after `from`, or no_place.
 
     /// Searches for an object that has changed after change number `since`.
     [[nodiscard]] std::size_t find_changed(std::size_t from, std::uint64_t since) const noexcept;
@@ -134,11 +134,11 @@ private:
     [[nodiscard]] found_object search_or_create(const object_type& type, std::string_view key);
     void toggle_removed(stored_object& object) noexcept;
 
-    /// Returns the first place from `from` on whose bit is set in bits_of(group), or no_place.
+    /// Returns the first place at or after `from` whose bit is set in bits_of(group), or no_place.
     template <class Bits>
     [[nodiscard]] std::size_t find_bit(std::size_t from, Bits bits_of) const noexcept;
 
-    /// The last group is not empty.
+    /// Invariant: the last group is not empty.
     std::vector<group> groups_;
     /// All groups before this one are full.
     std::size_t first_free_ = 0;

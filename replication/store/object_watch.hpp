@@ -4,7 +4,7 @@
 //   basket.collect_news();
 //   objects.add_watch(basket);
 //   ...                                         // the object changes
-//   const auto news = basket.take_news();       // one delta with all that was new
+//   const auto news = basket.take_news();       // all changes since collect_news(), as one delta
 //
 // Use only on the store's thread.
 #pragma once

@@ -1,4 +1,4 @@
-// A replicated object in the store: its state, and the local changes that are in no batch yet.
+// A replicated object in the store: its state, and its pending changes (local changes that are in no batch yet).
 //
 // This interface does not depend on the C++ type of the state. The derived class typed_object holds the state.
 // Objects never move in memory. Use them only on the store's thread.
@@ -42,20 +42,20 @@ public:
 
     [[nodiscard]] std::string_view key() const noexcept { return key_; }
 
-    /// Joins a delta. Adds its new part to `news`, unless null. Throws crdt::decode_error without changing anything.
+    /// Joins a delta, and adds its effect to `news` if that is not null. Throws crdt::decode_error before any change.
     virtual void join(std::span<const std::byte> delta, object_news* news) = 0;
 
     /// Joins a state unless all of it is known already. Returns true if it was joined.
     virtual bool join_if_new(std::span<const std::byte> state, object_news* news) = 0;
 
-    /// Replaces the state with the join of `state` and the pending changes, which stay pending. Later writes of `here` reuse no
-    /// number of the replaced state.
+    /// Replaces the state with the join of `state` and the pending changes, which stay pending. Later writes of `here`
+    /// never reuse a dot or a counter total of the replaced state.
     virtual void restore(std::span<const std::byte> state, const crdt::replica_id& here) = 0;
 
     /// Drops data that is kept only for nodes that lag behind. object_store::compact() describes `stable`.
     virtual void compact(std::span<const std::byte> stable) = 0;
 
-    /// The same, with the object's present state as `stable`.
+    /// Like the overload above, with the object's current state as `stable`.
     virtual void compact() = 0;
 
     /// Replaces the bytes in `out` with the data that compact() never drops. Returns false if there is none.
@@ -78,13 +78,13 @@ public:
 
     virtual void clear_pending() noexcept = 0;
 
-    /// Makes a state pending, as if it had just been written here. `part` is this object, or a result of part_of().
+    /// Adds the state of `part` to the pending changes. `part` is this object, or a result of part_of().
     virtual void publish(const stored_object& part) = 0;
 
-    // --- As in crdt/forgetting.hpp. A function does nothing if the type does not support it. `stable` is an encoded
-    // state, or empty for the present one.
+    // --- Forgetting (crdt/forgetting.hpp). Each function does nothing if the type lacks support.
+    // `stable` is an encoded state; empty means the current state.
 
-    /// The present value of is_removed().
+    /// True if readers see nothing. The store caches the result in is_removed().
     [[nodiscard]] virtual bool shows_nothing() const noexcept = 0;
 
     [[nodiscard]] virtual crdt::used_numbers start() const noexcept = 0;
@@ -94,22 +94,22 @@ public:
     /// Returns true if the state is bottom afterwards.
     virtual bool forget(std::span<const std::byte> stable, const crdt::replica_id& here) = 0;
 
-    /// These two return true if they have made a change, which is then pending.
+    /// retire() and fold() return true if they have made a change, which is then pending.
     virtual bool retire(const crdt::replica_id& here, std::span<const std::byte> stable) = 0;
     virtual bool fold(const crdt::replica_id& here, fold_step step) = 0;
 
-    /// Adds the change to `news`, unless null.
+    /// Adds the change to `news` if that is not null.
     virtual void remove_all(const crdt::replica_id& here, object_news* news) = 0;
 
-    /// Returns a copy without pending changes that has only the live data of these replicas, and all removals. Returns
-    /// null if the type is not removable.
+    /// Returns a copy that has all removals, but only the live data written by `writers`, and no pending changes.
+    /// Returns null if the type is not removable.
     [[nodiscard]] virtual std::unique_ptr<stored_object>
     part_of(std::span<const crdt::replica_id> writers) const = 0;
 
     /// Replaces the state with bottom, without a delta.
     virtual void drop() = 0;
 
-    /// The time at which a crdt::expiring state expires; 2^64 - 1 for never, and for other types.
+    /// The time at which a crdt::expiring state expires; 2^64 - 1 if it has no deadline or is of another type.
     [[nodiscard]] virtual std::uint64_t deadline() const = 0;
 
     // --- The entry in the store.

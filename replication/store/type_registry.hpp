@@ -10,11 +10,12 @@
 // delta_crdt (crdt/lattice.hpp).
 //
 // A new version can read and write the previous one if the C++ types of both versions convert to each other. The
-// conversions must preserve joins: converting a join gives the join of the converted states. The previous version is
-// written as long as a member needs it. State that the previous version cannot express is not sent until all members
-// know the new one.
+// conversions must preserve joins: converting a join gives the join of the converted states. Nodes send the previous
+// version as long as a member cannot read the new one. State that the previous version cannot express is not sent until
+// all members know the new one.
 //
-// Register all types before you create a store with the registry. Any thread may then read it. Copies share the types.
+// Register all types before you create a store with the registry. Any thread may then read the registry. Its copies
+// share the same object_type instances.
 #pragma once
 
 #include <phoenix/crdt/lattice.hpp>
@@ -31,7 +32,7 @@
 
 namespace phoenix::replication {
 
-/// How well the changes of a type are protected on nodes that keep their objects on disk.
+/// The durability of a type's changes on nodes that keep their objects on disk.
 enum class durability : std::uint8_t {
     memory,   ///< changes are accepted even if the disk is full or has failed
     interval, ///< changes become durable within a second
@@ -62,7 +63,7 @@ public:
 
     [[nodiscard]] durability kept() const noexcept { return kept_; }
 
-    /// The memory of an object, without its key and the parts of its state that are on the heap.
+    /// The size of an object in memory, without its key and the parts of its state that are on the heap.
     [[nodiscard]] std::size_t object_bytes() const noexcept { return traits_.object_bytes; }
 
     [[nodiscard]] bool is_foldable() const noexcept { return traits_.is_foldable; }
@@ -80,7 +81,7 @@ public:
 
     /// Converts an encoded delta or state from the previous version, which must exist. Throws crdt::decode_error.
     [[nodiscard]] virtual std::vector<std::byte> from_previous(std::span<const std::byte> previous) const = 0;
-    /// The reverse conversion, with the same error and precondition.
+    /// Converts to the previous version, which must exist. Throws crdt::decode_error.
     [[nodiscard]] virtual std::vector<std::byte> to_previous(std::span<const std::byte> current) const = 0;
 
     /// Returns true if the previous version can express the object's whole state. Precondition: previous_id() is not 0.
@@ -106,8 +107,8 @@ private:
 class type_registry {
 public:
     /// Registers T. `Previous` is the C++ type of the preceding version, if T converts to and from it. Throws
-    /// errc::invalid_options if `version` is 0, or 1 with a `Previous`, if the name or the type is registered
-    /// already, or if the name is empty or longer than 200 bytes.
+    /// errc::invalid_options if `version` is 0, if `Previous` is given for version 1, if the name or the type is
+    /// already registered, or if the name is empty or longer than 200 bytes.
     template <class T, class Previous = void>
     void add(std::string name, std::uint32_t version = 1, durability kept = durability::interval) {
         crdt::require_delta_crdt<T>();
@@ -140,7 +141,7 @@ public:
     }
 
 private:
-    /// Its address identifies T.
+    /// A variable whose address identifies T.
     template <class T>
     static constexpr char tag = 0;
 

@@ -23,7 +23,7 @@ struct typed_news final : object_news {
     T delta;
 };
 
-/// True if T has digests. Digests that are copies of the state do not count, since they would save nothing.
+/// True if T has digests (crdt::decomposable) other than plain copies of the state, which would save nothing.
 template <class T>
 inline constexpr bool has_digests = [] {
     if constexpr (crdt::decomposable<T>) {
@@ -88,12 +88,12 @@ public:
         }
         crdt::used_numbers used;
         if constexpr (crdt::removable<T>) {
-            // The node that sent `state` may have forgotten numbers that other nodes still remember as removed.
+            // Keep new dots above those of the old state: `state` may lack some that other nodes remember as removed.
             T old;
             old.join(state_);
             (void)old.remove_all(here);
             old.forget(old, here);
-            // A higher dot is the result of damage, and would leave no room for further ones.
+            // A higher dot counter can only come from corruption. Starting above it could exhaust the counter.
             constexpr std::uint64_t dots_max = std::uint64_t{1} << 40;
             used = {.dots = old.start().dots <= dots_max ? old.start().dots : 0,
                     .totals = old.start().totals};
@@ -234,14 +234,14 @@ public:
 private:
     struct pending_state;
 
-    /// Replaces the state, but keeps its start.
+    /// Replaces the state, but keeps start(), the lower bound for new dots and totals.
     void replace(T&& other) {
         const crdt::used_numbers used = start();
         state_ = std::move(other);
         start_above(used);
     }
 
-    /// Calls use(state) with the decoded state, or with the present one if `encoded` is empty.
+    /// Calls use(state) with the decoded state, or with the current state if `encoded` is empty.
     template <class Use>
     auto with_state(std::span<const std::byte> encoded, Use&& use) {
         return encoded.empty() ? use(state_) : use(crdt::decode<T>(encoded));

@@ -25,8 +25,8 @@ public:
         return limited != nullptr ? limited->id : type.id();
     }
 
-    /// Returns a member that does not know the selected version, and thereby prevents changes of objects of this type;
-    /// 0 if all members know it.
+    /// Returns a member that does not know the selected version of the type; 0 if all members know it. While there is
+    /// such a member, objects of this type cannot be changed.
     [[nodiscard]] std::uint64_t unknown_to(const object_type& type) const noexcept {
         const limited_type* const limited = find(type);
         return limited != nullptr ? limited->unknown_to : 0;

@@ -1,8 +1,8 @@
 """Compares two builds of Phoenix, for `scripts/bench SUITE --against BUILD_DIR`.
 
-A suite consists of steps: short runs of one program. In each round, both builds run each step, one directly after the other, and take turns in
-running first. Steps that measure only the CPU time of one thread run side by side on one core instead, so that both builds see the same
-speed of the machine. Each ratio compares the two results of one round."""
+A suite consists of steps: short runs of one program. In each round, the two builds run each step back to back, and
+alternate in going first. If a step measures only one thread's CPU time, both builds run it concurrently on one core
+instead, so that they see the same machine speed. Each ratio compares the two results of one round."""
 
 import sys
 from concurrent.futures import ThreadPoolExecutor

@@ -7,7 +7,7 @@ from benchmarks.result import Measured, of_ratios, of_values
 PROGRAM = "phoenix_bench_crdt"
 QUICK_MOST = 10_000  # maximum number of elements with --quick
 
-# The scenes for --against: a type, the name of its elements, and their numbers.
+# The scenes for --against. Each has a type, the noun for its elements, and the element counts to measure.
 SIZES = (1_000, 10_000, 100_000, 1_000_000)
 COMPARED = (("or_set", "elements", SIZES), ("or_set's flatness", "elements", SIZES), ("lww_map", "keys", SIZES),
             ("or_map", "keys", SIZES), ("sequence", "edits", SIZES[1:3]))

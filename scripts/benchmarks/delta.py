@@ -16,7 +16,7 @@ NEWCOMER = "newcomer, 100,000 entries"
 
 
 def changes(scene, seconds, found):
-    """Returns the number of changes in one run of a scene. They include one change of each key before the measurement."""
+    """Returns the number of changes in one run of a scene, including the initial write to each key."""
     pace, _, keys = scene.partition(", ")
     if scene == NEWCOMER:
         return 100_000

@@ -1,8 +1,8 @@
 """The suite raft: groups of three nodes on this machine, against etcd with its default settings.
 
 Both keep their data on the same disk and take turns within a round. A client of Phoenix is a coroutine in the leader's process, as in a service that
-embeds the library. A client of etcd is a gRPC connection of h2load to the leader. So a part of the difference is the cost of a connection. To show
-this part, three phoenix-peer processes also serve the connections of redis-benchmark."""
+embeds the library. A client of etcd is a gRPC connection of h2load to the leader. So only etcd pays for client
+connections. To show that cost, the suite also runs redis-benchmark against three phoenix-peer processes."""
 
 import contextlib
 import re

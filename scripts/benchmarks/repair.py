@@ -1,8 +1,8 @@
 """The suite repair: two nodes with a million keys find those in which they differ, compared with range-based set reconciliation.
 
 Also measures the CPU time that comparisons add to writes. For this, clients write to one of two linked phoenix-peers at full speed,
-and the peer reports the time that it spends on comparisons. Two separate runs would differ by more than that time. This takes up
-to six minutes, and is not repeated."""
+and the peer reports the time that it spends on comparisons. (The noise between runs with and without comparisons would
+exceed that time.) This measurement takes up to six minutes, and runs only once."""
 
 import subprocess
 import time
@@ -23,7 +23,7 @@ AIMS = {"repair: heartbeat": "<= 96", "repair, 1 differing keys: bytes": "<= 1,2
 # For each scene: the command, the number of different keys or members, and the longest duration in seconds.
 WRITES = {"SET among a million keys": (("SET", "key:__rand_int__", "value"), 1_000_000, 300),
           "SADD to a set of 100,000 members": (("SADD", "basket", "member:__rand_int__"), 100_000, 65)}
-# A peer is hashing if its comparisons take more than this share of a second.
+# A peer counts as hashing during each second in which its comparisons take more than this fraction of the time.
 HASHING = 0.01
 
 
@@ -44,8 +44,8 @@ def result(name, unit, rival, lines):
 def sample_times(server, seconds):
     """Returns the CPU time of a peer and the part of it that comparisons took, in seconds.
 
-    A peer hashes the changed keys all at once, and then pauses for a time that depends on their number. So the result covers
-    one such cycle, from the beginning of one hashing to that of the next; or all the time, if there is no whole cycle."""
+    A peer hashes the changed keys all at once, and then pauses for a time that depends on their number. The result
+    covers one such cycle, or the whole duration if no cycle completes."""
     samples, beginnings, was_hashing = [], [], True
     while len(samples) <= seconds and len(beginnings) < 2:
         samples.append((cpu_seconds(server.process), server.status()["repair_us"] / 1e6))
@@ -81,7 +81,7 @@ def time_writes(program, command, different, seconds):
 
 
 def measure_writes(program, given):
-    """Returns the CPU time of a peer that is written to, relative to that time without its comparisons."""
+    """Returns a peer's CPU time under a write load, relative to the same time minus its comparisons."""
     results = []
     for name, (command, different, seconds) in WRITES.items():
         if given.only and given.only not in name:

@@ -94,8 +94,8 @@ class PeerPair:
             within(20, lambda: other("GET", "linked") == "yes", "the peers to be linked")
 
     def empty(self):
-        """Restarts both peers, since deleted keys would leave metadata. Kills them, since a peer that is ended by
-        SIGTERM first waits until another one has its data."""
+        """Empties both peers by restarting them, since deleted keys would leave metadata. Uses SIGKILL, since after
+        SIGTERM a peer first waits until another peer has its data."""
         for peer in (self.server, self.other):
             peer.kill()
         self.start()

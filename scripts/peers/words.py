@@ -55,7 +55,7 @@ def commands(words):
 
 
 def write_at_once(shares):
-    """Writes all shares concurrently, each through its own client. Returns the duration in seconds."""
+    """Writes the words of all (client, words) pairs concurrently. Returns the duration in seconds."""
     failures = []
 
     def write(client, words):

@@ -1,8 +1,8 @@
 // Measures how often a program can make a record of 100 bytes durable: bare_disk FILE [--seconds S].
 // Each record takes one write and one fdatasync, in a file that was filled with zeros before.
 //
-// bare_disk FILE --serve PORT does the same for each request of a client, and answers it with +OK. It does not parse
-// the requests, so no durable server can answer a single client faster. It ends after ten minutes.
+// bare_disk FILE --serve PORT writes such a record for each request of a client, and answers with +OK. It does not
+// parse requests, so it is the lower bound for a durable server's reply time. It exits after ten minutes.
 #define _GNU_SOURCE
 #include <errno.h>
 #include <fcntl.h>

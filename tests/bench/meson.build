@@ -1,4 +1,4 @@
-# Builds the same programs as CMakeLists.txt. scripts/bench runs those of CMake.
+# Builds the same programs as CMakeLists.txt. scripts/bench uses only the CMake build.
 bench_common = static_library('phoenix_bench_common', 'bench_main.c', 'bench_count.c',
   dependencies: threads, override_options: ['c_std=gnu11'])
 

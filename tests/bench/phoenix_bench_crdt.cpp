@@ -38,7 +38,7 @@ constexpr part parts[] = {
     {"repair of an lww_map", "keys", bench::measure_lww_digest, 10'000, 100'000},
 };
 
-/// Heap for each element: enough for two states and the deltas between them.
+/// Heap bytes to reserve per element: enough for two states and the deltas between them.
 constexpr std::size_t heap_bytes_each = 600;
 
 struct options {
@@ -72,7 +72,7 @@ bool read(options& into, std::string_view name, const char* value) {
     return true;
 }
 
-/// Returns false if no measurement has the words of --only in its name.
+/// Runs the measurements whose names match --only. Returns false if there are none.
 bool measure_all(const options& wanted) {
     bool any = false;
     for (const part& each : parts) {

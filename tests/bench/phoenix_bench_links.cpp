@@ -43,7 +43,7 @@ using namespace std::chrono_literals;
 using text = crdt::lww_register<std::string>;
 
 constexpr std::size_t entries = 100'000;
-constexpr std::size_t chunk = 256; // writes between two turns of the loop
+constexpr std::size_t chunk = 256; // writes per iteration of the event loop
 constexpr std::size_t chunks_ahead = 68;
 constexpr auto patience = 60s;
 constexpr std::uint16_t port = 7900;
@@ -99,7 +99,7 @@ void set_up_device(const std::string& name, const std::string& address, int mbit
 /// Memory shared by both processes.
 struct blackboard {
     std::atomic<int>
-        stage; ///< 1: the far side has its namespace; 2: it is connected; 3: the near side listens
+        stage; ///< 1: the far side has its namespace; 2: the link exists; 3: the near side listens
     std::atomic<bool> is_done;
     /// Time until a new node had all entries, in seconds.
     double fed_s = 0;

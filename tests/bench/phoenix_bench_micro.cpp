@@ -85,7 +85,7 @@ task<> sleep_often(std::uint64_t count) {
     }
 }
 
-// 64 tasks sleep at a time, so that they share the cost of each turn of the loop.
+// 64 tasks sleep at a time, so that they share the cost of each iteration of the event loop.
 task<> expire(std::uint64_t count) {
     loop& here = co_await this_loop();
     scope sleepers(here);

@@ -202,7 +202,7 @@ struct run_plan {
     std::uint16_t first_port = 0;
     std::string directory = {};
     std::size_t clients = 0;
-    /// Further groups, which stay idle.
+    /// The number of additional groups, which stay idle.
     std::size_t idle = 0;
     net::nanoseconds length{0};
     results* seen = nullptr;
@@ -239,7 +239,7 @@ net::task<> found_with_all(raft::group* group) {
     }
 }
 
-/// Founds idle groups, waits until they are quiet, and then measures the CPU time that they still need.
+/// Creates idle groups, waits until their heartbeats stop, and measures the CPU time that they still use.
 net::task<> lead_idle(std::vector<raft::group>* groups, const run_plan* how) {
     for (raft::group& each : *groups) {
         co_await found_with_all(&each);
@@ -323,7 +323,7 @@ void measure_idle(const options& how) {
 
 void measure_group(const options& how, bool has_disk, std::size_t clients) {
     const scratch_folder folder(has_disk);
-    // The ports of the last group may still be in use.
+    // Each run uses new ports, since those of the previous group may still be in use.
     static auto first_port = static_cast<std::uint16_t>(10'000 + getpid() % 5'000 * 4);
     first_port = static_cast<std::uint16_t>(first_port + nodes);
     std::deque<bench::far_process<board>> others;

@@ -179,8 +179,8 @@ public:
         for (auto& each : machines_) {
             each.link_down(now_, link);
         }
-        // About once a second, a node records which changes its batches contain. Without this record, the next
-        // synchronization would send all objects.
+        // Let time pass: about once a second, a node records which changes its batches contain. Without this record,
+        // the next synchronization would send all objects.
         for (int seconds = 0; seconds < 3; ++seconds) {
             now_ += std::chrono::seconds(1);
             for (auto& each : machines_) {

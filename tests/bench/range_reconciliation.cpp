@@ -20,8 +20,8 @@ enum class mode : std::uint8_t { skip, fingerprint, list };
 
 } // namespace
 
-/// Ranges follow each other without gaps, so only the end of each range is written, with as few leading bytes as
-/// possible.
+/// Encodes a message. Ranges are contiguous, so only the upper bound of each is written, shortened to as few leading
+/// bytes as possible.
 class range_reconciliation::writer {
 public:
     void range(const set_id& end, mode how) {

@@ -208,7 +208,7 @@ BOOST_AUTO_TEST_CASE(a_damaged_batch_is_unpacked_as_it_was_sent) {
     const frame whole = entries.finish({.origin = {1, 1}, .first = 1, .last = 1});
     const auto with = make_compressor(compression::zlib, window);
     unpacker inner(limits{}, window);
-    // Small numbers in place of offsets make columns overlap each other, or the table.
+    // Overwrite offsets with small numbers, so that the batch's columns overlap each other or the FlatBuffers table.
     for (std::size_t at = 0; at < 160; at += 4) {
         for (std::size_t number = 0; number < 256; number += 4) {
             std::vector<std::byte> payload(whole.payload().begin(), whole.payload().end());
@@ -311,7 +311,7 @@ BOOST_AUTO_TEST_CASE(a_reference_beyond_the_window_is_refused) {
         (void)compressed(*out, value);
         const std::vector<std::byte> second = compressed(*out, value);
         BOOST_TEST(second.size() < 100U);
-        // The decompressor has not seen the first block.
+        // `second` refers to data in the first block, which this decompressor has not seen.
         const auto in = make_decompressor(method, window);
         (void)refusal(errc::malformed_frame, [&] { (void)in->decompress(second, 1000); });
     }

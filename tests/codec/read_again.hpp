@@ -14,7 +14,7 @@ inline void copy_entries(entries_writer& to, const entries_view& from) {
     }
 }
 
-/// `reading` has the limits for decoding, and `writing` those for encoding. The new encoding can be larger than
+/// Decodes with the limits `reading`, and encodes with the limits `writing`. The new encoding can be larger than
 /// `payload`: several lists in a payload may share the same bytes, but the encoder writes each list separately.
 [[nodiscard]] inline frame read_again(frame_kind kind, std::span<const std::byte> payload,
                                       const limits& reading, const limits& writing) {

@@ -1,7 +1,7 @@
 """Checks that codec/schema/*.fbs keep all fields of the released schemas, and that no table contains tables or lists of strings.
 
-`flatc --conform` detects fields whose type or number has changed. This script itself detects missing and renamed fields. It first
-tests itself with changes to a temporary copy.
+`flatc --conform` detects fields whose type or number has changed. The script adds a check for missing and renamed
+fields. Before checking the schemas, it tests itself by making changes to a temporary copy.
 """
 
 import argparse

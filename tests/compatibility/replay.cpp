@@ -265,9 +265,9 @@ public:
         }
     }
 
-    /// Handles a frame that the recorded dialer sent. If the dialer asked for a report, the machine asks for one, too.
-    /// Otherwise, it would refuse the recorded answer. If the dialer requested a state transfer, the machine must have
-    /// requested the same one.
+    /// Mirrors a frame that the recorded dialer sent. If that frame asks for a report, the machine asks for one, too,
+    /// since it would otherwise refuse the recorded answer. If the frame requests a state transfer, checks that the
+    /// machine has requested the same transfer.
     void repeat(const codec::frame& frame) {
         if (frame.kind() == frame_kind::report) {
             const std::uint64_t asked = codec::decode<codec::report>(frame.payload(), {}).asks;

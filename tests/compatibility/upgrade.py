@@ -109,8 +109,8 @@ class Writer(Client):
         return self.insist("WAIT", 1, 1000) >= 1 and moves == self.moves
 
     def remove(self, place):
-        """Removes the writes of a round if its number is even. They count as removed only if the writer did not change
-        its peer during the writes or during the removals, and every removal found its write."""
+        """Removes the writes of an even-numbered round. They count as removed only if every removal found its write,
+        and the writer switched peers neither during the writes nor during the removals."""
         book = self.book
         if place not in book.present or int(place) % 2:
             return

@@ -31,8 +31,8 @@ using seats = bounded_counter<100, bound_side::upper>;
 static_assert(decomposable<stock> && operable<stock> && explainable<stock>);
 static_assert(decomposable<seats> && operable<seats> && explainable<seats>);
 
-/// A random call. A step away from the bound creates rights to make steps towards it. Steps towards the bound use up
-/// these rights, and a gift transfers them to another replica.
+/// A random call. Moving the counter away from its bound gives a replica the right to move it back by the same amount.
+/// Moving it towards the bound spends such rights. A gift transfers rights to another replica.
 struct drawn {
     enum class kind : std::uint8_t { away, towards, gift };
 
@@ -80,9 +80,9 @@ std::int64_t distance_of(const Counter& counter) {
                                               : Counter::bound - counter.value();
 }
 
-/// Makes random calls at replicas, which also join each other's states unless a random partition separates them. If
-/// `deltas_travel`, they also join random earlier deltas and states, even across a partition. The expected values are
-/// computed from the calls.
+/// Makes random calls on several replicas, and checks their values against those computed from the calls. The replicas
+/// join each other's states unless a random partition separates them. If `deltas_travel` is true, they also join random
+/// earlier deltas and states, even across a partition.
 template <class Counter>
 void keeps_its_bound(bool deltas_travel) {
     constexpr std::size_t count = 5;

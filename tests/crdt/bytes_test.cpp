@@ -73,7 +73,7 @@ BOOST_AUTO_TEST_CASE(unsorted_repeated_and_truncated_elements_are_refused) {
 }
 
 BOOST_AUTO_TEST_CASE(an_impossible_count_is_refused) {
-    // Six bytes announce 2^35 elements.
+    // The last six bytes encode an element count of 2^35.
     BOOST_TEST(!refusal_of<numbers>({1, 128, 128, 128, 128, 128, 1}).empty());
     BOOST_TEST(!refusal_of<prices>({1, 128, 128, 128, 128, 128, 1}).empty());
 }

@@ -23,7 +23,7 @@ public:
     struct event {
         Call what;
         replica_id by;
-        std::vector<bool> past; ///< for each earlier event: had the caller seen it?
+        std::vector<bool> past; ///< past[i] is true if the caller had seen event i
     };
 
     using seen_set = std::vector<bool>;
@@ -57,7 +57,7 @@ public:
         }
     }
 
-    /// Returns the causally latest events among those in `seen` for which concerns(call) is true.
+    /// Returns the latest events, in causal order, among the events in `seen` for which concerns(call) is true.
     template <class Concerns>
     [[nodiscard]] std::vector<const event*> last_words(const seen_set& seen, Concerns&& concerns) const {
         std::vector<std::size_t> all;

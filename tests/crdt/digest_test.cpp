@@ -106,7 +106,7 @@ BOOST_AUTO_TEST_CASE(deltas_for_large_maps_and_sets_without_dots_are_complete) {
 }
 
 BOOST_AUTO_TEST_CASE(a_digest_with_another_seed_finds_a_difference_that_equal_hashes_hide) {
-    // With the seed 0, Bob's two entries have equal hashes. Such values were found by trying some 100,000 numbers.
+    // With seed 0, Bob's two entries have equal hashes. The values were found by trying about 100,000 numbers.
     prices theirs;
     for (std::uint16_t key = 0; key < 20; ++key) {
         (void)theirs.put(alice, key, 0, at(1));
@@ -139,7 +139,7 @@ BOOST_AUTO_TEST_CASE(the_digest_of_a_large_set_is_small_although_its_dots_are_sc
 }
 
 BOOST_AUTO_TEST_CASE(hostile_digests_are_refused) {
-    // The state has seen the dots 1 to 9 of replica 1.10. The dots 2 and 3 are live, and some of the dots 5 to 8, too.
+    // The state has seen dots 1 to 9 of replica 1.10. Dots 2 and 3 are live (not removed), as are some of dots 5 to 8.
     const auto good = {1, 1, 1, 10, 1, 0, 8, 77, 2, 1, 2, 0, 7, 1, 2, 3, 4};
     BOOST_TEST(refusal_of<causal_digest>(good).empty());
     BOOST_TEST(says(refusal_of<causal_digest>({1, 1, 1, 10, 1, 0, 8, 77, 1, 1, 18}),

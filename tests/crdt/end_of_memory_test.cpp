@@ -1,5 +1,5 @@
-// Lets each allocation of a join or a mutator fail, either alone or with all later ones. The state must stay
-// valid, and repeating the call must complete the change.
+// Makes each allocation of a join or a mutator fail in turn, either alone or together with all later ones. The state
+// must stay valid, and repeating the call must complete the change.
 #include <phoenix/crdt/mv_register.hpp>
 #include <phoenix/crdt/or_map.hpp>
 #include <phoenix/crdt/or_set.hpp>
@@ -26,15 +26,15 @@ namespace {
 using testing::alice;
 using testing::bob;
 
-/// Runs `change`, and lets the allocation with the given number fail. If `for_good`, all later ones fail, too. Returns
-/// true if any allocation failed.
+/// Runs `change`, and makes the allocation with the given index fail. If `for_good` is true, all later ones fail, too.
+/// Returns true if any allocation failed.
 template <class Change>
 bool ends_at(int allocation, bool for_good, Change&& change) {
     testing::end_memory_after(allocation, for_good);
     try {
         change();
     } catch (const std::bad_alloc&) {
-        // Expected. A change can also complete without this exception although an allocation failed.
+        // Expected, but not required: a change may complete despite a failed allocation.
     }
     return testing::restore_memory();
 }
@@ -52,7 +52,7 @@ State joined(State left, const State& right) {
 }
 
 /// Checks the indexes of a set: they must find every element, and a delta that removes an element must take effect.
-/// Move `mine` in, because a copy would have new indexes.
+/// Callers should pass `mine` with std::move, because copying a set rebuilds its indexes.
 template <class Set>
 void expect_indexed(Set mine) {
     using element = typename Set::value_type;
@@ -70,9 +70,9 @@ void expect_indexed(Set mine) {
     BOOST_TEST(mine.size() == 0U);
 }
 
-/// Says whether a join can leave gaps between the dots of the causal context. A failed join must still add its dots to
-/// the context, which needs memory if there are gaps. In that case, the tests let only a single allocation fail, and
-/// not all later ones.
+/// Selects how survives_joins() makes allocations fail. Even a failed join must add its dots (write ids) to the causal
+/// context, which can need memory if there are gaps between the dots. So with `some`, only a single allocation fails.
+/// With `none`, a second pass also makes all later allocations fail.
 enum class gaps { none, some };
 
 template <class State>
@@ -102,7 +102,7 @@ void survives_joins(const State& before, const State& theirs, auto&& check, gaps
     }
 }
 
-/// `change(editor)` makes an edit. The test lets the edit run out of memory, and then repeats it with the same delta.
+/// Makes the edit `change(editor)` run out of memory, and then repeats it, collecting both attempts in one delta.
 template <class State, class Change>
 void survives_edits(const State& before, Change&& change, auto&& check) {
     for (const bool for_good : {false, true}) {
@@ -203,7 +203,7 @@ BOOST_AUTO_TEST_CASE(a_join_of_one_addition_survives_failed_allocations) {
         };
         set writer = before;
         survives(writer.add(alice, element(size)));
-        // The next delta leaves a gap, and the last one is concurrent with an addition of the same element.
+        // `before` lacks the dot that precedes Alice's next addition. Bob's addition is concurrent with her first one.
         survives(writer.add(alice, element(size + 1)));
         survives(set().add(bob, element(0)));
     }

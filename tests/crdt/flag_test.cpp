@@ -32,8 +32,8 @@ static_assert(decomposable<disable_wins_flag> && operable<disable_wins_flag> &&
 static_assert(!std::is_convertible_v<enable_wins_flag, bool>);
 static_assert(!std::is_convertible_v<disable_wins_flag, bool>);
 
-/// The two flags mirror each other, so most tests run for both, with enable() and disable() swapped. `win` is the call
-/// that wins against a concurrent call of the other kind.
+/// Enable-wins and disable-wins flags mirror each other, so most tests run for both, with enable() and disable()
+/// swapped. `win` is whichever of these two calls wins if they are concurrent.
 struct enabling {
     using flag = enable_wins_flag;
     using win_operation = flag::store_type::operations::enable;
@@ -186,7 +186,7 @@ BOOST_AUTO_TEST_CASE_TEMPLATE(trap_remove_without_context, each, both) {
 }
 
 BOOST_AUTO_TEST_CASE_TEMPLATE(trap_update_carries_superseded_dots, each, both) {
-    // The delta of a change also names the dots that the change replaces, so that other replicas drop them.
+    // A delta also lists the dots (write ids) that its change replaces, so that other replicas drop them.
     typename each::flag mine;
     typename each::flag theirs;
     theirs.join(each::win(mine, alice));
@@ -200,7 +200,7 @@ BOOST_AUTO_TEST_CASE_TEMPLATE(trap_update_carries_superseded_dots, each, both) {
 }
 
 BOOST_AUTO_TEST_CASE_TEMPLATE(trap_present_in_both_still_removed, each, both) {
-    // Each replica has seen the opposite call that cancels the other replica's call. So neither call survives the join.
+    // Each replica keeps its own win(), but has seen a lose() that cancels the other's. So neither survives the join.
     typename each::flag mine;
     typename each::flag theirs;
     const auto first = each::win(mine, alice);

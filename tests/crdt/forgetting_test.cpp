@@ -1,4 +1,4 @@
-// Each test is a schedule in which a simpler rule for forgetting or folding loses data, or brings it back.
+// Tests forgetting and folding (forgetting.hpp) in scenarios where simpler rules would lose or resurrect data.
 #include <phoenix/crdt/expiring.hpp>
 #include <phoenix/crdt/folding_counter.hpp>
 #include <phoenix/crdt/or_set.hpp>
@@ -27,7 +27,7 @@ constexpr replica_id other{2, 10};
 
 static_assert(removable<names> && retiring<rw_set<int>> && foldable<expiring<folding_counter>>);
 
-/// Returns the state after it was sent over the wire.
+/// Returns a copy of the state, made by encoding and decoding it.
 template <class T>
 [[nodiscard]] T sent(const T& state) {
     return decode<T>(encode(state));
@@ -100,7 +100,7 @@ BOOST_AUTO_TEST_CASE(a_counter_that_returns_uses_no_total_that_another_replica_r
     remembers.increment(first, 2);
     remembers.remove_all(other);
     folding_counter again = forgotten(remembers, first);
-    // A late reset brings back a part of the share.
+    // A delayed reset, which had seen only 3 of the 5 increments, reaches the new counter.
     again.join(sent(late.remove_all(other)));
     remembers.join(sent(again.increment(first)));
     BOOST_TEST(again.value() == 1);
@@ -175,7 +175,7 @@ BOOST_AUTO_TEST_CASE(a_reset_during_a_fold_removes_the_folded_counts) {
         const folding_counter prepared = mine.prepare_fold(third);
         theirs.join(has_seen_preparation ? prepared : folding_counter());
         const folding_counter reset = theirs.remove_all(other);
-        // The barrier between the two steps brings the resets that have not seen the first one.
+        // Before complete_fold(), a replica must have joined all resets that had not seen prepare_fold().
         mine.join(has_seen_preparation ? folding_counter() : reset);
         mine.complete_fold(third);
         mine.join(reset);

@@ -26,7 +26,7 @@ constexpr auto highest = std::numeric_limits<std::uint64_t>::max();
 
 static_assert(decomposable<grow_counter> && operable<grow_counter> && explainable<grow_counter>);
 
-/// Each node writes in up to `lives` incarnations, and each incarnation has its own entry in the counter.
+/// Each node writes in up to `lives` incarnations (runs). Each incarnation has its own entry in the counter.
 laws::subject<grow_counter> increments(std::uint64_t lives) {
     return {.mutate = [lives](grow_counter& counter, const replica_id& here, laws::random_source& random) {
         const replica_id life{here.node, here.incarnation + random.below(lives)};
@@ -105,7 +105,7 @@ BOOST_AUTO_TEST_CASE(trap_additive_delta) {
 }
 
 BOOST_AUTO_TEST_CASE(trap_node_id_reuse) {
-    // A node that lost its state counts in a new incarnation. Its earlier total is kept separately.
+    // A node that lost its state restarts as a new incarnation, whose total is kept separately from the earlier one.
     grow_counter others;
     grow_counter mine;
     others.join(mine.increment({1, 10}, 5));

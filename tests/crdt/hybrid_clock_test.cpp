@@ -64,8 +64,8 @@ BOOST_AUTO_TEST_CASE(a_wall_clock_that_goes_backwards_only_advances_the_counter)
 BOOST_AUTO_TEST_CASE(receive_returns_a_time_later_than_the_local_and_the_received_timestamp) {
     hybrid_clock clock;
     (void)clock.now(noon);
-    // The latest time comes from a different source in each call: the received timestamp, the hybrid clock, both of
-    // them, and the wall clock.
+    // The four calls differ in which time is the latest: the received timestamp, the hybrid clock, both (a tie), and
+    // the wall clock.
     BOOST_TEST((clock.receive({noon + 10, 7}, noon) == timestamp{noon + 10, 8}));
     BOOST_TEST((clock.receive({noon, 50}, noon) == timestamp{noon + 10, 9}));
     BOOST_TEST((clock.receive({noon + 10, 20}, noon) == timestamp{noon + 10, 21}));

@@ -268,7 +268,7 @@ BOOST_AUTO_TEST_CASE(each_law_detects_a_type_that_breaks_it) {
 BOOST_AUTO_TEST_CASE(the_counterexample_is_short) {
     const laws::report found = judge<flaw::shrinks>();
     const std::string& shown = found.find("inflation")->counterexample;
-    // The shortest possible history has two mutations before the one that is checked.
+    // The shortest counterexample has three mutations, the last of which breaks the law.
     BOOST_TEST(std::ranges::count(shown, '\n') <= 7, shown);
     BOOST_TEST(shown.find("before = ") != std::string::npos, shown);
 }

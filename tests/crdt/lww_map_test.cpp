@@ -107,7 +107,7 @@ void agrees_with_sorted_writes() {
             } else {
                 written next{random.below(6), random.below(8), !random.one_in(3), laws::replica_number(here),
                              std::to_string(random.below(3))};
-                // Use an empty map, so that the delta contains the write even if the write loses here.
+                // Build the delta from an empty map, so that it contains the write even if that write loses here.
                 map delta;
                 (void)(next.put ? delta.put(next.by, next.key, next.value, at(next.time))
                                 : delta.remove(next.by, next.key, at(next.time)));

@@ -31,7 +31,7 @@ using text = lww_register<std::string>;
 
 static_assert(decomposable<text> && operable<text> && explainable<text>);
 
-/// Makes random writes at `times` different wall times. A low number makes equal timestamps frequent.
+/// Makes random writes, with `times` different wall times. The fewer there are, the more timestamps are equal.
 laws::subject<text> writes(std::uint64_t times) {
     return {.mutate = [times](text& mine, const replica_id& here, laws::random_source& random) {
         text delta;
@@ -168,7 +168,7 @@ BOOST_AUTO_TEST_CASE(trap_lww_monotonic_clock) {
     mine.join(theirs.set(bob, "second", behind.now(noon + 1)));
     BOOST_TEST(*mine.value() == "second");
     BOOST_TEST(*theirs.value() == "second");
-    // A write whose timestamp comes from a clock that counts from boot is joined, but loses.
+    // If a writer's clock counts from boot, its write is accepted, but loses because of its low timestamp.
     text booted;
     mine.join(booted.set({3, 10}, "uptime", {5 * second, 0}));
     BOOST_TEST(*mine.value() == "second");

@@ -2,7 +2,7 @@ rapidcheck = declare_dependency(
   dependencies: cxx.find_library('rapidcheck', has_headers: 'rapidcheck.h', required: true))
 phoenix_tests_crdt = executable('phoenix_tests_crdt', fs.read('sources.txt').strip().split('\n'),
   dependencies: [phoenix_crdt_dep, boost_test, rapidcheck], cpp_pch: 'pch/precompiled.hpp')
-# The parts run in parallel. The last one has all other suites.
+# The suites are split into four tests that run in parallel. The last test runs all remaining suites.
 foreach name, suites : {'laws': ['laws_*'], 'or': ['or_*'], 'sequence': ['sequence_*'],
                         'others': ['!laws_*', '!or_*', '!sequence_*']}
   test('crdt-' + name, phoenix_tests_crdt,

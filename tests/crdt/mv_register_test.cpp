@@ -178,7 +178,7 @@ BOOST_AUTO_TEST_CASE(trap_remove_without_context) {
 }
 
 BOOST_AUTO_TEST_CASE(trap_update_carries_superseded_dots) {
-    // The delta of a change also names the dots that the change replaces, so that other replicas drop them.
+    // A delta also lists the dots (write ids) that its change replaces, so that other replicas drop them.
     text mine;
     text theirs;
     theirs.join(mine.set(alice, "a"));

@@ -294,8 +294,8 @@ BOOST_AUTO_TEST_CASE(a_stable_operation_loses_only_its_timestamp) {
     BOOST_TEST(!mine.operations().at({alice, 1}).timestamp.has_value());
     BOOST_TEST(mine.operations().at({bob, 1}).timestamp.has_value());
     BOOST_TEST(encode(mine).size() < encode(theirs).size());
-    // The uncompacted log has the same value as the compacted one. The two become equal if the uncompacted log joins
-    // the delta or the other log, or is compacted itself.
+    // Compaction does not change the value. The two logs become equal again if `theirs` joins the delta, joins `mine`,
+    // or is compacted itself.
     BOOST_TEST((mine.value() == theirs.value()));
     BOOST_TEST(theirs.leq(mine));
     BOOST_TEST(!mine.leq(theirs));

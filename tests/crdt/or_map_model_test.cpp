@@ -1,5 +1,5 @@
 // Compares composites and maps with the reference model in store_rules.hpp. The maps hold sets, counters, composites or
-// other maps. Maps with other values are tested in the test of the value's type, such as register_test.cpp.
+// other maps. Maps of any other type are tested together with that type, for example in register_test.cpp.
 #include <phoenix/crdt/composite.hpp>
 #include <phoenix/crdt/or_set.hpp>
 #include <phoenix/crdt/resettable_counter.hpp>

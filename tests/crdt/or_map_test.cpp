@@ -275,8 +275,8 @@ BOOST_AUTO_TEST_CASE(trap_chunk_forgets_removes) {
 }
 
 BOOST_AUTO_TEST_CASE(trap_digest_changes_when_a_merge_changes_the_state) {
-    // A digest contains two sets: all dots that a state has seen, and those that are still live. Removing a key changes
-    // only the second.
+    // A digest contains two sets of dots (write ids): all that the state has seen, and those that it has not removed.
+    // Removing a key changes only the second set.
     baskets mine;
     baskets remote;
     const auto added = remote.update(bob, "ann", [](auto&& set) { set.add(1); });

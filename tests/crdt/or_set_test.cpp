@@ -184,7 +184,7 @@ BOOST_AUTO_TEST_CASE(trap_present_in_both_still_removed) {
 }
 
 BOOST_AUTO_TEST_CASE(trap_update_carries_superseded_dots) {
-    // The delta of a change also names the dots that the change replaces, so that other replicas drop them.
+    // A delta also lists the dots (write ids) that its change replaces, so that other replicas drop them.
     words mine;
     words theirs;
     theirs.join(mine.add(alice, "tea"));
@@ -430,7 +430,7 @@ BOOST_AUTO_TEST_CASE(nan_is_refused_as_an_element) {
 }
 
 BOOST_AUTO_TEST_CASE(clearing_a_deserialized_set_also_clears_other_replicas) {
-    // The dots of a deserialized set are in the order of its elements, not of the writes.
+    // A deserialized set stores its dots in element order, not in the order in which they were written.
     or_set<std::uint64_t> made;
     for (std::uint64_t i = 0; i < 20'000; ++i) {
         (void)made.add(i % 2 == 0 ? alice : bob, i * 0x9e37'79b9'7f4a'7c15U);

@@ -257,7 +257,7 @@ BOOST_AUTO_TEST_CASE(trap_lww_equal_timestamps) {
 }
 
 BOOST_AUTO_TEST_CASE(writes_of_one_replica_with_equal_timestamps_are_ordered_by_hash) {
-    // Alice's resolution replaces Bob's value and keeps her own earlier value, which has the same time.
+    // Alice resolves only Bob's value, so her earlier value remains. It has the same timestamp as her resolution.
     bool earlier_won = false;
     bool later_won = false;
     for (const char* decided : {"b", "c", "d", "e", "f", "g", "h", "i", "j", "k"}) {
@@ -355,7 +355,7 @@ BOOST_AUTO_TEST_CASE(trap_remove_without_context) {
 }
 
 BOOST_AUTO_TEST_CASE(trap_update_carries_superseded_dots) {
-    // The delta of a change also names the dots that the change replaces, so that other replicas drop them.
+    // A delta also lists the dots (write ids) that its change replaces, so that other replicas drop them.
     conflict c({9, 0}, {9, 0});
     const auto again = c.first.set(carol, "c", {1, 0});
     BOOST_TEST(again.context().count() == 3U);

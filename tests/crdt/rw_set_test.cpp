@@ -257,7 +257,7 @@ BOOST_AUTO_TEST_CASE(clear_drops_earlier_additions_and_removals_but_keeps_concur
     BOOST_TEST(mine.empty());
     BOOST_TEST(mine.removals() == 0U);
     BOOST_TEST(mine.store().empty());
-    // A removal that clear() has seen no longer wins; a concurrent one still does.
+    // A removal that clear() had seen no longer wins over additions. A removal concurrent with clear() still does.
     words absent;
     (void)absent.add(carol, "milk");
     (void)absent.add(carol, "rum");
@@ -318,7 +318,7 @@ BOOST_AUTO_TEST_CASE(trap_present_in_both_still_removed) {
 }
 
 BOOST_AUTO_TEST_CASE(trap_update_carries_superseded_dots) {
-    // The delta of a change also names the dots that the change replaces, so that other replicas drop them.
+    // A delta also lists the dots (write ids) that its change replaces, so that other replicas drop them.
     words mine;
     words theirs;
     theirs.join(mine.add(alice, "tea"));
@@ -413,7 +413,7 @@ BOOST_AUTO_TEST_CASE(trap_timed_tombstone_gc) {
 }
 
 BOOST_AUTO_TEST_CASE(compacting_an_unstable_removal_revives_an_addition_everywhere) {
-    // This example shows why compact() requires stable dots.
+    // Shows why compact() may be given only stable dots, that is, dots that all replicas have seen.
     words mine;
     words asleep;
     (void)mine.remove(alice, "tea");

@@ -1,5 +1,5 @@
-// Compares crdt::sequence with a simple implementation of its algorithm, Fugue. Also decodes bytes that no replica
-// produces, and tests unusual tree shapes.
+// Compares crdt::sequence with a simple implementation of its algorithm, Fugue. Also tests unusual tree shapes, and
+// forged encodings that no correct replica would produce.
 #include <phoenix/crdt/sequence.hpp>
 
 #include "causal_history.hpp"
@@ -20,7 +20,7 @@ namespace {
 
 using page = sequence<char>;
 
-/// Fugue as in the paper that sequence.hpp names: a set of tree nodes that only grows, and the set of erased nodes.
+/// Fugue as published (see sequence.hpp for the paper): a grow-only set of tree nodes, and a set of erased nodes.
 struct plain_fugue {
     struct hook {
         dot parent; // the root if the counter is 0
@@ -475,7 +475,7 @@ BOOST_AUTO_TEST_CASE(if_a_dot_has_two_values_the_first_received_value_is_kept) {
 }
 
 BOOST_AUTO_TEST_CASE(siblings_of_one_replica_are_sorted_by_counter) {
-    // No replica gives a parent two children on one side, but forged bytes may. The children may arrive in any order.
+    // Only in forged bytes can one replica give a parent two children on the same side. They may arrive in any order.
     const page all = forged({alice})
                          .numbers({4, head(1, right), 0})
                          .text("a")

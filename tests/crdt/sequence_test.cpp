@@ -294,7 +294,7 @@ BOOST_AUTO_TEST_CASE(consecutively_typed_text_is_stored_and_serialized_as_one_un
     BOOST_TEST(typed.passage_count() == 1U);
     BOOST_TEST(encode(heard).size() < 20'040U);
     BOOST_TEST(heard.passage_count() == 2U);
-    // Erase from the middle outwards, and the rest from both ends.
+    // First erase from the middle outwards, then erase the rest from both ends.
     page nothing = typed;
     for (int i = 0; i < 4'000; ++i) {
         (void)nothing.erase(alice, nothing.size() / 2);

@@ -248,7 +248,7 @@ void agrees_with_the_rules(number keys) {
                                    modelled_state<State>());
 }
 
-/// Tests small maps, and larger maps, which have an index.
+/// Tests both small maps and maps large enough to have an index.
 template <class Store>
 void agrees_with_the_rules_under_a_map() {
     for (const number keys : {2, 30}) {

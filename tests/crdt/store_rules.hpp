@@ -20,7 +20,7 @@ using place = std::vector<std::uint64_t>;
 using reading = std::map<place, std::string>;
 
 struct placed_call {
-    /// `say` and `unsay` are the two calls of a leaf, such as add and remove, or write and clear. `reset`
+    /// `say` and `unsay` stand for the two operations of a leaf, such as add and remove, or write and clear. `reset`
     /// applies to leaves, maps and records. `remove` removes the map key at the end of `where`.
     enum class kind : std::uint8_t { say, unsay, reset, remove };
 
@@ -33,7 +33,7 @@ struct placed_call {
 
 using placed_calls = causal_history<placed_call>;
 
-/// All calls on one leaf, here called words.
+/// All calls on one leaf. Each call is represented by a `word`.
 struct words {
     struct word {
         placed_call::kind what;
@@ -81,7 +81,7 @@ using rule = std::string (*)(const words&);
     return value % 3;
 }
 
-/// The structure of a store. Only a leaf has a rule, and only a map has `keys`, the number of possible keys.
+/// The structure of a store. `leaf` is set only for a leaf. `keys`, the number of possible keys, is set only for a map.
 /// `below` contains one shape for all values of a map, or one for each field of a record.
 struct shape {
     rule leaf = nullptr;

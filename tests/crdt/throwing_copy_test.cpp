@@ -1,5 +1,5 @@
-// Tests joins and mutators that fail because copying an element throws. Each call is repeated until every copy that it
-// makes has thrown once. After such a failure, the state must be valid, and a second attempt must succeed.
+// Tests joins and mutators that fail because copying an element throws. Each call is run repeatedly, with a different
+// copy throwing each time. After each failure, the state must be valid, and a second attempt must succeed.
 #include <phoenix/crdt/grow_set.hpp>
 #include <phoenix/crdt/lww_map.hpp>
 #include <phoenix/crdt/mv_register.hpp>
@@ -22,8 +22,8 @@
 namespace phoenix::crdt {
 namespace {
 
-/// A text whose copying can throw. The next `copies_left` copies of such texts succeed, and the one after them throws.
-/// If `copies_left` is -1, no copy throws.
+/// A string whose copy operations can throw. The next `copies_left` copies succeed, and the one after them throws. If
+/// `copies_left` is -1, no copy throws.
 struct fragile {
     static inline int copies_left = -1;
 
@@ -136,7 +136,7 @@ void survives_changes(const State& before, Change&& change) {
     BOOST_TEST(copy > 1);
 }
 
-/// Tests sets of `few` elements. Callers pass small and large numbers, because large sets are stored differently.
+/// Tests sets of `few` elements. `few` may also be large, because large sets are stored differently.
 template <class Set>
 void sets_survive(int few) {
     Set mine;

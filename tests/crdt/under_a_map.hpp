@@ -12,7 +12,7 @@
 
 namespace phoenix::crdt::testing {
 
-/// `draw(random)` returns an operation of the store. Tests small maps, and larger maps, which have an index.
+/// Tests both small maps and maps large enough to have an index. `draw(random)` returns an operation of the store.
 template <class Store, class Draw>
 void laws_hold_under_a_map(Draw draw) {
     using map = or_map<std::uint64_t, Store>;

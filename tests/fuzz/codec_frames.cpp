@@ -1,7 +1,7 @@
 // Feeds a frame reader with arbitrary bytes, and decodes the messages in the frames.
 //
-// The mutator usually corrects the headers of changed payloads, so that the changed frames pass the checksum. At exit,
-// the target prints how many payloads of each kind were accepted and refused.
+// After changing a payload, the mutator usually corrects the frame's header, so that the checksum matches. At exit, the
+// target prints how many payloads of each kind were accepted and refused.
 #include <phoenix/codec/crc32c.hpp>
 #include <phoenix/codec/error.hpp>
 #include <phoenix/codec/messages.hpp>

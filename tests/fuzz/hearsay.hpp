@@ -1,10 +1,10 @@
-// Records content that a delta machine (delta_machine.hpp) received from a malicious peer, but not in a valid batch:
-// it came in a state transfer, or in a batch that was refused after some of its entries were joined.
+// Records data that a delta machine (delta_machine.hpp) joined from a malicious peer outside of a valid batch. Such
+// data comes in a state transfer, or in a batch that was refused after some of its entries had been joined.
 //
-// The other nodes need this content, too. If the peer claims to have batches that the machine lacks, the machine
-// assumes that these contain the content, and that all nodes will get them. If the batches do not arrive, the machine
-// sends the content to the other nodes itself. But a malicious peer can send the batches with other content. Then the
-// other nodes never get the recorded content, and no check can detect this. believed() returns such content.
+// The other nodes may never get this data. If the peer claims to have batches that the machine lacks, the machine
+// assumes that those batches contain the data and will reach all nodes. It sends the data itself only if the batches do
+// not arrive. So if the peer sends the batches with different data, only this machine has the recorded data, and it
+// cannot detect that. believed() returns such data, so that the test can allow for the difference.
 #pragma once
 
 #include <phoenix/codec/batch.hpp>
@@ -37,7 +37,7 @@ public:
 
     /// Records a received frame of a transfer. `told` contains the batches that the peer had claimed to have before it
     /// sent the frame. `is_believed` is true if the machine lacked some of these batches, and so assumes that they
-    /// contain the content.
+    /// contain the frame's data.
     void in_transfer(const codec::frame& frame, const crdt::version_vector& told, bool is_believed) {
         try {
             if (frame.kind() == codec::frame_kind::transfer_objects) {
@@ -68,8 +68,8 @@ public:
         note(batch.entries(), told);
     }
 
-    /// Returns the join of the content recorded for an object. `has` is the machine's version vector. Content is left
-    /// out if the batches that should contain it have not arrived: the machine then sends it to the other nodes itself.
+    /// Returns the join of the data recorded for an object. `has` is the machine's version vector. Omits data whose
+    /// claimed batches have not arrived, because the machine sends that data to the other nodes itself.
     template <class T>
     [[nodiscard]] T believed(std::uint64_t type, std::string_view key,
                              const crdt::version_vector& has) const {
@@ -79,7 +79,7 @@ public:
                 try {
                     all.join(crdt::decode<T>(each.bytes));
                 } catch (const std::system_error&) {
-                    // The machine did not join this content either.
+                    // The machine did not join this data either.
                 }
             }
         }

@@ -1,15 +1,15 @@
-// Sends arbitrary frames to a handshake, or to a delta machine.
+// Sends arbitrary frames to a handshake, or to a delta machine (delta_machine.hpp), which synchronizes replicas.
 //
 // An input consists of eight bytes that select the test, and a stream of frames. Before these frames, a handshake
 // receives nothing, a correct hello, or a correct hello and proof. In some inputs, all proofs are replaced by correct
 // ones, so that mutated hellos are accepted.
 //
-// The tested delta machine, called the victim, has two links: one to a malicious peer, called the stranger, which sends
-// the input, and one to an honest machine. The victim may throw only std::system_error, and its memory must stay
-// bounded. In the end, both machines must have the same batches. Their states must be equal, too, except for
-// differences that no check can find (hearsay.hpp, is_alike). Frames in which the stranger impersonates an honest node
-// are skipped, because no check can detect them either. At exit, the target prints how many frames of each kind were
-// accepted and refused.
+// The delta machine under test, the "victim", has two links: one to an honest machine, and one to a malicious peer, the
+// "stranger", which sends the input. The victim may throw only std::system_error, and its memory must stay bounded. In
+// the end, the victim and the honest machine must have the same batches. Their states must be equal, too, except for
+// differences that a node cannot detect (see hearsay.hpp and is_alike()). Frames in which the stranger impersonates an
+// honest node are skipped, because a node cannot detect this either. At exit, the target prints how many frames of each
+// kind were accepted and refused.
 #include <phoenix/codec/error.hpp>
 #include <phoenix/codec/frame_reader.hpp>
 #include <phoenix/codec/messages.hpp>
@@ -93,7 +93,7 @@ std::vector<codec::frame> frames_of(std::span<const std::byte> stream) {
         codec::frame_reader reader(bounds);
         reader.feed(stream, [&](const codec::received_frame& each) { found.push_back(each.share()); });
     } catch (const std::system_error&) {
-        // The frames before the error are the result.
+        // Return the frames that were read before the error.
     }
     return found;
 }
@@ -327,7 +327,7 @@ struct cluster {
     link_id honest_link{1};
     std::uint64_t links = 1;
     bool is_linked = false;
-    /// Content that the stranger sent outside of accepted batches.
+    /// Data that the stranger sent outside of accepted batches.
     testing::hearsay said_aside{bounds};
 
     void link_honest() {
@@ -448,8 +448,8 @@ struct cluster {
         }
     }
 
-    /// The victim must have everything that the honest node has. Beyond that, it may have only the content that
-    /// hearsay.hpp describes.
+    /// Checks that the victim has everything that the honest node has, and beyond that only the data that hearsay.hpp
+    /// describes.
     template <class T>
     void expect_equal(std::string_view key) const {
         const T& mine = victim.objects.read<T>(key);

@@ -1,4 +1,4 @@
-# Each law in laws.txt is a script that first tests itself, and then checks the source tree.
+# laws.txt lists the "laws": scripts that first test themselves, and then check a convention in the source tree.
 set_property(DIRECTORY APPEND PROPERTY CMAKE_CONFIGURE_DEPENDS "${CMAKE_CURRENT_SOURCE_DIR}/laws.txt")
 file(STRINGS laws.txt laws)
 foreach(law IN LISTS laws)
@@ -42,8 +42,8 @@ endif()
 phoenix_command_test(house/mistakes "${Python3_EXECUTABLE}" -B "${CMAKE_CURRENT_SOURCE_DIR}/mistakes/try_mistakes.py"
   "${CMAKE_CXX_COMPILER}" "${PHOENIX_INCLUDE_DIR}")
 
-# The memory that a compiler needs hardly varies between runs, but depends on its version. So the limit
-# applies only to g++ 12.
+# A compiler's memory use is nearly the same in every run, but differs between versions. So the limit is checked only
+# for g++ 12.
 if(CMAKE_CXX_COMPILER_ID STREQUAL "GNU" AND CMAKE_CXX_COMPILER_VERSION VERSION_LESS 13)
   phoenix_command_test(house/compile_memory "${Python3_EXECUTABLE}" -B "${CMAKE_CURRENT_SOURCE_DIR}/compile_memory.py"
     "${CMAKE_CXX_COMPILER}" "${PHOENIX_INCLUDE_DIR}")

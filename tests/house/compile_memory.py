@@ -18,7 +18,7 @@ def main():
     for level in ("-O0", "-O2"):
         subprocess.run([compiler, "-std=c++20", level, f"-I{include}", "-c", str(source), "-o", os.devnull],
                        env={**os.environ, "CCACHE_DISABLE": "1"}, check=True)
-        mib = resource.getrusage(resource.RUSAGE_CHILDREN).ru_maxrss / 1024 # the highest so far
+        mib = resource.getrusage(resource.RUSAGE_CHILDREN).ru_maxrss / 1024 # the peak of all compiler runs so far
         print(f"{level}: {mib:.0f} MiB")
         if mib > MIB_MAX:
             sys.exit(f"{source.name} at {level}: expected at most {MIB_MAX} MiB, found {mib:.0f}")

@@ -11,7 +11,7 @@ import sys
 
 import tree
 
-# Some of these endings do not occur in this tree, but other projects run this law on their own sources.
+# Some of these file extensions do not occur in this tree, but other projects run this law on their own sources.
 CPLUSPLUS = (".hpp", ".cpp", ".h", ".cc", ".hh", ".cxx", ".hxx")
 
 AWAIT = re.compile(r"(?<!operator )\bco_await\b")

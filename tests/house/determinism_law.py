@@ -37,7 +37,7 @@ RULES = {
     ),
 }
 
-# Files in net that may break this law. Add a file only if its purpose requires it.
+# Files in net/ that are exempt from this law. Add a file only if its purpose requires it.
 ALLOWED = {
     "net/uring/*": ("clock", "random"),
     "net/asio/*": ("clock", "random"),

@@ -1,6 +1,6 @@
 """The size law: one concept per file, most files under 400 lines, none over 900.
 
-The script checks the limit of 900 lines, and that of 400 lines in replication/. With --long, it lists all files over 400 lines instead.
+The script enforces 400 lines in replication/ and 900 elsewhere. With --long, it only lists all files over 400 lines.
 """
 
 import sys

@@ -9,7 +9,7 @@ from pathlib import Path, PurePosixPath
 import tree
 
 LIST = "sources.txt"
-# Folders without lists. For tests/bench, the build files contain the names of the sources. The sources in tests/house
+# Folders without a sources.txt. The sources in tests/bench are named directly in the build files. Those in tests/house
 # belong to no build.
 APART = ("tests/bench/", "tests/house/")
 

@@ -1,6 +1,6 @@
 phoenix_boost_tests(net phoenix::net)
 if(PHOENIX_SANITIZE STREQUAL "thread")
-  # Keep only the tests that start threads, and the conformance suite, whose drivers start threads.
+  # Keep only the tests that start threads, and the conformance suite, in which the I/O drivers start threads.
   get_target_property(sources phoenix_tests_net SOURCES)
   foreach(source IN LISTS sources)
     file(STRINGS "${source}" starts_threads LIMIT_COUNT 1 REGEX "#include <thread>")

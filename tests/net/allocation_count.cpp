@@ -60,7 +60,7 @@ std::string allocation_count::first_place() const {
 
 #if !PHOENIX_SANITIZER_HEAP
 
-// The names under which glibc exports the functions that are replaced here.
+// glibc's own names for the original versions of the functions that this file replaces.
 extern "C" {
 void* __libc_malloc(std::size_t bytes);
 void* __libc_calloc(std::size_t count, std::size_t bytes);

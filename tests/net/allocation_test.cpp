@@ -333,7 +333,7 @@ ON_EACH_DRIVER(combinators_allocate_nothing) {
 }
 
 ON_EACH_DRIVER(operations_on_channels_and_semaphores_allocate_nothing) {
-    // The one allocation is for the slots of the channel.
+    // The only allocation is the channel's buffer.
     check(driver, synchronization, 1);
 }
 

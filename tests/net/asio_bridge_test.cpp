@@ -187,7 +187,7 @@ BOOST_AUTO_TEST_CASE(
     work_off();
     asio::post(here.context, [&] {
         std::this_thread::sleep_for(5ms);
-        // Asio queues the handler of the expired timer behind this one.
+        // The timer has expired by now, but Asio runs its handler only after the one posted here.
         asio::post(here.context, [&] {
             first.cancel();
             work_off();

@@ -71,7 +71,7 @@ task<> fail_when_stopped() {
     }
 }
 
-// with_deadline() as a task, which error_of() and message_of() require.
+// Wraps with_deadline() in a task, because error_of() and message_of() accept only tasks.
 template <class T>
 task<T> within(task<T> work, nanoseconds duration) {
     co_return co_await with_deadline(std::move(work), duration);

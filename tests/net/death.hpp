@@ -19,7 +19,7 @@ std::string last_words(Call call) {
     const pid_t child = ::fork();
     BOOST_TEST_REQUIRE(child >= 0);
     if (child == 0) {
-        // Boost.Test's handler would report the abort as a failure of this process.
+        // Otherwise, Boost.Test's signal handler would catch the abort and report a test failure.
         std::signal(SIGABRT, SIG_DFL);
         ::dup2(pipe_ends[1], STDERR_FILENO);
         call();

@@ -38,7 +38,7 @@ BOOST_AUTO_TEST_CASE(an_errno_keeps_its_number_and_equals_the_portable_condition
     BOOST_TEST((refused == std::errc::connection_refused));
     BOOST_TEST((refused != std::errc::connection_reset));
     BOOST_TEST((refused != errc::closed));
-    // The table of messages in net/error.cpp lacks EDOM, but the code still equals its portable condition.
+    // EDOM is not in the table of messages in net/error.cpp, but its code must still equal the matching std::errc.
     BOOST_TEST((make_error(EDOM) == std::errc::argument_out_of_domain));
 }
 

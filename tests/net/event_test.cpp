@@ -132,7 +132,7 @@ task<> sharing_the_turn() {
     co_await pass_many(open, 10 * budget);
     over = true;
     co_await children.join();
-    // Although the event is set, other tasks can run after every `budget` waits.
+    // Waits for a set event complete immediately, but after every `budget` of them, other tasks get to run.
     BOOST_TEST(turns >= 9);
 }
 

@@ -148,7 +148,7 @@ BOOST_AUTO_TEST_CASE(a_thread_releases_its_freelists_when_it_ends) {
             frame_deallocate(block, bytes);
         }
     };
-    // The first thread may allocate memory that stays in use, so its allocations are not counted.
+    // The first thread may make one-time allocations that are never freed, so measure only after it has ended.
     std::thread(fill_lists).join();
     const std::size_t before = phoenix::net::testing::heap_in_use_bytes();
     for (int i = 0; i < 10; ++i) {

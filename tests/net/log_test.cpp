@@ -21,7 +21,7 @@ namespace {
 using namespace phoenix::net;
 using namespace std::chrono_literals;
 
-/// A logger that keeps its output, with a clock that the test sets.
+/// A logger that records its output, and whose clock is set by the test.
 struct fixture {
     std::vector<std::string> lines;
     monotonic_time now{2h};

@@ -57,7 +57,7 @@ BOOST_AUTO_TEST_CASE(random_numbers_differ_and_their_bits_are_balanced) {
         }
     }
     BOOST_TEST(seen.size() == std::size_t{2} * draws);
-    // The tolerance is eight standard deviations, so 64 bits practically never exceed it by chance.
+    // The tolerance is eight standard deviations, so none of the 64 counts should ever exceed it by chance.
     BOOST_TEST(*std::min_element(ones.begin(), ones.end()) > draws / 2 - 400);
     BOOST_TEST(*std::max_element(ones.begin(), ones.end()) < draws / 2 + 400);
 }

@@ -296,7 +296,7 @@ BOOST_AUTO_TEST_CASE(percentiles_stay_between_min_and_max_during_merges_and_rese
     }
     const histogram_snapshot added = every_bucket.snapshot();
     while (snapshots.load() < 1000) {
-        h.merge(added); // updates the buckets before the minimum and maximum
+        h.merge(added); // updates the buckets first, then the minimum and maximum
         h.reset();
     }
     done.store(true);

@@ -55,8 +55,7 @@ task<char> ask_once(endpoint where, char sent) {
     co_return answer;
 }
 
-/// Counts a handler's connections: those that are open now, the most that were open at one time, and all. Connections
-/// stay open until `leave` is set.
+/// Counts a handler's connections: the current number, the peak and the total. They stay open until `leave` is set.
 struct hall {
     int now = 0;
     int most = 0;

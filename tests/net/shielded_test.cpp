@@ -42,7 +42,7 @@ task<> serve_shielded(trace& seen) {
     event stopping;
     const int result = co_await shielded(serve(stopping, seen), stopping);
     BOOST_TEST(result == 7);
-    // Only serve() was shielded. This coroutine itself is stopped.
+    // Only serve() was shielded from cancellation, so the next wait of this coroutine is cancelled.
     const std::error_code later = co_await error_of(wait_for_ever());
     BOOST_TEST(later == errc::canceled);
 }

@@ -456,7 +456,7 @@ BOOST_AUTO_TEST_CASE(unreachable_files_take_no_space_after_a_loss_of_power) {
         disk its(seed, with([](disk_plan& how) { how.capacity_bytes = 10 * sector_bytes; }));
         BOOST_TEST_REQUIRE(its.make_directory("/d") == 0);
         BOOST_TEST_REQUIRE(write(its, open(its, "/d/a"), 0, sectors(9, 'a')) == 9 * 512);
-        // This synchronizes the names in the directory, but not the name of the directory.
+        // This makes the entries of "/d" durable, but not the entry for "/d" in the root directory.
         sync_names(its, "/d");
         its.lose_power();
         if (names(its, "/").empty()) {

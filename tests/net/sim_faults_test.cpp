@@ -336,7 +336,7 @@ BOOST_AUTO_TEST_CASE(monotonic_clocks_restart_after_a_loss_of_power_but_not_afte
     here.all.lose_power(here.client);
     here.all.start(here.client);
     BOOST_TEST((here.client.here().now() < before));
-    // The restart of the clock does not change how long the node sleeps.
+    // The clock was reset by the reboot, but sleeps still take the right time.
     here.client.here().spawn(talk(here.server.address().with_port(port), later));
     here.all.run_for(1s);
     BOOST_TEST(later.answers > 300);
@@ -479,7 +479,7 @@ BOOST_AUTO_TEST_CASE(faults_have_an_effect_with_their_default_durations) {
 }
 
 BOOST_AUTO_TEST_CASE(connection_faults_choose_existing_connections) {
-    // Only one of many pairs of nodes is connected.
+    // Only two of the eight nodes are connected, so a fault that chose nodes at random would mostly miss.
     const auto count = [](sim::fault_rate sim::fault_plan::* rate, std::uint64_t sim::statistics::* befell) {
         sim::plan how;
         (how.faults.*rate).every = 10ms;

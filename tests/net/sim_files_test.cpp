@@ -171,7 +171,7 @@ task<> stand_still(alone& here) {
     BOOST_TEST(found == "new");
     here.behave([](sim::disk_plan& how) { how.stall_rate = always; });
     const nanoseconds begun = here.all.elapsed();
-    // This write is cancelled only after it has started, so it still completes. The write also stalls the disk.
+    // This write stalls the disk. It is cancelled only after it has started, so it still completes.
     co_await when_any(put(made, 0, "end"), sleep_for(1us));
     here.behave([](sim::disk_plan&) {});
     BOOST_TEST((here.all.elapsed() - begun > 20us));
@@ -554,7 +554,7 @@ BOOST_AUTO_TEST_CASE(the_same_seed_gives_the_same_disk_faults) {
 }
 
 BOOST_AUTO_TEST_CASE(the_trace_of_file_operations_does_not_depend_on_the_compiler) {
-    // Update the expected hash after a change to the random draws of simulated disks or the behaviour of phoenix::net.
+    // Update the expected hash if simulated disks use random numbers differently, or phoenix::net behaves differently.
     std::uint64_t done = 0;
     sim::plan how;
     how.disk.sync_error_rate = 20'000;

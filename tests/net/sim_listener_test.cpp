@@ -51,7 +51,7 @@ task<> dial_often(endpoint to, int times) {
     }
 }
 
-/// Returns which of three listeners with a shared port accepted each of 30 connections.
+/// Makes 30 connections to three listeners that share a port. Returns which listener accepted each connection.
 std::string spread(std::uint64_t seed) {
     std::string heard;
     sim::world all(seed);

@@ -83,7 +83,7 @@ task<> fail_soon(sim::node&) {
     throw std::runtime_error("no tea");
 }
 
-/// Repeatedly starts operations whose results are late (plan::late_rate), and cancels them at a deadline.
+/// Repeatedly starts operations that the simulator may delay (plan::late_rate), and cancels them at a deadline.
 task<> ask_and_give_up(endpoint to) {
     for (;;) {
         try {
@@ -99,7 +99,7 @@ task<> ask_and_give_up(endpoint to) {
     }
 }
 
-/// Writes until the connection is full. A stopped node tries to send the rest for up to stream_options::close_timeout.
+/// Writes until the buffers are full. When its node stops, the stream keeps sending for up to close_timeout.
 task<> write_much(endpoint to) {
     stream peer = co_await connect(to);
     const std::string text(1'000, 'x');

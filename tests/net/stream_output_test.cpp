@@ -115,7 +115,7 @@ task<> write_nothing_and_close(stream& to) {
     co_await to.close();
 }
 
-/// Cancels a large write of which a part was sent. The stream copies the rest, even if this exceeds write_limit_bytes.
+/// Cancels a large write after a part of it was sent. The stream copies the rest, even beyond write_limit_bytes.
 task<> write_nothing_beyond_the_limit() {
     constexpr std::size_t large = 8'000'000;
     loop& here = co_await this_loop();

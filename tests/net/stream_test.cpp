@@ -60,7 +60,7 @@ task<> turns(int count) {
     }
 }
 
-/// Writes messages that consist of a length and the repeated letter of the writer.
+/// Writes messages that consist of a length, followed by `letter` repeated that many times.
 task<> write_messages(stream& to, char letter, std::vector<std::uint32_t> sizes) {
     for (const std::uint32_t size : sizes) {
         std::string message(sizeof size + size, letter);

@@ -88,7 +88,7 @@ task<> winners() {
 
 task<> at_once() {
     int canceled = 0;
-    // If a task completes at its start, the tasks after it do not start.
+    // If a task completes immediately, the tasks after it do not start.
     const auto first = co_await when_any(wait_for_ever(canceled), number(1, 0), wait_for_ever(canceled));
     BOOST_TEST(first.index() == 1u);
     BOOST_TEST(canceled == 1);

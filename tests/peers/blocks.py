@@ -8,7 +8,7 @@ again, both set all of their keys to a new value, in one MULTI block that is too
 Meanwhile, links are cut and healed. Whenever the 300 keys of one client are read from any peer, they must all have the
 same value.
 
-A state transfer can show a part of a block. So the writers never get far enough ahead for a peer to need one.
+A peer that falls far behind gets a state transfer, which may expose part of a block. So the writers limit their lead.
 """
 
 import threading
@@ -21,7 +21,7 @@ from peers.processes import Cluster, free_ports, within
 DRIVERS = ("uring", "asio", "auto")
 KEYS = 300
 VALUE_BYTES = 2000
-BLOCKS_AHEAD = 20  # 12 MB for each writer
+BLOCKS_AHEAD = 20  # blocks that a writer sends before it waits for the other peers: 12 MB
 
 
 def write(peer, name, until, written):

@@ -1,13 +1,13 @@
 #!/usr/bin/env python3
-"""A cluster costs what it holds, not what it ever held.
+"""The costs of a cluster depend only on its current data, not on deleted keys or earlier restarts.
 
   forgetting.py PHOENIX_PEER [--restarts N] [--seed N] [--short]
 
 Three peers go through 30 rolling restarts. Between them, clients increment counters and overwrite strings, sets and
 hashes at all peers, and create and delete a million other keys. A second million is created all at once and deleted after
 the last restart. Then the memory of each peer, the size of a state transfer and the duration of a SCAN must be within
-10 % of those of a fresh cluster with the same content. Further parts check a peer that returns after it was forgotten,
-and the memory limit.
+10 % of those of a fresh cluster with the same content. The test also checks the return of a peer that was removed
+from the cluster, and the memory limit.
 """
 
 import math
@@ -34,7 +34,7 @@ def refusal(client, commands):
 
 
 def write_content(peers, keys, version, amount):
-    """Gives all keys that stay new values, and adds `amount` to each counter at each peer."""
+    """Writes new values to the keys that are never deleted, and adds `amount` to each counter at each peer."""
     for number, peer in enumerate(peers):
         commands = [("INCRBY", f"hits:{key}", amount) for key in range(keys // 10)]
         for key in range((number + version) % len(peers), keys, len(peers)):
@@ -75,7 +75,7 @@ def allocated(peers):
 
 
 def until_memory_is_steady(peers, seconds):
-    """Records inside of keys are forgotten once a minute, so this waits until no memory was freed for that long."""
+    """Waits until memory has not shrunk for `seconds`. Peers free the metadata within keys only once a minute."""
     before = math.inf
     while (found := allocated(peers)) < 0.99 * before:
         before = found
@@ -91,7 +91,7 @@ def scan_seconds(client):
 
 
 def transfer_bytes(peer):
-    """Restarts a peer, and returns the bytes that it receives."""
+    """Restarts a peer, and returns the number of bytes that it receives from the other peers."""
     restart(peer)
     return sum(link["received_bytes"] for link in peer.status()["links"])
 

@@ -29,12 +29,12 @@ class Grant:
     fence: int
     # The time at which the reply arrived.
     granted: float
-    # The holder relies on the lock until this time: one lease after its request, or until it begins to release it.
+    # When the holder stops relying on the lock: one lease after its request, or when it begins the release.
     valid_until: float
 
 
 class Resource:
-    """Refuses a fencing number that is lower than one that it has seen."""
+    """The resource that the lock protects. It refuses any fencing number below the highest that it has seen."""
 
     def __init__(self):
         self.mutex = threading.Lock()
@@ -54,7 +54,7 @@ class Resource:
 
 
 def acquire(connection, token, in_block):
-    """Returns the fencing number, or None. Shows both correct ways to get that number."""
+    """Tries to take the lock. Returns its fencing number or None. `in_block` reads the number within MULTI."""
     take, revision = ("SET", KEY, token, "NX", "PX", LEASE_MS), ("PHOENIX.RAFT", "REVISION", KEY)
     if in_block:
         taken, fence = connection.pipeline([("MULTI",), take, revision, ("EXEC",)])[-1]
@@ -67,7 +67,7 @@ def acquire(connection, token, in_block):
 
 
 def release(connection, token, pause):
-    """Returns True if it has deleted the key. Calls pause() between the check and the deletion."""
+    """Deletes the key if it holds `token`, with pause() between check and deletion. Returns True if it was deleted."""
     connection("WATCH", KEY)
     if connection("GET", KEY) != token:
         connection("UNWATCH")

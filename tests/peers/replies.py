@@ -285,7 +285,7 @@ def is_same(words, found, expected):
 
 
 def compare_reply(ours, theirs, queued, words, sent):
-    """Sends a request to both servers. `queued` keeps the requests of the connection's block."""
+    """Sends a request to both servers. `queued` holds the requests of the open MULTI block."""
     found, expected = ours.ask(words), theirs.ask(words)
     if words == ["MULTI"] and expected[0] == b"+":
         queued.clear()

@@ -49,6 +49,6 @@ def write(port, change, seed, total_bytes, may_end, told):
             number += 1
             written += sum(len(str(word)) for word in command)
             if written >= total_bytes:
-                # From here on, write more slowly, so that other processes get enough CPU time.
+                # After `total_bytes`, write more slowly, so that other processes get enough CPU time.
                 time.sleep(0.001)
     told.send((number, longest))

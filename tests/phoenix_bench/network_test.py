@@ -242,7 +242,7 @@ def latency_includes_the_network(link):
 
 
 def nodes_exchange_state(link):
-    """These workloads run a node on each side, and link the two nodes over the next port."""
+    """These workloads run a node on each side, and link the nodes on the port after the server's."""
     for workload in "delta", "join", "durable", "raft":
         result = link.measure(workload, "-t", 0.5, "-O", 0, "-n", 1000, "--json")
         each, rate = result["client"]["received_bytes_per_message"], result["totals"]["messages_per_s"]

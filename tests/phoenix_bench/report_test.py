@@ -39,7 +39,7 @@ EXPECTED = {
     "moment": ("40,950 round trips per second; 90 % take at most 26 µs", 2, 0),
 }
 
-# Returns what EXPECTED contains, and a list of problems with the layout.
+# A script that returns the page's values in the format of EXPECTED, and a list of layout problems.
 LOOK = """(() => {
     const problems = [], lines = [];
     const walker = document.createTreeWalker(document.querySelector("main"), NodeFilter.SHOW_TEXT);
@@ -111,7 +111,7 @@ def judge_reading(browser, document):
 
 
 def judge_embedding(browser, show, document):
-    """Strings of the document cannot end the script element that contains it."""
+    """The page embeds the JSON document in a script element. No string in the document may close that element."""
     document["client"]["cpu"] = name = "</script><!-- <script> & \"quoted\" \\ \u2028 µ"
     browser.show(show("embedding", document))
     expect(browser.complaints, [], "errors after a string with tags")

@@ -146,7 +146,7 @@ BOOST_AUTO_TEST_CASE(a_test_without_end_has_results_when_the_user_ends_it) {
     plan wanted = test_of("ping");
     wanted.seconds = 0;
     const result seen = here.measure(wanted);
-    // The measurement began after 1 s.
+    // The test ended after 3.7 s, and the measurement began after 1 s.
     BOOST_TEST(seen.wanted.seconds == 2.7);
     BOOST_TEST(seen.intervals.size() == 3U);
     BOOST_TEST(static_cast<double>(seen.total.messages()) == 2.7 * 5000, boost::test_tools::tolerance(0.01));
@@ -187,7 +187,7 @@ BOOST_AUTO_TEST_CASE(a_write_is_visible_at_the_other_node_after_the_latency_of_t
     const result seen = here.measure(test_of("delta", 100));
     BOOST_TEST(static_cast<double>(seen.total.messages()) == 200, boost::test_tools::tolerance(0.02));
     BOOST_TEST(seen.clock.at("error_us").to_number<double>() == 100, boost::test_tools::tolerance(0.05));
-    // The network is symmetric, so the estimated difference of the clocks is far more exact than `error_us` guarantees.
+    // The network is symmetric, so the estimated clock offset is far more accurate than `error_us` guarantees.
     BOOST_TEST(in_us(seen.latencies_ns.percentile(50)) == 100, boost::test_tools::tolerance(0.5));
 }
 

@@ -1,4 +1,4 @@
-// The state machine of the keys that begin with "raft:".
+// Tests agreed_keys, the Raft state machine that stores the keys beginning with "raft:".
 #include <boost/test/unit_test.hpp>
 
 #include <chrono>
@@ -18,7 +18,7 @@ using namespace std::chrono_literals;
 
 class lab {
 public:
-    /// Applies a command, like the peers of a group, and returns its reply.
+    /// Applies a command as each member of a Raft group would, and returns the reply.
     std::string run(std::vector<std::string> command) {
         agreed_request wanted;
         wanted.since_1970 = 1'000'000 + now / 1ms;

@@ -87,9 +87,9 @@ public:
             (!is_alive && (what == kind::del || what == kind::expire || what == kind::persist))) {
             return;
         }
-        // A string without a deadline keeps the key from expiring, even if a concurrent write has set a deadline. When
-        // DEL removes the string, it may have to write the deadline "never" in place of the string. The model cannot
-        // predict this for a node that has received writes out of order and still lacks some, so such a node skips DEL.
+        // A string without a deadline keeps the key from expiring, even if a concurrent write has set a deadline. So a
+        // DEL that removes such a string may have to write the deadline "never" explicitly. The model cannot predict
+        // this while the node has gaps in the writes it has received, so such a node skips DEL.
         if (what == kind::del && !is_complete(joined_[node])) {
             return;
         }
@@ -194,8 +194,8 @@ private:
         return made;
     }
 
-    /// True if `joined` includes, for each of its writes, all earlier writes that the writing node had seen. While one
-    /// of these is missing, content that it removed may still be visible.
+    /// True if `joined` is causally complete: with each write, it includes all writes that the writer had seen. If a
+    /// write is missing, the content that it removed may still be visible.
     [[nodiscard]] bool is_complete(write_set joined) const {
         for (std::size_t i = 0; i < writes_.size(); ++i) {
             if ((joined >> i & 1) != 0 && (writes_[i].seen & ~joined) != 0) {

@@ -49,8 +49,8 @@ struct two_peers {
         }
     }
 
-    /// Lets the peer delete its expired keys, and returns how many calls of keyspace::sweep() that took. Peers take
-    /// turns at deleting, so an uncounted first call only schedules this peer's turn, which begins within 4 s.
+    /// Makes the peer delete its expired keys, and returns the number of keyspace::sweep() calls needed. Peers take
+    /// turns at deleting. The first call is not counted, since it only schedules this peer's turn, at most 4 s later.
     std::size_t sweep(bench& at) {
         BOOST_TEST(!at.keys.sweep());
         pass(4000);
@@ -362,7 +362,7 @@ BOOST_AUTO_TEST_CASE(a_key_that_was_persisted_in_time_is_not_deleted) {
 }
 
 BOOST_AUTO_TEST_CASE(late_additions_to_a_deleted_key_expire_at_its_deadline) {
-    // DEL keeps the deadline. Otherwise, an increment that peer a had not seen would never expire.
+    // DEL keeps the deadline. Otherwise, peer b's concurrent increment would never expire.
     two_peers cluster;
     cluster.a({"INCR", "k"});
     cluster.a({"PEXPIRE", "k", "5"});

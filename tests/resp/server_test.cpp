@@ -252,8 +252,8 @@ net::task<> asks_before_the_peer_opens(bench& here) {
     net::stream early = co_await net::connect(here.door.local_endpoint());
     co_await early.write("PING\r\n");
     co_await until_clients(here, 1);
-    // No reply may arrive while the server is loading. The server delays refusals by 100 ms, so a refusal would arrive
-    // only at the last read below.
+    // While the server is loading, it must not reply. An error reply would be delayed by 100 ms, so it would miss the
+    // deadline of this read, but the last read below would detect it.
     bool is_refused = true;
     try {
         co_await net::with_deadline(read_to(early, "in memory\r\n"), 50ms);
@@ -269,7 +269,7 @@ net::task<> asks_before_the_peer_opens(bench& here) {
 net::task<> costs_the_one_with_the_most(bench& here) {
     net::stream greedy = co_await net::connect(here.door.local_endpoint());
     net::stream modest = co_await net::connect(here.door.local_endpoint());
-    // Only the limit for all clients together is exceeded. `greedy` has more unread replies, so it is disconnected.
+    // Only the combined limit for all clients is exceeded. `greedy` has more unread replies, so it is disconnected.
     co_await greedy.write("SET a " + std::string(60'000, 'v') + "\r\n");
     co_await greedy.write(repeated("GET a\r\n", 1000));
     while (here.run.executed() < 1001) {
@@ -358,8 +358,8 @@ net::task<> send_all(net::stream& peer, std::string_view text) {
 net::task<> leaves_with_more_than_is_read_ahead(bench& here) {
     {
         net::stream peer = co_await net::connect(here.door.local_endpoint());
-        // The server stops reading ahead before the end of these requests. The rest fits into any socket
-        // buffer, so the server's kernel still learns that the client has left.
+        // These requests exceed the server's read-ahead limit. The excess is small enough for any socket buffer, so the
+        // end of the stream still reaches the server's kernel.
         std::string asked = "SET a 1\r\nWAIT 1 0\r\n";
         for (int i = 0; i < 45'000; ++i) {
             asked += "PING\r\n";

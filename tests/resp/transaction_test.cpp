@@ -1,4 +1,4 @@
-// MULTI, EXEC and DISCARD, with the replies of Redis.
+// Tests that MULTI, EXEC and DISCARD give the same replies as in Redis.
 #include "command_bench.hpp"
 
 #include <boost/test/unit_test.hpp>

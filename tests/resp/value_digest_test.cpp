@@ -66,7 +66,7 @@ struct exchanged {
     std::size_t delta_bytes;
 };
 
-/// Repairs `behind`, and returns the sizes of the messages that this takes.
+/// Updates `behind` by sending its digest to `ahead` and joining the returned delta. Returns the sizes of both.
 exchanged repair(redis_value& behind, const redis_value& ahead) {
     const auto digest = crdt::encode(behind.digest(77));
     const auto delta = crdt::encode(ahead.delta_since(crdt::decode<redis_value::digest_type>(digest)));

@@ -437,7 +437,7 @@ BOOST_AUTO_TEST_CASE(states_that_look_the_same_to_clients_have_the_same_content)
     (void)del(lived, bob);
     BOOST_TEST(!lived.is_bottom());
     BOOST_TEST(content(lived).empty());
-    // `lived` was deleted and created again. `fresh` knows only the new creation. Clients see the same content in both.
+    // `lived` is created again after its deletion. `fresh` gets only this last write. Clients see no difference.
     redis_value fresh;
     fresh.join(sadd(lived, alice, "milk"));
     BOOST_TEST((lived != fresh));
@@ -456,7 +456,7 @@ BOOST_AUTO_TEST_CASE(a_value_that_never_had_a_deadline_is_encoded_without_one) {
     incr(counter, here);
     BOOST_TEST(crdt::encode(incr(counter, here)).size() == 8U);
     BOOST_TEST(crdt::encode(counter).size() == 7U);
-    // start_anew() sets the deadline to "never", which adds one byte: how often this replica has set the deadline.
+    // start_anew() sets the deadline to "never". This adds one byte, which counts the replica's deadline changes.
     redis_value fresh;
     const redis_value started = change(fresh, here, [](auto& editor) {
         editor.start_anew();
@@ -478,7 +478,7 @@ BOOST_AUTO_TEST_CASE(an_unknown_part_of_a_later_release_is_refused_with_a_clear_
         }
         return std::string("taken");
     };
-    // First a value with an unknown part, then one with a fourth slot. This release knows three: string, set and hash.
+    // Unknown parts and slots (redis_value.hpp) are refused. This release has three slots: string, set and hash.
     BOOST_TEST(refusal({1, 16, 0}).find("which a later release may know") != std::string::npos);
     const std::string slot = refusal({1, 1, 1, 1, 1, 1, 0, 0, 8, 0});
     BOOST_TEST(slot.find("found field 4, which a later release may know") != std::string::npos, slot);

@@ -64,7 +64,7 @@ phoenix_command_test(simulation/durable_log example_durable-log)
 add_subdirectory(odd)
 phoenix_command_test(simulation/command_line "${Python3_EXECUTABLE}" -B "${CMAKE_CURRENT_SOURCE_DIR}/command_line.py"
   "$<TARGET_FILE:phoenix_sim>" "$<TARGET_FILE:phoenix_odd_scenarios>")
-# Writing a journal must not change the behaviour of a seed.
+# Writing the event log (--journal) must not change the behaviour of a seed.
 set(journal "${CMAKE_CURRENT_BINARY_DIR}/journal")
 phoenix_command_test(simulation/journal sh -c "\"$1\" --seeds 7 --journal \"$2\" && grep -q 'all nodes hold the same' \"$2/delta-7.log\" \\
   && ! grep 'behaved differently' \"$2/delta-7.log\" && grep -q 'all nodes hold the same' \"$2/delta-7.html\""

@@ -23,7 +23,7 @@ replication::type_registry make_types() {
     return types;
 }
 
-/// The set with the elements of cluster::durable_writes_.
+/// The key of the set that holds the elements in cluster::durable_writes_.
 constexpr std::string_view durable_key = "durable";
 
 /// Keys with this prefix are only incremented and decremented, never set or deleted, so that their totals are known.
@@ -143,7 +143,7 @@ replication::node_options cluster_shape::options_of(std::uint64_t id,
         how.durability = *durability;
     }
     how.store.key_bytes_max = delta.frames.key_bytes_max;
-    // The checks of class cluster compare whole states, which differ while nodes forget.
+    // The checks compare whole states, and these differ while nodes are discarding the metadata of removals.
     how.forgetting.is_enabled = false;
     return how;
 }

@@ -45,7 +45,7 @@ struct cluster_shape {
     /// seen). Those can differ after objects were replaced by earlier states.
     bool compares_only_content = false;
     replication::delta_options delta;
-    /// Only the scenario `repair` compares states, since repairs would hide faults of the other parts.
+    /// Anti-entropy is off except in the scenario `repair`, since its repairs would hide bugs elsewhere.
     replication::repair_options repair = {.interval = {}, .scrub_interval = {}};
     replication::session_options session;
     /// If set, nodes keep their objects on disk, and some clients wait until their writes are durable.
@@ -151,8 +151,8 @@ public:
 
     [[nodiscard]] std::string describe_nodes() const;
 
-    /// Number of processes that crashed, or that were restarted because their node was overtaken (see
-    /// node::is_overtaken()). Each may have lost changes that no other node had.
+    /// Number of processes that crashed, or that were restarted because a process with the same node id had a later
+    /// incarnation (node::is_overtaken()). Each may have lost changes that no other node had.
     [[nodiscard]] std::uint64_t losses_possible() const noexcept {
         return restarts_ + world_.counted().crashes;
     }
@@ -204,7 +204,7 @@ private:
     replication::object_store must_stay_;
     std::map<std::string, std::int64_t, std::less<>> counted_;
     std::map<std::pair<std::string, crdt::replica_id>, std::uint64_t> writes_to_;
-    /// Members of one set that were durable on the node that added them.
+    /// The elements that clients have added to the set "durable", and that were confirmed to be on disk.
     std::vector<std::string> durable_writes_;
     std::uint64_t commits_ = 0;
     std::string blamed_;

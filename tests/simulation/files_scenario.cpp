@@ -227,7 +227,7 @@ std::string judge(const std::vector<std::unique_ptr<log_state>>& logs) {
     return {};
 }
 
-/// Waits until the counter `count` of each log has increased. Returns false if that takes too long.
+/// Waits until the given counter has increased in every log_state. Returns false if that takes too long.
 bool each_does(net::sim::world& all, const std::vector<std::unique_ptr<log_state>>& logs,
                std::uint64_t log_state::* count) {
     std::vector<std::uint64_t> before;

@@ -1,9 +1,9 @@
 // Nodes restart, are cut off, are removed from the members, and return or leave for good, while clients create, delete
-// and expire keys. No deleted key may return, and no count may be lost or doubled. In the end, all nodes must have the
-// same content, and must have forgotten everything else.
+// and expire keys. No deleted key may return, and no increment may be lost or counted twice. In the end, all nodes must
+// have the same content, and no metadata of removed data.
 //
-// In a fifth of the runs, the log of batches is tiny. A node that returns must then hand over whole objects, in which
-// removed data may return. If that happens, the run checks only that the nodes converge and lose no member of a set.
+// In a fifth of the runs, nodes keep very few batches. A returning node must then send whole objects, which may bring
+// back removed data. In that case, the run checks only that the nodes converge and lose no member of a set.
 #include <phoenix/crdt/bytes.hpp>
 #include <phoenix/net/event.hpp>
 #include <phoenix/net/sleep.hpp>
@@ -71,7 +71,7 @@ public:
         world_.run_for(std::chrono::milliseconds(random_.between(20, 1'500)));
     }
 
-    /// Ends the writes, lets all nodes return, and waits until they are right. Returns the error that is left.
+    /// Stops the writes, lets all nodes return, and waits until they converge. Returns an error, or an empty string.
     [[nodiscard]] std::string heal() {
         is_writing_ = false;
         world_.calm();
@@ -86,7 +86,7 @@ public:
                 }
             }
             if (stale_handovers() > 0) {
-                // A handover of whole objects can leave nodes with different content, until a repair.
+                // After a returning node has sent whole objects, nodes can differ until anti-entropy repairs them.
                 run_inside(first(), [&at = first()] { at.peer->repair_now(); });
             }
             world_.run_for(1s);
@@ -218,7 +218,7 @@ private:
         });
     }
 
-    /// Lets a node write many batches at once, which reach one of its peers late.
+    /// Makes a node write many batches at once, and delays their delivery to one of its peers.
     void delay_burst() {
         machine& from = machines_[random_.below(machines_.size())];
         const machine& to =
@@ -232,7 +232,7 @@ private:
         });
     }
 
-    /// Cuts a node off, while its clients go on writing. An operator usually removes it from the members.
+    /// Cuts a node off, while its clients go on writing. In most cases, also removes it from the members.
     void send_away(machine& own, bool is_for_good) {
         own.is_away = true;
         own.has_left = is_for_good;
@@ -266,7 +266,7 @@ private:
         }
     }
 
-    /// Returns the content of all objects, or an error if one of them has data that must be forgotten.
+    /// Returns the content of all objects. Sets `wrong` if an object still has data that should have been forgotten.
     [[nodiscard]] static std::map<std::string, std::string> contents_of(const replication::node& peer,
                                                                         std::string& wrong) {
         std::map<std::string, std::string> all;
@@ -339,7 +339,7 @@ private:
     ledger ledger_;
     std::deque<machine> machines_;
     bool is_writing_ = true;
-    /// True if a process has ended with batches that no other one had.
+    /// True if a process has ended with batches that no other process had.
     bool may_have_lost_ = false;
     std::uint64_t stale_handovers_ = 0;
     // Destroyed first, since its tasks use the other members.
@@ -365,7 +365,7 @@ private:
         shape.delta.buffer_batches_max = random.between(2, 30);
     }
     if (shape.is_orderly && random.below(3) == 0) {
-        // Reports then overtake batches, and a removal often arrives before the addition that it removes.
+        // With these limits, reports overtake batches, and a removal often arrives before the matching addition.
         shape.delta.window_bytes = shape.delta.frames.frame_bytes_max = 1024;
         shape.delta.frames.key_bytes_max = 64;
         shape.delta.forward_delay = 1100ms;
@@ -386,7 +386,7 @@ private:
 net::sim::outcome run_forgetting(const net::sim::run_options& how) {
     net::sim::random_source random(how.seed, "cluster");
     const cluster_shape shape = draw_shape(random);
-    // The scenario causes the crashes and the long faults itself, and the scenario `durable` has failing disks.
+    // This scenario causes its own crashes and long faults. Disk faults are left to the scenario `durable`.
     net::sim::plan plan = draw_orderly_plan(how.seed);
     plan.faults.clock_jumps = {};
     plan.disk = {};

@@ -1,4 +1,4 @@
-// Two nodes stay, while dozens join, write and leave for good. No write may be lost, and new nodes must serve quickly.
+// Two nodes stay, while dozens join, write and leave for good. No write may be lost, and new nodes must start quickly.
 #include <phoenix/net/sleep.hpp>
 #include <phoenix/net/with_scope.hpp>
 
@@ -74,7 +74,7 @@ private:
 net::sim::outcome run_former(const net::sim::run_options& how) {
     net::sim::random_source random(how.seed, "visitors");
     net::sim::plan plan = net::sim::plan::drawn_from(how.seed, 1min);
-    // Nodes must open quickly, so all delays are short.
+    // New nodes must be ready for clients quickly, so all delays are short.
     net::sim::fault_plan short_ones;
     short_ones.clogs = plan.faults.clogs;
     short_ones.pauses = plan.faults.pauses;

@@ -93,7 +93,7 @@ void ledger::add(replication::node& on, const std::string& key, kind what, std::
         return edit_key(on, key, [&](auto& value) { static_cast<void>(value.count(bit)); });
     case kind::field:
         return edit_key(on, key, [&](auto& value) {
-            // The other field keeps the key alive, so that the counter is forgotten inside an object that exists.
+            // The field "name" keeps the key alive, to test that a removed counter is forgotten inside a live object.
             value.set_field("name", name, on.stamp());
             static_cast<void>(value.count_field("count", -bit));
         });
@@ -191,7 +191,7 @@ std::string ledger::judge(replication::node& on, const crdt::version_vector& joi
         if (!shown.empty() && *shown.rbegin() >= record.units.size()) {
             return "a count of " + key + " was doubled";
         }
-        // A concurrent string or an expiry can remove a unit without having seen it.
+        // A concurrent write of a string, or an expiry, can remove a unit without a recorded removal.
         const bool may_vanish = record.what == kind::string || record.what == kind::timed_set;
         for (std::size_t number = 0; number < record.units.size(); ++number) {
             const unit& each = record.units[number];

@@ -1,7 +1,7 @@
-// Random writes, and a record of them that never forgets anything.
+// Makes random writes, and keeps a complete record of them to check the nodes against.
 //
-// Each addition is a unit with a name of its own: a member of a set, a string, or one bit of a counter. A removal records
-// the units that its node saw. So the final content of the nodes shows which units were lost, doubled or brought back.
+// Each write adds a unique "unit": a member of a set, a string, or one bit of a counter. Each removal records the units
+// that its node had. The final content of the nodes thus shows which units were lost, doubled or brought back.
 #pragma once
 
 #include <phoenix/crdt/version_vector.hpp>
@@ -63,7 +63,7 @@ private:
     net::sim::random_source random_;
     std::size_t keys_;
     std::map<std::string, key_record> records_;
-    /// For each counter, the number of its present name. A counter gets a new name when its bits are used up.
+    /// For each counter, the suffix of its current key. A counter moves to a new key when its bits are used up.
     std::map<std::string, std::size_t> generations_;
     crdt::version_vector written_;
     std::uint64_t writes_ = 0;

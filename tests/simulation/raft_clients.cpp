@@ -102,7 +102,7 @@ void raft_clients::record(const open_write& which, const raft::outcome& found) {
             done = {done.begin, done.end, operation_kind::read, before};
         }
     } else if (found.kind == raft::outcome_kind::rejected) {
-        // A rejected operation never takes effect. If a client reads its value, the check fails.
+        // A rejected write must have no effect. Remove it from the history, so that reading its value fails the check.
         done = {done.begin, 0, operation_kind::read, 0};
     } else if (found.kind == raft::outcome_kind::unknown) {
         open_.push_back(which);
@@ -146,8 +146,8 @@ std::string raft_clients::judge() const {
     }
     const held_lock* last = nullptr;
     for (const auto& [index, each] : locks_) {
-        // The previous holder got the lock after `asked`, and the next holder got it before `learned`. The margin
-        // allows for leaders whose clocks run 1 % fast.
+        // The previous holder got the lock after `last->asked`, and this holder got it before `each.learned`. The
+        // margin allows for leaders whose clocks run 1 % fast.
         if (last != nullptr && each.learned < last->asked + register_file::lock_time * 98 / 100) {
             return "the lock was granted at entry " + std::to_string(index.value) +
                    ", while another client held it";

@@ -1,7 +1,7 @@
 // The clients of the `raft` scenario, and the check of everything that they have seen.
 //
-// Each register must look linearizable to all clients together. The lock must never have two holders. All nodes must
-// execute the same commands, and each watch must return exactly those.
+// The combined history of all clients must be linearizable for each register. The lock must never have two holders. All
+// nodes must execute the same commands, and each watch must return exactly these commands.
 #pragma once
 
 #include <phoenix/net/sim/world.hpp>
@@ -26,7 +26,7 @@ public:
     /// Reads, writes and locks at random, until the task is cancelled.
     [[nodiscard]] net::task<> use(replication::raft::group group, const register_file* state);
 
-    /// Settles writes of unknown outcome that any client has made, until the task is cancelled.
+    /// Calls group.resolve() for the writes of all clients whose outcome is unknown, until the task is cancelled.
     [[nodiscard]] net::task<> resolve(replication::raft::group group);
 
     [[nodiscard]] net::task<> watch(replication::raft::group group);

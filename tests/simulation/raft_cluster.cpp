@@ -60,7 +60,7 @@ namespace {
 struct raft_cluster::machine {
     replication::node_options how;
     net::sim::node* node = nullptr;
-    /// Damage that is done at the next start.
+    /// The damage to inflict on the disk at the next start.
     bool has_empty_disk = false;
     bool has_changed_byte = false;
     process* running = nullptr;
@@ -133,7 +133,7 @@ void raft_cluster::run_for(net::nanoseconds time) {
     const net::nanoseconds end = world_.elapsed() + time;
     run_until([] { return false; }, time);
     if (violation_.empty() && world_.elapsed() < end) {
-        world_.run_for(end - world_.elapsed()); // no event is left
+        world_.run_for(end - world_.elapsed()); // run_until() returned early, since no event was left
     }
 }
 

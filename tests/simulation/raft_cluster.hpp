@@ -22,7 +22,7 @@ namespace phoenix::simulation {
 
 struct raft_shape {
     std::size_t nodes = 3;
-    /// See register_file.
+    /// The size of the text that each write stores to make snapshots large.
     std::size_t filler_bytes = 0;
     replication::raft::service_options service = {};
 };
@@ -74,8 +74,8 @@ public:
 
     [[nodiscard]] link_traffic received_bytes() const;
 
-    /// True if all processes run, and each link has delivered something since `before`. After a fault, a connection can
-    /// stay silent for seconds, until it retransmits or is replaced.
+    /// True if all processes run, and each link has delivered data since `before`. The links are checked because a
+    /// connection can stay silent for seconds after a fault, until it retransmits or is replaced.
     [[nodiscard]] bool has_healed(const link_traffic& before) const;
 
     /// True if a majority follows one leader.

@@ -20,7 +20,7 @@ std::string raft_safety::check(std::span<const member> running) {
     bool has_changed = false;
     for (const member each : running) {
         const raft::entry_log& log = each->log();
-        // A sole voter leads at once. If it crashes before its term is durable, nobody has seen that term.
+        // Skip a sole voter until its term is durable: it leads at once, and may reuse the term after a crash.
         if (each->leading() != nullptr && log.term_at(log.durable()) != each->vote().term &&
             log.members().has_quorum([&](const raft::member_id& id) { return id == each->self(); })) {
             continue;
@@ -104,7 +104,7 @@ std::string raft_safety::check_commits(member of, const seen_member& before) {
     return {};
 }
 
-/// Does not wait for an election: a member that lacks a committed entry must not even be able to get enough votes.
+/// Checks that no member that lacks a committed entry leads, or could get enough votes to be elected.
 std::string raft_safety::check_leader_completeness(std::span<const member> running) const {
     for (const member each : running) {
         const raft::entry_log& log = each->log();

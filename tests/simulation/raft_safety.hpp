@@ -41,7 +41,7 @@ private:
     };
 
     [[nodiscard]] std::string check_election_safety(member leader);
-    /// A leader relies only on answers that were given in its own term.
+    /// Checks that a leader relies only on answers that were given in its own term.
     [[nodiscard]] static std::string check_progress(member leader, std::span<const member> running);
     [[nodiscard]] std::string check_log_matching(member of, const seen_member& before);
     [[nodiscard]] std::string check_commits(member of, const seen_member& before);

@@ -15,8 +15,8 @@ namespace {
 
 constexpr net::nanoseconds faulty = 10s;
 
-/// The events of a run, in addition to the random faults. Each run has only one theme: a group survives the loss of one
-/// member's data at a time, but not while it is also shrinking.
+/// The kind of events that a run has in addition to the random faults. Themes are not mixed, because a group survives
+/// the loss of one member's data only if it is not shrinking at the same time.
 enum class theme : std::uint8_t { plain, changing_members, lost_disks, changed_bytes, orderly_stops };
 
 constexpr std::array theme_texts{"", ", changing members", ", losing disks", ", changing bytes on disks",

@@ -83,7 +83,7 @@ private:
         const std::size_t chosen = random_.below(all.size());
         for (std::size_t at = is_whole ? 0 : chosen; at < (is_whole ? all.size() : chosen + 1); ++at) {
             const copy& earlier = all[at];
-            // A node must never lose its own writes, since it would use their numbers again.
+            // Skip objects that the node has written since the backup: it would reuse the numbers of those writes.
             if (earlier.writes == nodes.writes_to(earlier.key, self.self())) {
                 self.objects().restore(earlier.type, earlier.key, earlier.state);
             }

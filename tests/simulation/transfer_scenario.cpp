@@ -22,7 +22,7 @@ cluster_shape draw_shape(net::sim::random_source& random) {
     drawn.write_every = std::chrono::milliseconds(random.between(2, 10));
     const auto frame = static_cast<std::uint32_t>(random.between(1'024, 4'096) / 8 * 8);
     drawn.value_bytes = random.between(1, 3) == 1 ? 2 * frame : random.between(20, 400);
-    // The object of a key consists of a string and up to ten fields. It must be possible to send the whole state in a few seconds.
+    // Each key has a string and up to ten fields. Limit the keys, so that the state can be sent in a few seconds.
     drawn.keys = random.between(10, std::max<std::uint64_t>(20, state_bytes_max / (10 * drawn.value_bytes)));
     drawn.delta.frames.frame_bytes_max = frame;
     drawn.delta.frames.key_bytes_max = 64;

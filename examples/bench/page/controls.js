@@ -1,7 +1,7 @@
 "use strict";
 // Fills the page, and lets readers find exact values in the charts with the mouse, a finger or the keyboard.
 
-/// The width of a chart on A4, with the margins and the zoom of page.css.
+/// The width in pixels of a chart printed on A4, given the margins and the zoom of page.css.
 const print_width = 860;
 
 const element = id => document.getElementById(id);

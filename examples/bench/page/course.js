@@ -15,7 +15,7 @@ class time_chart {
         this.panels = [workload === "stream" ?
             {its: "rate", title: "Data per second", value: each => each.bits_per_s, words: in_bits} :
             {its: "rate", title: capital(unit) + " per second", value: rate_of, words: in_count}];
-        // If each sample is a whole round, such as the start of a new node, an interval has too few for percentiles.
+        // Workloads in `courses` (words.js) take one sample per round, too few for percentiles of an interval.
         if (!courses[workload] && intervals.some(each => each.p99_us)) {
             this.panels.push({its: "latency", title: in_percent(0.99) + " took at most", words: in_time,
                 // An interval without replies has no latency.
@@ -63,7 +63,7 @@ class time_chart {
         const times = times_until(this.end, 0.9 * this.intervals[0].to_s, (this.right - this.left) / 50);
         const [size, unit] = [[3600, "h"], [60, "min"]].find(([size]) => times[1] % size === 0) || [1, "s"];
         const y = this.height + 18;
-        // Only the last label has a unit. It may not extend beyond the chart.
+        // Only the last label has a unit. That label must not extend beyond the chart.
         return times.map((time, index) => index < times.length - 1 ?
             text_at(this.x_of(time), y, "tick middle", in_digits(time / size)) :
             text_at(Math.min(this.x_of(time) + 12, this.right), y, "tick end", together(in_digits(time / size), unit)));

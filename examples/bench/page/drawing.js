@@ -2,7 +2,7 @@
 // Parts of charts. A chart is drawn anew for each width, so that its text keeps its size.
 //
 // A chart consists of panels, one above the other, which share the horizontal axis. A reader can choose a position on
-// this axis: a share of all samples, a sample, or an interval. Each chart has these members:
+// this axis: a percentile, a sample, or an interval. Each chart has these members:
 //   panels                [{title, its, note}]; `its` names the colour, and `note` is shown while no position is chosen
 //   stops, first          the positions for the keyboard, and the index of the first one
 //   draw(width, stretch)  returns an SVG element for each panel; `stretch` is a factor for the usual height
@@ -26,7 +26,7 @@ const dot_at = (x, y, its, r = 4) => shape("circle", {cx: x, cy: y, r, class: "d
 const path_through = (points, its) =>
     shape("path", {d: "M" + points.map(([x, y]) => `${x.toFixed(1)} ${y.toFixed(1)}`).join("L"), class: its});
 
-/// The labels of the charts say the same as the text around them, so screen readers skip them.
+/// Returns an SVG element that is hidden from screen readers, since its labels repeat the surrounding text.
 const drawing_of = (width, height, ...content) =>
     shape("svg", {viewBox: `0 0 ${width} ${height}`, "aria-hidden": "true"}, ...content);
 

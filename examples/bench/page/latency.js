@@ -59,7 +59,7 @@ class percentile_chart {
         const y = this.y_of(this.latency.at(share));
         const value = in_time(this.latency.value(name));
         const percent = in_percent(share);
-        // The curve rises. So there is room above it to the left, and below it to the right.
+        // The curve rises, so a label fits to the upper left or the lower right of a point.
         return [dot_at(x, y, "latency"),
             is_first ? text_at(x + 6, y + 18, "value", value) : text_at(x - 4, y - 10, "value end", value),
             text_at(x, this.bottom + 18, "tick middle strong",
@@ -97,7 +97,7 @@ class sample_chart {
     draw(width) {
         const [fastest, slowest] = ["min", "max"].map(name => in_time(this.latency.value(name)));
         const axis = axis_of(0, this.latency.value("max"), Math.min(8, width / 70));
-        // There is room for a label at both ends.
+        // Leaves room for a label at each end.
         const x_of = scale_of(axis, width_of([fastest]) + 20, width - width_of([slowest]) - 20);
         const radius = 5;
         this.places = [];

@@ -56,7 +56,7 @@ class latency_model {
         return this.summary[name];
     }
 
-    /// Returns the latency that this share of the samples does not exceed, from the curve.
+    /// Returns the latency that this share of the samples does not exceed, interpolated along the curve.
     at(share) {
         const next = this.corners.findIndex(([until]) => until >= share);
         const [right, high] = this.corners[next];
@@ -72,8 +72,8 @@ function scale_of({from, to, is_log}, start, end) {
     return value => start + (place(value) - place(from)) / (place(to) - place(from)) * (end - start);
 }
 
-/// Returns the range and the round values of an axis for numbers from `low` to `high`. If they differ by a large
-/// factor, the axis is logarithmic. Otherwise it begins at 0.
+/// Returns the range and the ticks of an axis for numbers from `low` to `high`. If `high` is many times `low`, the axis
+/// is logarithmic. Otherwise it begins at 0.
 function axis_of(low, high, ticks_max) {
     const is_log = low > 0 && high / low > 8;
     const limit = (high || 1) * (is_log ? 1.12 : 1.04);
@@ -97,7 +97,7 @@ function log_ticks(low, high, count_max) {
     return choices.find(ticks => ticks.length <= count_max) || choices[2];
 }
 
-/// Returns the round times of an axis from 0 to `end` seconds, with at least `step_min` between them.
+/// Returns the ticks of a time axis from 0 to `end` seconds: round numbers at least `step_min` apart.
 function times_until(end, step_min, count_max) {
     const step = [0.1, 0.2, 0.5, 1, 2, 5, 10, 15, 30, 60, 120, 300, 600, 900, 1800, 3600, 7200, 14400, 43200, 86400]
         .find(step => step >= step_min && end / step <= count_max) || end;
@@ -105,7 +105,7 @@ function times_until(end, step_min, count_max) {
 }
 
 /// Merges neighbouring intervals until at most `count_max` remain, each as {from, to, low, middle, high}. Intervals
-/// without a value are gaps. Returns one list for each run of intervals between the gaps.
+/// without a value are gaps. Returns one list for each stretch between gaps.
 function join_intervals(intervals, value_of, count_max) {
     const size = Math.ceil(intervals.length / count_max);
     const lists = [[]];

@@ -62,8 +62,8 @@ const courses = {
         latency: "the request to compare all objects until those that were lost are repaired"},
 };
 
-/// Returns the main result as a list of clauses. A clause is a list of words and of pairs [number, colour of its
-/// chart].
+/// Returns the main result as a list of clauses. Each clause is a list of strings and of highlighted numbers, given as
+/// pairs [number, colour of the matching chart].
 function headline_of({workload, unit, totals, options}, latency) {
     const course = courses[workload];
     if (course && latency) {

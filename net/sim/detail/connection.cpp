@@ -95,7 +95,7 @@ void connection_end::probe() {
 
 bool connection_end::is_forgotten() const noexcept {
     const std::shared_ptr<connection_end> other = other_.lock();
-    // After a normal close, the other machine's kernel keeps the connection until all sent data have arrived.
+    // After a normal close, the other machine's kernel keeps the connection until all sent data has arrived.
     // `in_` expires at that moment.
     return out_->was_forgotten() || (other != nullptr ? other->has_failed() : in_.expired());
 }
@@ -220,7 +220,7 @@ void connection_end::release(bool reset) {
         return;
     }
     tell(happening::closed);
-    // Like a kernel, resets the connection if received data were never read.
+    // Like a kernel, resets the connection if received data was never read.
     if (reset || !unread().empty()) {
         out_->drop_unsent();
         pass({.what = parcel::kind::reset}, one_way::if_gone::nothing);
@@ -310,7 +310,7 @@ void connection_end::fail(int result) {
             tell(happening::broken, make_error(-result).message());
         }
     }
-    // Only the operation that completes first learns why the connection failed: the receive or the send, at random.
+    // Only the first operation to complete gets the error. If a receive and a send both wait, the order is random.
     if (receiving != nullptr && sending != nullptr && owner_.around().random().below(2) == 0) {
         wake_sender();
     }

@@ -1,7 +1,7 @@
-// One side of a simulated connection. Data reach the other side only as messages (one_way.hpp).
+// One side of a simulated connection. Data reaches the other side only as messages (one_way.hpp).
 //
-// A side may send only as many bytes as it has credit for. When the receiver has read at least a quarter of
-// its buffer, it returns the credit for these bytes.
+// A side may send only as many bytes as it has credit for. The receiver returns credit for the bytes that it has read,
+// once they amount to a quarter of its buffer.
 #pragma once
 
 #include <phoenix/net/endpoint.hpp>
@@ -34,7 +34,7 @@ public:
 
     [[nodiscard]] sim_driver& owner() const noexcept { return owner_; }
 
-    /// Connects two sides. `accepting` can send immediately, and `asking` once it receives the answer to its request.
+    /// Connects two sides. `accepting` can send immediately; `asking` can send once its request has been answered.
     static void join(connection_end& asking, connection_end& accepting);
 
     /// Returns the numbers of the nodes on this side and on the other side. The second number is 0 until join().
@@ -45,7 +45,7 @@ public:
     /// True after fall_silent(). Precondition: join() was called.
     [[nodiscard]] bool is_silent() const noexcept { return out_->is_silent(); }
 
-    /// True if this side still takes data.
+    /// True if this side still accepts data: it has neither failed nor been released.
     [[nodiscard]] bool is_read() const noexcept { return failure_ == 0 && !released_; }
 
     /// The number of the connection in the journal; 0 before join(), and for a connection within one machine.
@@ -77,7 +77,7 @@ public:
 
     // --- Faults between the two sides.
 
-    /// Resets the connection on both sides. Data in flight are lost.
+    /// Resets the connection on both sides. Data in flight is lost.
     void break_off();
     /// Drops all further packets in both directions, without telling either side.
     void fall_silent() noexcept;
@@ -94,7 +94,7 @@ private:
 
     /// Fails the connection if the peer grants no credit within TCP_USER_TIMEOUT, see tcp(7).
     void expect_room();
-    /// Gives the peer new credit for all data that were read, even if they are less than a quarter of the buffer.
+    /// Gives the peer new credit for all data that was read, even if that is less than a quarter of the buffer.
     void tell_room();
 
     void pass(parcel what, one_way::if_gone answer);
@@ -147,7 +147,7 @@ private:
     bool end_came_ = false;
     bool released_ = false;
     int failure_ = 0;
-    /// The error that the node has yet to see. Like a kernel, a connection reports it once, to the first operation.
+    /// The error that was not reported to the node yet. As in a kernel, only the first operation receives it.
     int untold_ = 0;
     /// Number of times that the peer has granted credit.
     std::uint64_t rooms_ = 0;

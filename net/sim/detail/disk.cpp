@@ -8,7 +8,7 @@ namespace phoenix::net::sim {
 
 namespace {
 
-/// As on ext4 with blocks of 4 KiB and 32-bit block numbers.
+/// Maximum file size, as on ext4 with blocks of 4 KiB and 32-bit block numbers.
 constexpr std::uint64_t file_bytes_max = (std::uint64_t{1} << 44) - 4'096;
 constexpr std::uint64_t directory_bytes = 4'096;
 

@@ -1,4 +1,4 @@
-// The disk of a simulated machine. Files outlive processes, but a loss of power may destroy unsynchronized changes.
+// The disk of a simulated machine. Files outlive processes, but a power loss may destroy unsynchronized changes.
 //
 //   sim::disk its(seed);                          // for the disk of a node, see world::change_disk
 //   sim::disk_plan bad;

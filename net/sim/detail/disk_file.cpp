@@ -104,8 +104,7 @@ disk_file::sector& disk_file::at(std::uint64_t number) {
 disk_file::version& disk_file::add_version(std::uint64_t number, sector& versions, change_number change) {
     if (!versions.back().is_dropped) {
         if (versions.size() >= versions_max) {
-            // Merging fails only if many of the versions are truncations. That is harmless, since add_size() limits
-            // their number.
+            // Merging fails only if many versions are truncations. This is harmless: add_size() limits truncations.
             static_cast<void>(forget_one(versions));
         }
         versions.push_back(versions.back());
@@ -273,7 +272,7 @@ void disk_file::fail_sync(change_number until, random_source& random, disk_stati
         const auto first = versions.begin() + 1;
         const auto later = std::ranges::find_if(
             first, versions.end(), [until](const version& which) { return which.change > until; });
-        // Truncations are journaled with the size, so a failed write of data does not affect them.
+        // Truncations are metadata, like the size, so a failure to write back data does not affect them.
         if (first == later || versions.back().is_dropped ||
             std::any_of(first, later, [](const version& which) { return which.is_cut; })) {
             ++each;
@@ -285,7 +284,7 @@ void disk_file::fail_sync(change_number until, random_source& random, disk_stati
         } else {
             ++counted.dropped_sectors;
             const bool is_newest = later == versions.end();
-            // The dropped data stay readable as long as they remain in memory.
+            // The dropped data stays readable as long as it remains in memory.
             const bool stays_in_memory = is_newest && drawn == 1;
             versions.erase(first, stays_in_memory ? later - 1 : later);
             versions.back().is_dropped = stays_in_memory;
@@ -346,7 +345,7 @@ void disk_file::lose_power(random_source& random, disk_statistics& counted) {
     }
     counted.torn_writes += static_cast<std::uint64_t>(
         std::ranges::count_if(writes, [](const auto& each) { return each.second.kept && each.second.lost; }));
-    // Data beyond the size may have reached the disk. If the file grows again, they must read as zeros.
+    // Data beyond the size may have reached the disk. If the file grows again, that range must read as zeros.
     sectors_.erase(sectors_.lower_bound(sectors_of(size())), sectors_.end());
     if (const auto last = sectors_.find(size() / sector_bytes); last != sectors_.end()) {
         std::ranges::fill(std::span(last->second.front().data).subspan(size() % sector_bytes), std::byte(0));

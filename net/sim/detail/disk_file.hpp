@@ -3,10 +3,11 @@
 // Each sector keeps the version that is on the disk, and the versions written since. A kernel writes sectors back in
 // any order, at any time. After a power loss, each sector may have any of its versions, and a large write may be torn.
 //
-// Changes of the size are journaled in order. After a loss of power, the file has one of the sizes that it has had
-// since the last synchronization. If a write extended the file, the file may also end at a page boundary between the
-// old and the new size. A truncation survives completely or not at all. If it is lost, later writes to the truncated
-// range are lost, too. If a file grows after a truncation or a loss of power, the added bytes read as zeros.
+// Size changes survive in order, as in a journaling file system. After a power loss, the file has one of the sizes
+// that it has had since the last synchronization. If a write extended the file, the file may also end at a page
+// boundary between the old and the new size. A truncation survives completely or not at all. If the truncation is lost,
+// later writes to the truncated range are lost, too. If a file grows after a truncation or a power loss, the added
+// bytes read as zeros.
 //
 // To bound memory, versions beyond a limit are forgotten, and the oldest truncations become durable early.
 #pragma once
@@ -40,7 +41,7 @@ struct disk_room {
     [[nodiscard]] bool has(std::uint64_t more) const noexcept { return all == 0 || taken + more <= all; }
 };
 
-/// The part of the unsynchronized changes that survives a loss of power.
+/// The part of the unsynchronized changes that survives a power loss.
 enum class luck : std::uint8_t { nothing, everything, some };
 
 [[nodiscard]] luck draw_luck(random_source& random) noexcept;
@@ -89,7 +90,7 @@ private:
         change_number change = 0;
         /// The sector has no data. It reads as zeros and takes no space.
         bool is_hole = true;
-        /// Made by a truncation. A loss of power undoes both this version and the new size, or neither.
+        /// True if a truncation made this version. A power loss undoes both it and the new size, or neither.
         bool is_cut = false;
         /// Marked clean by a failed synchronization: readable, but not written to disk until the sector changes again.
         bool is_dropped = false;
@@ -99,11 +100,11 @@ private:
     using sector = std::vector<version>;
 
     struct known_size {
-        /// As in `version`.
+        /// The change that set this size; see version::change.
         change_number change = 0;
         std::uint64_t bytes = 0;
         bool is_cut = false;
-        /// Made by a write. A loss of power may keep only the write's first pages, and the file then ends after them.
+        /// True if a write extended the file to this size. After a power loss, the file may end within that write.
         bool is_written = false;
     };
 
@@ -114,7 +115,7 @@ private:
     };
 
     [[nodiscard]] sector& at(std::uint64_t number);
-    /// Returns a version to be changed: a copy of the newest one, or the newest one itself if it was dropped.
+    /// Appends a copy of the newest version and returns it. If the newest version was dropped, reuses it instead.
     [[nodiscard]] version& add_version(std::uint64_t number, sector& versions, change_number change);
     void add_size(known_size next);
     void settle_size(change_number until);

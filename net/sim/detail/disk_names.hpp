@@ -1,12 +1,12 @@
-// The names on a simulated disk: its directories, and the changes that a loss of power could undo.
+// The names on a simulated disk: its directories, and the changes that a power loss could undo.
 //
 // Adding, removing or moving a name is a change. It becomes durable when a directory that it affects is synchronized.
-// Until then, a loss of power may undo it. As in a journaling file system, these rules hold:
+// Until then, a power loss may undo it. As in a journaling file system, these rules hold:
 //
 // - The changes of a directory survive in order: none survives without those before it.
 // - A move between two directories survives in both or in neither.
 // - Moves between directories, and changes that add or move a directory, survive in order on the whole disk.
-//   Without this rule, an entry could move to a new directory, and be lost with it.
+//   Without this rule, an entry's move to a new directory could survive while the directory itself is lost.
 //
 // Otherwise, changes in different directories are independent. They are also independent of the content of files, so a
 // surviving name may belong to an empty file. If the name of a directory is lost, everything in it is lost. To bound
@@ -74,7 +74,7 @@ public:
     void sync(const disk_directory& which, change_number until);
     void sync_all();
 
-    /// Undoes a random part of the unsynchronized changes: first of names, then of the content of the remaining files.
+    /// Undoes a random part of the unsynchronized changes: first changes to names, then changes to the remaining files.
     void lose_power(random_source& random, disk_statistics& counted);
 
     /// Calls what(file) for each file that has a name, ordered by directory and name.

@@ -9,7 +9,7 @@
 namespace phoenix::net::sim {
 
 fault_injector::fault_injector(world& all, world_core& core)
-    // Faults have their own random numbers, so that they do not change other draws.
+    // Faults have their own generator, so that they do not affect other random draws.
     : all_(all), core_(core), random_(random_source::mix(core.seed() ^ 0x6661'756c'7473'0000U)) {
     const fault_plan& how = core_.how().faults;
     expect(how.partitions, &fault_injector::partition, 2);

@@ -1,7 +1,7 @@
 // The link from one simulated machine to another, which all of their connections share. It is open, cut or clogged.
 //
-// A cut link loses data, which the sender's kernel retransmits until they arrive (one_way.hpp). A clogged link only
-// delays them. Requests for new connections are lost in both cases, and repeated after plan::connect_retry.
+// A cut link loses data, which the sender's kernel retransmits until it arrives (one_way.hpp). A clogged link only
+// delays data. Requests for new connections are lost in both cases, and repeated after plan::connect_retry.
 #pragma once
 
 #include <phoenix/net/time.hpp>
@@ -24,9 +24,9 @@ struct link {
     /// Time at which the first of the waiting connections began to wait.
     monotonic_time stands_since{};
     /// True if the waiting data must be retransmitted, because the link was cut or the receiver lost power; false if a
-    /// clog only delays them.
+    /// clog only delays it.
     bool loses = false;
-    /// Time at which all data sent so far have left the sender, if the plan limits the bandwidth.
+    /// Time at which all data sent so far has left the sender, if the plan limits the bandwidth.
     monotonic_time free_at{};
     /// Connections that wait for the link to open or for the receiver's machine to start, in the order in which they
     /// began to wait. Connections that the sender has closed wait, too.

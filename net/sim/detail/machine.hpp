@@ -14,13 +14,13 @@ class sim_driver;
 /// Active faults of one kind that affect a process. Their effect lasts until all of them have ended.
 class spells {
 public:
-    /// Returns a number for end().
+    /// Adds a fault, and returns its number for end().
     std::uint64_t begin() {
         under_way_.push_back(++begun_);
         return begun_;
     }
 
-    /// Returns true if this was the last active fault. Ignores a fault that has already ended.
+    /// Ends a fault, unless it has already ended. Returns true if it was the last active one.
     bool end(std::uint64_t number) noexcept {
         return std::erase(under_way_, number) > 0 && under_way_.empty();
     }
@@ -51,11 +51,11 @@ struct machine {
     bool was_touched = false;
     /// While a fault of this kind is active, the process reads late, and few bytes at a time.
     spells slow_reader;
-    /// Difference between its wall clock and the world's.
+    /// Offset of this machine's wall clock from the world's.
     nanoseconds clock_offset{0};
-    /// Difference between its monotonic clock, which starts with the machine, and the world's.
+    /// Offset of this machine's monotonic clock from the world's. The clock restarts when the machine boots.
     nanoseconds uptime_offset{0};
-    /// Error in the speed of its monotonic clock, in millionths; positive if it runs fast.
+    /// Error in the speed of the monotonic clock, in millionths; positive if it runs fast.
     std::int32_t clock_drift = 0;
 
     [[nodiscard]] monotonic_time own_time(monotonic_time worlds) const noexcept {

@@ -4,8 +4,8 @@
 // retransmits unacknowledged data. After the sender's user_timeout, or plan::retransmit_timeout if that is 0,
 // the sender's side fails with ETIMEDOUT. This also happens if messages arrive, but no acknowledgements return.
 //
-// A machine that has lost the connection's state answers arriving data with a reset. A reset by a side that
-// closes the connection is sent only once: if it is lost, the other side stays half-open.
+// A machine that has lost the connection's state answers arriving data with a reset. If a side closes the connection
+// with a reset, that reset is sent only once: if it is lost, the other side stays half-open.
 #pragma once
 
 #include <phoenix/net/sim/detail/link.hpp>
@@ -82,7 +82,7 @@ public:
 
     void drop();
 
-    /// Drops data that are still waiting for bandwidth, because the sender has reset the connection.
+    /// Drops data that is still waiting for bandwidth, because the sender has reset the connection.
     void drop_unsent();
 
 private:
@@ -107,8 +107,8 @@ private:
     void deliver(message arrived);
     /// True if the receiver no longer exists and its machine answers with a reset.
     [[nodiscard]] bool asks_for_reset(const message& arrived) const noexcept;
-    /// Suspends this direction until the link `closed` opens. The first message needs that link to arrive, or to be
-    /// answered.
+    /// Suspends this direction until the link `closed` opens. `closed` carries either the first waiting message or the
+    /// answer to it.
     void stand_still(link& closed);
     /// Starts the retransmission timeout, if any of the waiting messages needs an acknowledgement.
     void bound_wait();
@@ -127,9 +127,9 @@ private:
     const std::weak_ptr<connection_end> sender_;
     const std::weak_ptr<connection_end> receiver_;
     const nanoseconds timeout_;
-    /// Number of power losses of the sender's machine when the connection was made. A later loss discards unsent data.
+    /// The sender's count of power losses when the connection was made. A later power loss discards unsent data.
     const std::size_t power_losses_;
-    /// The same for the receiver's machine. A later loss makes it forget the connection.
+    /// The same for the receiver's machine. After another power loss, that machine has forgotten the connection.
     const std::size_t power_losses_there_;
     std::deque<message> messages_;
     monotonic_time last_due_{};
@@ -145,7 +145,7 @@ private:
     std::optional<std::uint64_t> unacknowledged_since_;
     bool is_silent_ = false;
     bool retries_ = true;
-    /// Number of suspensions. Timeouts of earlier ones are ignored.
+    /// Number of calls of stand_still(). Timeouts from earlier calls are ignored.
     std::uint64_t stops_ = 0;
 };
 

@@ -48,7 +48,7 @@ private:
     void push(const event& added);
 
     std::vector<event> events_;
-    /// Calls never move; the heap moves only their indices.
+    /// The functions of the events. They never move; the heap `events_` holds only their indices.
     std::deque<detail::deferred_call> calls_;
     std::vector<std::size_t> free_places_;
     random_source ties_;

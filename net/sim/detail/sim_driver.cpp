@@ -255,7 +255,7 @@ void sim_driver::send_request(const std::weak_ptr<connection_end>& from, monoton
     }
     const node_number there = node_of(end->remote);
     world_core& all = around_;
-    // A closed link loses the request.
+    // The request is lost if the link is cut or clogged.
     if (!end->was_heard() && all.link_between(number_, there).is_open()) {
         all.at(all.due_over(number_, there, 0), [&all, from, there] { hear_request(all, from, there); });
     }

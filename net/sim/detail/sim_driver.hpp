@@ -53,10 +53,10 @@ public:
 
     /// Completes an operation. The node runs after the current event.
     void complete(op& operation, int result);
-    /// Completes a read, with a delay if the process is slow.
+    /// Completes a read, with a delay if a slow-reader fault is active.
     void complete_receive(recv_op& operation, int result);
 
-    /// Return the number of bytes to transfer: `most`, or sometimes fewer, at random. A slow reader gets at most 64.
+    /// Both return the number of bytes to transfer: `most` or, at random, fewer. A slow reader gets at most 64.
     [[nodiscard]] std::size_t part_to_read(std::size_t most);
     [[nodiscard]] std::size_t part_to_send(std::size_t most);
 
@@ -117,7 +117,7 @@ private:
     class stream_handle;
     class listener_handle;
 
-    /// Returns the result. If it is -EAGAIN, the operation is registered and waits, unless it is an eager send.
+    /// Tries the operation and returns its result. On -EAGAIN, the operation waits, unless send_op::eager is set.
     [[nodiscard]] int try_now(op& operation);
     [[nodiscard]] int begin_connect(connect_op& operation);
     void send_request(const std::weak_ptr<connection_end>& from, monotonic_time give_up);
@@ -153,7 +153,7 @@ private:
     bool has_ended_ = false;
     std::vector<late_completion> late_;
     std::uint64_t late_count_ = 0;
-    /// Turns of the loop since the process was killed. An assertion limits them, to detect programs that never end.
+    /// Turns of the loop since the process was killed. Limited by an assertion, to detect programs that never end.
     std::uint32_t last_turns_ = 0;
     monotonic_time armed_ = no_deadline;
     std::uint64_t arms_ = 0;

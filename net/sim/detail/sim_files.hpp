@@ -76,7 +76,7 @@ private:
     void end(std::uint64_t number);
     [[nodiscard]] int run(disk& its, request& of) const;
     void tell_faults(const request& befallen, const disk_statistics& before) const;
-    /// Records the end of an operation in the journal, with `words` or, if they are empty, its result.
+    /// Records the end of an operation in the journal. If `words` is not empty, it is recorded instead of the result.
     void tell(const request& ended, int result, std::string_view words = {}) const;
 
     sim_driver& owner_;

@@ -13,7 +13,7 @@ public:
     enum class kind : std::uint8_t { stream, listener, file };
 
     const kind what;
-    /// True if closing it drops unsent data and resets the connection.
+    /// True if closing the handle drops unsent data and resets the connection.
     bool resets = false;
 
 protected:

@@ -93,7 +93,7 @@ void world_core::run_touched() {
 machine& world_core::at_machine(node_number number) noexcept {
     const auto [found, is_new] = machines_.try_emplace(number);
     if (is_new) {
-        // Derived from the seed and the number, since a draw from random_ would change all later draws.
+        // Hashes the seed and the node number, since a draw from random_ would change all later draws.
         constexpr nanoseconds longest = std::chrono::hours(24 * 100);
         found->second.uptime_offset =
             nanoseconds(random_source::mix(seed_ + number) % static_cast<std::uint64_t>(longest.count()));
@@ -146,7 +146,7 @@ void world_core::spells_ended(node_number who, spells machine::* kind) {
 }
 
 disk& world_core::disk_of(node_number number) {
-    // Each disk has its own random numbers, so that its draws do not affect others.
+    // Each disk has its own generator, so that it does not affect other random draws.
     constexpr std::uint64_t disk_streams = 0x6469'736b'7300'0000U;
     const auto [found, is_new] =
         disks_.try_emplace(number, random_source::mix(seed_ ^ (disk_streams + number)), plan_.disk);
@@ -214,7 +214,7 @@ nanoseconds world_core::delay_after_opening(node_number from, node_number to) {
         return plan_.latency;
     }
     // A kernel doubles the interval after each retransmission. So the current interval is about as long as the time
-    // that the data have already waited.
+    // that the data has already waited.
     const nanoseconds waited = std::max(now_ - link_between(from, to).stands_since, first_retransmit);
     const auto most = static_cast<std::uint64_t>(std::min(waited, plan_.retransmit_max).count());
     return nanoseconds(random_.between(0, most));
@@ -233,7 +233,7 @@ void world_core::open_link(node_number from, node_number to) {
 }
 
 void world_core::open_links_to(node_number to) {
-    // open_link() adds no machines, so it does not disturb this loop.
+    // open_link() adds no machines, so `machines_` does not change during the iteration.
     for (const auto& [number, other] : machines_) {
         open_link(number, to);
     }

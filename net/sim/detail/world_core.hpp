@@ -119,7 +119,7 @@ public:
     /// latency or, if the link lost data, a random time until the kernel sends them again.
     [[nodiscard]] nanoseconds delay_after_opening(node_number from, node_number to);
 
-    /// Called after a fault of the link. Waiting connections continue unless another fault keeps the link closed.
+    /// Called when a fault of the link ends. Waiting connections continue unless another fault keeps the link closed.
     void open_link(node_number from, node_number to);
     void open_links_to(node_number to);
 
@@ -130,7 +130,7 @@ public:
     // --- Faults of connections.
 
     std::uint64_t add_connection(const std::shared_ptr<connection_end>& one);
-    /// Reset or silence a random connection between two nodes (by default, any two). Return false if there is none.
+    /// Resets or silences a random connection between two nodes (default: any two). Returns false if there is none.
     bool reset_connection(node_number one = 0, node_number other = 0);
     bool silence_connection(node_number one = 0, node_number other = 0);
 
@@ -149,7 +149,7 @@ public:
 
     void trace(std::uint64_t what) noexcept { trace_ = random_source::mix(trace_ ^ what) + trace_; }
 
-    /// Adds sent and written data to the hash of this run. If two runs of a seed differ, these data often differ first.
+    /// Adds sent or written data to the hash of this run. If two runs of a seed diverge, it often shows here first.
     void trace(std::span<const std::byte> data) noexcept;
 
     [[nodiscard]] statistics& counted() noexcept { return statistics_; }
@@ -164,7 +164,7 @@ public:
         }
     }
 
-    /// Records the faults of a disk since `before` was copied, and the operation that they affected.
+    /// Records the disk's faults since the snapshot `before`. `befallen` describes the affected operation.
     void tell_disk(node_number whose, const disk_statistics& before, std::string_view befallen = {});
 
     [[nodiscard]] std::uint64_t number_message() noexcept { return ++messages_told_; }

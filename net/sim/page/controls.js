@@ -2,7 +2,7 @@
 // The controls around the diagram, and its reactions to mouse and keyboard.
 
 const row_height = 20;
-/// Browsers do not support taller elements.
+/// Maximum height of the list in pixels. Browsers do not support taller elements.
 const list_height_max = 15e6;
 
 const element = id => document.getElementById(id);
@@ -68,7 +68,7 @@ class row_list {
         this.model = model;
         this.on_select = on_select;
         this.selected = null;
-        /// The searchable text of each row. A search fills in the texts that it needs.
+        /// The searchable text of each row. Computed lazily, during a search.
         this.searched = [];
         this.list = element("list");
         this.list.onscroll = () => this.draw();

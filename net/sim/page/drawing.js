@@ -10,7 +10,7 @@ const single_max = 2500;
 /// If more messages than this are visible, the lines have no arrowheads.
 const heads_max = 900;
 
-/// Shapes of the marks on a lane, the least important first. Later ones are drawn on top.
+/// Shapes of the marks on a lane, in order of increasing importance. Later marks are drawn on top.
 const mark_shapes = {
     "file": "below", "note": "far below", "log": "above", "buggified": "dot", "unresolved": "dot", "connected": "dot", "closed": "dot", "broken": "dot",
     "clock jumped": "clock", "disk": "disk", "started": "start", "stopped": "stop", "killed": "cross",
@@ -280,7 +280,7 @@ class diagram_drawing {
         }
     }
 
-    /// Draws lines of one colour in four strengths. Lines that stand for more messages are stronger.
+    /// Draws lines of one colour at four levels of opacity. Lines that stand for more messages are more opaque.
     stroke_messages(lines, colour, weakest, width) {
         const pen = this.pen;
         const strengths = [[], [], [], []];
@@ -342,7 +342,7 @@ class diagram_drawing {
             }
             const all = this.model.messages;
             const text = all.bytes[place] + " B";
-            // Near the sender, since lines cross in the middle.
+            // The label goes near the sender, since lines cross in the middle.
             const x = x1 + (x2 - x1) * 0.3;
             const y = y1 + (y2 - y1) * 0.3;
             const width = pen.measureText(text).width + 6;
@@ -489,7 +489,7 @@ class diagram_drawing {
             pen.fillText("faults end", this.x(calm) - 5, y);
             draw_line(pen, this.x(calm), axis_height, this.x(calm), this.height, this.colour.calm, 1);
         }
-        /// End of the previous text.
+        /// The x coordinate at which the previous note's text ends.
         let free = gutter;
         pen.fillStyle = this.colour.ink;
         this.note_places = notes.map((note, index) => {
@@ -515,7 +515,7 @@ class diagram_drawing {
 
     draw_selection() {
         const pen = this.pen;
-        // Marks found entries with rings, unless there are so many that the rings would hide the diagram.
+        // Draws rings around the search results, unless there are so many that the rings would hide the diagram.
         if (this.found && this.found.length <= 500) {
             for (const index of this.found) {
                 const row = this.model.rows[index];

@@ -3,7 +3,7 @@
 // [at, what, node, peer, number, time, text], or [..., time, bytes, connection] for a message. `at` and the duration
 // `time` are in nanoseconds.
 
-/// Events that are one fault each.
+/// Events that count as one fault each.
 const fault_kinds = new Set(["killed", "lost power", "paused", "cut", "clogged", "reset", "silenced", "unresolved"]);
 
 /// Counts the faults of a row. As in sim::statistics, the initial errors of clocks and their final correction
@@ -80,12 +80,12 @@ class message_columns {
         }
         times.sort((a, b) => a - b);
         this.usual = times.length ? times[times.length >> 1] : 0;
-        /// Messages that take longer are shown as delayed.
+        /// Messages that take longer than this are shown as delayed.
         this.delayed_after = 4 * this.usual + 50e6;
     }
 
-    /// Finds the end of each message. Also finds the latest end in each block of messages, so that
-    /// for_each_between() can skip whole blocks.
+    /// Finds the time at which the line of each message ends. Also finds the latest end in each block of messages, so
+    /// that for_each_between() can skip whole blocks.
     find_ends() {
         this.lost = 0;
         this.delayed = 0;
@@ -225,7 +225,7 @@ class journal_model {
     }
 
     add_to_node(of, at, what, time, index) {
-        // A power loss has a mark of its own, so its effects on the disk need none.
+        // The effects of a power loss on the disk need no mark, since the power loss has its own.
         const is_said_already = what === "disk" ? count_faults(this.rows[index]) === 0 : what === "clock jumped" && at === 0;
         if (!is_said_already) {
             of.marks.push({at, what, row: index});

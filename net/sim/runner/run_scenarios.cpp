@@ -301,7 +301,7 @@ std::function<void(plan&)> adjustment(bool without_faults, std::vector<plan_sett
     };
 }
 
-/// Prints an entry, unless it says that a message was sent, or that one arrived within 100 ms.
+/// Prints a journal entry. Skips entries for sent messages, and for messages that arrived within 100 ms.
 void show(const journal_entry& told) {
     const bool is_in_time = told.what == happening::arrived && told.duration < std::chrono::milliseconds(100);
     if (told.what != happening::sent && !is_in_time) {

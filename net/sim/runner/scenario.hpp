@@ -6,7 +6,7 @@
 //       for (int& each : shown) {
 //           all.add_node([&each](sim::node& self) { return auction(self, each); });
 //       }
-//       all.run_for(10s);                               // with the faults that the seed drew
+//       all.run_for(10s);                               // with random faults, drawn from the seed
 //       all.calm();
 //       const auto are_equal = [&] { return shown[0] == shown[1] && shown[1] == shown[2]; };
 //       return sim::conclude(all, all.run_until(are_equal, 60s) ? "" : "the nodes show different bids");
@@ -43,7 +43,7 @@ struct outcome {
     std::string about;
     std::uint64_t trace = 0;
     nanoseconds simulated{0};
-    /// Number of operations, as the scenario counts them. A run without any is red.
+    /// Number of operations, as the scenario counts them. A run with no operations is red.
     std::uint64_t operations = 0;
     /// Time from the end of the faults until the service had recovered. conclude() sets it to world::calm_for().
     nanoseconds healing{0};
@@ -65,10 +65,10 @@ struct run_options {
     /// Returns a world for a run of about `length`. Its plan comes from the seed and the command line's settings.
     [[nodiscard]] world make_world(nanoseconds length) const;
 
-    /// Returns a world with a plan that the scenario has prepared itself. The command line's settings override it.
+    /// Returns a world with a plan that the scenario has prepared itself. Command-line settings take precedence.
     [[nodiscard]] world make_world(const plan& drawn) const;
 
-    /// Returns the plan with the command line's settings.
+    /// Returns `drawn` with the command-line settings applied.
     [[nodiscard]] plan adjusted(plan drawn) const;
 };
 

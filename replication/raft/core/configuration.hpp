@@ -41,13 +41,13 @@ void remove_node(std::vector<member>& from, std::uint64_t node);
 struct configuration {
     static constexpr std::size_t members_max = 32;
 
-    /// Identifies the group, in case another one with the same name was founded by mistake.
+    /// A random id chosen when the group is founded or recovered. It distinguishes groups that have the same name.
     std::uint64_t founding = 0;
     /// Each list is sorted by id.
     std::vector<member> voters;
     /// The voters of the previous configuration while this one is joint; empty otherwise.
     std::vector<member> old_voters;
-    /// Members that receive the log, but do not vote. A voter that becomes a learner is also in `old_voters` at first.
+    /// Members that receive the log, but do not vote. A demoted voter is also in `old_voters` during the change.
     std::vector<member> learners;
 
     friend bool operator==(const configuration&, const configuration&) = default;
@@ -84,7 +84,7 @@ struct configuration {
     /// Throws errc::invalid_options with the reason if the configuration is invalid.
     void validate() const;
 
-    /// Returns the joint configuration in which a learner becomes a voter. It replaces any other voter on its node.
+    /// Returns the joint configuration in which a learner becomes a voter, in place of any other voter on its node.
     [[nodiscard]] configuration promoting(member learner) const;
 
     void write(crdt::byte_writer& out) const;

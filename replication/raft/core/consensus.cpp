@@ -101,7 +101,7 @@ void consensus::receive(net::monotonic_time /*now*/, const message& /*from*/, co
 
 void consensus::refuse(const message& from, const append_request& request) {
     append_reply reply;
-    // Do not echo numbers from an old term: they restart in each term, and the sender may be the leader again.
+    // Session and round numbers restart in each term. A re-elected sender could mistake old ones for current ones.
     if (from.term == vote().term) {
         reply.session = request.session;
         reply.round = request.round;
@@ -230,7 +230,7 @@ void consensus::written(net::monotonic_time now, std::uint64_t write) {
     const bool was_voting = !out_.is_durable();
     out_.note_durable(write);
     if (was_voting && out_.is_durable() && !leader_) {
-        // The vote messages go out only now, so restart the timer. Allow for other disks being as slow as this one.
+        // Vote messages waited for this write, so restart the timer. Extend it in case other disks are equally slow.
         restart_timer(now);
         vote_write_time_ = now - vote_written_at_;
         timer_.extend(vote_write_time_);
@@ -326,7 +326,7 @@ void consensus::flush_leader(net::monotonic_time now) {
 
 void consensus::tick(net::monotonic_time now, output& out) {
     if (!leading_ && now >= next_tick()) {
-        // A learner cannot campaign, but it must also stop sending its requests to a leader that has failed.
+        // Forget the leader even on a learner, which cannot campaign, so that no requests go to a failed leader.
         set_leader({});
         restart_timer(now);
         campaign(now);

@@ -70,9 +70,9 @@ public:
     /// leads.
     void resign(net::monotonic_time now);
 
-    /// Makes this member the only one, and commits its whole log. Only for a group that has lost its majority for good:
-    /// entries that other members had committed may be missing. `founding` makes it a new group, so that returning
-    /// former members cannot disturb it.
+    /// Makes this member the only one, and commits its whole log. Use it only if the majority is lost for good, since
+    /// entries that other members had committed may be missing. `founding` is the group's new configuration::founding,
+    /// which keeps former members from disturbing the group.
     void recover(net::monotonic_time now, std::uint64_t founding);
 
     /// Starts an election now.
@@ -88,7 +88,7 @@ public:
     /// campaigns only after a long time without a leader, and hands over leadership as soon as it can.
     void set_unfit(bool is_unfit) noexcept { is_unfit_ = is_unfit; }
 
-    /// Reports that a snapshot from the leader `from` is durable here. `session` comes from the snapshot_task.
+    /// Reports that a snapshot from the leader `from` is durable here. `session` comes from its snapshot_task.
     void installed(net::monotonic_time now, const member_id& from, std::uint64_t session,
                    snapshot_point point);
 

@@ -13,7 +13,7 @@ bool consensus::is_bound(net::monotonic_time now) const noexcept {
 
 void consensus::receive(net::monotonic_time now, const message& from, const vote_request& request) {
     // A former member may not know that it was removed, and may keep asking for votes forever. Its requests must not
-    // wake the group.
+    // wake a quiet group (an idle one, whose heartbeats are paused).
     const bool is_member = log_.members().has(from.from);
     if (leading_ && is_member) {
         leading_->wake(now); // tells the candidate that there is a leader
@@ -82,7 +82,7 @@ void consensus::receive(net::monotonic_time now, const message& from, const vote
 void consensus::yield_to(net::monotonic_time now, const member_id& rival, const vote_request& request) {
     const bool is_better = std::tuple(request.last_term, request.last, self()) >
                            std::tuple(log_.last_term(), log_.last(), rival);
-    // Only once per term, since the rival may be unable to reach a quorum.
+    // Yield only once per term, since the rival may be unable to reach a quorum.
     if (role_ == raft::role::pre_candidate && is_better && yielded_in_ != vote().term) {
         yielded_in_ = vote().term;
         follow(now, vote().term, {});
@@ -141,7 +141,7 @@ void consensus::start_pre_vote(net::monotonic_time now) {
     is_quiet_ = false;
     ask_for_votes(now, vote().term.next(), false);
     if (role_ == raft::role::pre_candidate) {
-        timer_.hurry(now); // retry early: pre-votes disturb nobody, and late answers count for the next one
+        timer_.hurry(now); // retry early: pre-votes are harmless, and late answers count for the retry
     }
 }
 

@@ -44,7 +44,7 @@ private:
 
 /// Kinds from first_group_kind upwards are opaque to the consensus algorithm.
 enum class entry_kind : std::uint8_t {
-    no_op = 0,         ///< begins a term. Its data is the election_cause, and the leader's node
+    no_op = 0,         ///< begins a term. Its data is the election_cause and the leader's node id
     configuration = 1, ///< the members of the group, effective as soon as the entry is appended
 };
 
@@ -52,13 +52,13 @@ inline constexpr entry_kind first_group_kind{16};
 
 struct entry {
     raft::term term;
-    /// The group's time when the entry was appended: a clock that runs while there is a leader, and never goes back.
-    /// Each leader continues from the last entry in its log.
+    /// The group's time when the entry was appended: a clock that runs while there is a leader, and never goes back. A
+    /// new leader resumes this clock at the time of the last entry in its log.
     std::chrono::microseconds time{0};
     entry_kind kind = entry_kind::no_op;
     shared_bytes data;
 
-    /// The size that counts towards limits, in bytes. It includes an allowance for the entry itself.
+    /// The size that counts towards limits, in bytes. It is the size of the data plus a fixed overhead.
     [[nodiscard]] std::size_t cost() const noexcept { return sizeof(entry) + data.size(); }
 };
 

@@ -6,8 +6,8 @@
 //   log.note_durable(write);
 //
 // Each entry passes through four stages: it is appended, handed out to be written, durable, and handed out to be
-// applied. Only entries that are committed and durable here are applied, so the state is never ahead of the log after
-// a restart.
+// applied. An entry is applied only when it is both committed and durable on this member, so after a restart the state
+// is never ahead of the log.
 #pragma once
 
 #include <phoenix/replication/raft/core/configuration.hpp>
@@ -85,7 +85,7 @@ public:
     /// Returns the last index <= `from` whose term is at most `limit`. The result may be before base().
     [[nodiscard]] log_index last_within(log_index from, term limit) const noexcept;
 
-    /// Returns true if a log that ends with the given entry is at least as up to date as this one. It then has every
+    /// Returns true if a log that ends with the given entry is at least as up to date as this one. Such a log has every
     /// entry of this log that may be committed.
     [[nodiscard]] bool is_covered_by(log_index its_last, term its_last_term) const noexcept {
         return its_last_term != last_term() ? its_last_term > last_term() : its_last >= last();
@@ -183,7 +183,7 @@ private:
     term base_term_;
     std::uint64_t base_cost_ = 0;
     std::uint64_t last_cost_ = 0;
-    /// A std::deque would allocate a block for every nine entries.
+    /// Not a std::deque, which would allocate a block for every nine entries.
     boost::container::deque<stored_entry, void,
                             boost::container::deque_options_t<boost::container::block_size<64>>>
         entries_;

@@ -35,8 +35,8 @@ struct log_index {
     std::uint64_t value = 0;
 };
 
-/// A member of a group: a node with the data directory that it uses. A node whose directory was emptied or copied has
-/// a new disk id, and is therefore a new member. Under its old identity, it could vote twice in the same term.
+/// A member of a group: a node with the data directory that it uses. A node whose directory was emptied or copied has a
+/// new disk id, and is therefore a new member. If it kept its old identity, it could vote twice in the same term.
 struct member_id {
     constexpr member_id() noexcept = default;
 

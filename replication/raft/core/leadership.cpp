@@ -255,7 +255,7 @@ bool leadership::send_entries(replica_progress& to, std::uint64_t round, net::mo
     while (to.next() <= log_.last() && to.can_send(options_)) {
         if (to.next() <= log_.base()) {
             if (is_silent(to, now)) {
-                break; // it gets a snapshot when it answers again
+                break; // the member gets a snapshot when it answers again
             }
             to.wait_for_snapshot(log_.snapshot().index);
             out_.out.snapshots.push_back({to.id, to.session()});

@@ -22,7 +22,7 @@ namespace phoenix::replication::raft {
 
 class leadership {
 public:
-    /// Begins the term in outbox::vote() with an entry of kind no_op. The other objects must outlive this one.
+    /// Begins the term out.vote().term by appending a no_op entry. `log`, `how` and `out` must outlive this object.
     leadership(entry_log& log, const raft_options& how, outbox& out, election_cause cause,
                net::monotonic_time now);
 
@@ -71,8 +71,8 @@ public:
         return time_before_ + std::chrono::duration_cast<std::chrono::microseconds>(now - began_);
     }
 
-    /// Returns the index up to which no follower needs the log any more. Counts only followers that are answering or
-    /// receiving a snapshot.
+    /// Returns the last index that no follower needs any more. Counts only followers that are answering or receiving a
+    /// snapshot.
     [[nodiscard]] log_index needed_from(net::monotonic_time now) const noexcept;
 
 private:
@@ -96,7 +96,7 @@ private:
                                                       const configuration& wanted) const;
     /// True if the member is accepting new entries, and has answered recently.
     [[nodiscard]] bool is_responsive(const replica_progress& peer, net::monotonic_time now) const noexcept;
-    /// Returns the responsive voter with the longest log that can lead; null if there is none.
+    /// Returns the voter with the longest log among those that are responsive and fit to lead; null if there is none.
     [[nodiscard]] const replica_progress* successor(net::monotonic_time now) const noexcept;
     /// Commits the entries that a quorum has.
     void update_commit(net::monotonic_time now);

@@ -110,7 +110,7 @@ void leadership::transfer(net::monotonic_time now, std::uint64_t node, election_
 
 void leadership::resign(net::monotonic_time now, election_cause cause) {
     if (is_quiet_) {
-        wake(now); // nobody has answered recently
+        wake(now); // a quiet group has no recent replies to choose a successor by
     } else if (const replica_progress* const next = successor(now)) {
         transfer(now, next->id.node, cause);
     }

@@ -24,7 +24,7 @@ struct vote_request {
     /// True for a pre-vote, which only asks whether the receiver would vote. This keeps a node that was cut
     /// off from disrupting the others with a higher term when it returns.
     bool is_pre_vote = false;
-    /// True if the leader has asked for this election, so its lease does not count.
+    /// True if the leader has asked for this election. Voters then ignore their promise not to replace that leader.
     bool is_transfer = false;
 };
 
@@ -37,7 +37,7 @@ struct vote_reply {
 struct append_request {
     /// The number of the leader's replication session with this follower. Replies from earlier sessions are ignored.
     std::uint64_t session = 0;
-    /// The leader's heartbeat round (read_rounds.hpp); 0 if no reply is needed, except to acknowledge entries.
+    /// The leader's heartbeat round (read_rounds.hpp). If it is 0, the follower only acknowledges entries or refuses.
     std::uint64_t round = 0;
     /// The entry before `entries`.
     log_index previous;
@@ -49,13 +49,13 @@ struct append_request {
     bool is_last = false;
 };
 
-/// Answers an append_request. A follower also sends one with round 0 to wake the leader of a quiet group.
+/// Answers an append_request. A follower also sends one with round 0 to make an idle leader resume its heartbeats.
 struct append_reply {
     std::uint64_t session = 0;
     std::uint64_t round = 0;
     bool is_refused = false;
-    /// The sender's log is durable, and equals the leader's, up to this entry. If refused: the `previous` of the
-    /// request.
+    /// The sender's log is durable, and equals the leader's, up to this entry. In a refusal, this is instead the
+    /// request's `previous`.
     log_index index;
     /// If refused: a position up to which the logs may be equal, with its term.
     log_index hint;

@@ -1,4 +1,4 @@
-// The outgoing messages of one member. Each is held back until everything that it promises is durable.
+// The outgoing messages of one member. Each is held back until the vote and the entries that it relies on are durable.
 #pragma once
 
 #include <phoenix/config.hpp>

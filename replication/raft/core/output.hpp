@@ -19,7 +19,7 @@ struct vote_record {
     friend bool operator==(const vote_record&, const vote_record&) = default;
 };
 
-/// The entries up to `index` contain everything that was committed when the read began.
+/// The answer to a read. The entries up to `index` include everything that was committed when the read began.
 struct read_outcome {
     std::uint64_t id;
     /// 0 if the read was refused.
@@ -41,7 +41,7 @@ struct output {
     /// `unwritten`, then make both durable, and call consensus::written(write).
     std::uint64_t write = 0;
     std::optional<vote_record> vote;
-    /// If the range begins at or before an entry that was written earlier, it replaces that one and all later ones.
+    /// If the range begins at or before an entry that was written earlier, it replaces that entry and all later ones.
     index_range unwritten;
     /// Messages to send once this write and all earlier ones are durable.
     std::vector<message> messages_after;

@@ -28,12 +28,12 @@ struct raft_options {
     std::size_t append_bytes_max = 64UL * 1024;
     std::size_t in_flight_messages_max = 256;
     std::size_t in_flight_bytes_max = 4UL * 1024 * 1024;
-    /// A follower stops forwarding proposals while this many forwarded bytes have not been applied yet. The limit
-    /// exists because its replies to the leader queue behind these bytes.
+    /// A follower stops forwarding proposals while this many forwarded bytes have not been applied yet. Without this
+    /// limit, its replies to the leader would queue behind too many proposals.
     std::size_t forwarded_bytes_max = 256UL * 1024;
     /// A leader refuses further proposals while at least this many bytes are uncommitted.
     std::size_t uncommitted_bytes_max = 64UL * 1024 * 1024;
-    /// Limits on the number and the total bytes of the entries before a snapshot that are kept for slow followers.
+    /// After a snapshot, the latest entries stay in the log for slow followers, up to this number and this total size.
     std::size_t trailing_entries = 10'000;
     std::size_t trailing_bytes_max = 16UL * 1024 * 1024;
 

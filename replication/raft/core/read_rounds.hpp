@@ -1,8 +1,8 @@
 // Confirms a leader's reads, and keeps its lease.
 //
 // A leader may have been replaced without knowing it. So it numbers its heartbeats in rounds, and a read waits until a
-// quorum has answered a round that began after the read. These members have also promised not to elect another leader
-// for one election timeout, which gives the leader a lease. Source: D. Ongaro, "Consensus: Bridging Theory and
+// quorum has answered a round that began after the read. By answering, these members also promise not to elect another
+// leader for one election timeout, which gives the leader a lease. Source: D. Ongaro, "Consensus: Bridging Theory and
 // Practice", 2014, section 6.4.
 #pragma once
 
@@ -37,7 +37,7 @@ public:
         return !has_given_up_lease_ && now < lease_end_;
     }
 
-    /// Ends the lease for the rest of the term. Needed once a member was asked to campaign: it may do so at any time.
+    /// Ends the lease for the rest of the term. Needed once a member is asked to campaign: it can win at any time.
     void give_up_lease() noexcept { has_given_up_lease_ = true; }
 
     void add(const read& asked) { reads_.push_back({asked, latest_ + 1}); }

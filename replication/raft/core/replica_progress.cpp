@@ -87,7 +87,7 @@ void replica_progress::restart() noexcept {
 }
 
 void replica_progress::reconnect() noexcept {
-    // If nothing is known about the member's log yet, it probably ends near the last probe, not at the beginning.
+    // If the search for the last common entry is still open, resume it at the last probe, not at the start of the log.
     const log_index probed = state_ == replication_state::replicating ? matched_.next() : next_;
     restart();
     next_ = probed;

@@ -64,8 +64,8 @@ public:
 
     void wait_for_snapshot(log_index index);
 
-    /// Records that the transfer of a snapshot has ended. The member's reply to the next entry shows whether it
-    /// succeeded.
+    /// Records that the transfer of a snapshot has ended. The member's reply to the next entry shows whether the
+    /// snapshot was installed.
     void snapshot_ended() noexcept;
 
     /// Begins a new session, since messages may have been lost.
@@ -84,7 +84,7 @@ public:
     log_index told_commit;
     /// The time of the last reply in this term.
     std::optional<net::monotonic_time> heard_at;
-    /// append_reply::is_unfit of that reply.
+    /// append_reply::is_unfit of the last reply.
     bool is_unfit = false;
 
 private:

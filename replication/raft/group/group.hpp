@@ -104,16 +104,16 @@ public:
     [[nodiscard]] net::task<> backup(std::string to);
 
     /// Lets this node continue alone after a majority of the voters has been lost for good. Any command that is missing
-    /// from this node's log is discarded, so do this on the survivor with the highest group_status::last_term and
-    /// `last`. Refused while this node can reach a majority. Add other nodes afterwards; former members first need
-    /// empty directories.
+    /// from this node's log is discarded, so do this on the survivor with the highest group_status::last_term, and
+    /// among those the highest `last`. Refused while this node can reach a majority. Add other nodes afterwards; former
+    /// members first need empty directories.
     void recover();
 
     // --- Inspection.
 
     [[nodiscard]] group_status status() const;
 
-    /// This node's part in the algorithm, for tests and diagnostics. Null unless the service is running.
+    /// This member's instance of the Raft algorithm, for tests and diagnostics. Null unless the service is running.
     [[nodiscard]] const consensus* core() const noexcept;
 
 private:

@@ -8,7 +8,7 @@ namespace phoenix::replication::raft {
 using std::chrono::microseconds;
 
 lease_id lease_table::grant(const command& at, microseconds length) {
-    // Half of the range is 146,000 years, so the end cannot overflow.
+    // Limit the length to half of the type's range (146,000 years), so that the end time cannot overflow.
     length = std::clamp(length, microseconds(0), microseconds::max() / 2);
     const lease_id made{++last_id_};
     leases_.emplace(made, lease{length, at.time + length});

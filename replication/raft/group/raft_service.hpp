@@ -44,8 +44,8 @@ public:
     /// all nodes. Throws errc::invalid_options if the group is already open.
     [[nodiscard]] group open(const std::string& name, state_machine& machine);
 
-    /// Takes part in the groups until it is cancelled. It then hands over the groups that this node leads, so cancel
-    /// it before the node's run(), or together with it. Throws the errors of net::file and errc::storage_in_use. Throws
+    /// Takes part in the groups until it is cancelled. This node then hands over the groups that it leads, so cancel
+    /// this task no later than the node's run(). Throws the errors of net::file and errc::storage_in_use. Throws
     /// errc::not_durable if the disk fails; restart the process in that case.
     [[nodiscard]] net::task<> run();
 
@@ -61,8 +61,8 @@ private:
     [[nodiscard]] net::monotonic_time next_tick() const noexcept override;
     [[nodiscard]] bool delays_stop() const noexcept override;
 
-    /// Runs the groups under one member id. `doubt` is the reason for dropping the old data, or empty. Returns the
-    /// reason for another such restart, or an empty string.
+    /// Runs the groups under one member id. A non-empty `doubt` is a reason to drop the old data first. Returns such a
+    /// reason if the node must rejoin as a new member, otherwise an empty string.
     [[nodiscard]] net::task<std::string> run_as_member(std::string doubt);
 
     const std::unique_ptr<service_context> context_;

@@ -16,8 +16,8 @@ struct service_options {
     log_options log = {};
 
     /// A group saves a snapshot of its state after this many entries, or after this many bytes of entries. If not all
-    /// members are linked, it waits for 50% more. To limit the cost of large states, it also waits until the entries
-    /// add up to a quarter of the size of the last snapshot.
+    /// members are linked, both thresholds are 50% higher. To limit the cost of large states, the group also waits
+    /// until the entries add up to a quarter of the size of the last snapshot.
     std::uint64_t snapshot_after_entries = 100'000;
     std::uint64_t snapshot_after_bytes = 64UL * 1024 * 1024;
     /// Maximum rate at which this node writes snapshots to the disk and sends them to other members, for all groups

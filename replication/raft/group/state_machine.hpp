@@ -59,8 +59,8 @@ public:
     /// Advances the state to the group's time. Called before each command, and when next_deadline() has passed.
     virtual void pass_time(std::chrono::microseconds /*now*/) {}
 
-    /// Returns the earliest time at which something in the state expires. While there is one, the leader commits an
-    /// entry with the current time at least once per second, so that a new leader continues from nearly the same time.
+    /// Returns the earliest time at which something in the state expires. While there is a deadline, the leader commits
+    /// an entry with the current time at least once per second, so that a new leader resumes at nearly the same time.
     [[nodiscard]] virtual std::optional<std::chrono::microseconds> next_deadline() const {
         return std::nullopt;
     }

@@ -14,7 +14,7 @@ namespace phoenix::replication::raft {
 
 namespace {
 
-/// The id, the origin of the file, and a checksum of both.
+/// Size of the file. It holds the id, net::file::origin() (which identifies the file itself), and a checksum of both.
 constexpr std::size_t id_bytes = 24;
 
 [[nodiscard]] std::uint64_t checksum(std::uint64_t id, std::uint64_t origin) {

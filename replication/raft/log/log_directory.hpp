@@ -20,7 +20,7 @@
 
 namespace phoenix::replication::raft {
 
-/// The kind of every record that holds a log_record, in the write-ahead log and in segments.
+/// The kind of every record that holds a log_record, in the write-ahead log and in the entries-* files.
 inline constexpr record_kind log_record_kind{1};
 
 struct directory_content {
@@ -31,7 +31,7 @@ struct directory_content {
     /// The size of the records from the last checkpoint on.
     std::uint64_t journal_bytes = 0;
     bool has_checkpoint = false;
-    /// True if there are files from set_aside().
+    /// True if the directory has files that set_aside() has renamed.
     bool has_damaged_files = false;
 };
 

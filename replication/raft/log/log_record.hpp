@@ -1,7 +1,7 @@
 // The records in which the votes and entries of Raft groups are kept on disk, and their replay after a restart.
 //
-// A record resembles an append_request: it names the entry that precedes its own entries. It is replayed as a follower
-// would handle it, so replaying a record twice, or after a later snapshot, does no harm.
+// A record resembles an append_request: it names the entry that precedes its own entries. Replay treats it as a
+// follower treats such a request, so replaying a record twice, or after a later snapshot, does no harm.
 #pragma once
 
 #include <phoenix/crdt/core/byte_stream.hpp>

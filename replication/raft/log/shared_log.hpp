@@ -6,10 +6,10 @@
 //   log.track(group, member);
 //   const std::uint64_t record = log.append(group, out);      // durable once log.durable() >= record
 //
-// All groups append to one write-ahead log, so one sync serves all of them. A checkpoint keeps this log
-// short: it moves each group's committed entries to a segment of that group, appends the group's vote and remaining
-// entries again, and then releases all earlier records. A segment is removed once a snapshot covers it. So an idle
-// group never keeps the records of a busy one on the disk.
+// All groups append to one write-ahead log, so one sync serves all of them. Checkpoints keep this log short. A
+// checkpoint moves each group's committed entries to a segment (a file of that group), and appends the group's vote and
+// remaining entries again. It then releases all earlier records, so an idle group never pins the records of a busy one.
+// A segment is removed once a snapshot covers it.
 #pragma once
 
 #include <phoenix/net/event.hpp>
@@ -40,7 +40,7 @@ public:
     /// Writes records and checkpoints until the task is cancelled.
     [[nodiscard]] net::task<> run();
 
-    /// Returns the data that a group had before the restart. The data of groups that are never taken stays on the
+    /// Returns the data that a group had before the restart. If this is never called for a group, its data stays on
     /// disk.
     [[nodiscard]] saved_state take(std::uint64_t group);
 
@@ -50,7 +50,7 @@ public:
     /// Appends the write in `work`, and makes it durable as soon as possible. Returns the number of its record.
     std::uint64_t append(std::uint64_t group, const output& work);
 
-    /// Records that a group was founded, or has installed a snapshot.
+    /// Appends a checkpoint record for one group. Call it after the group was founded, or has installed a snapshot.
     void append_checkpoint(std::uint64_t group);
 
     /// The number of the last durable record.

@@ -12,7 +12,7 @@
 
 namespace phoenix::crdt::bench {
 
-/// Runs Phoenix and the rivals on the same random keys. They take turns in running first.
+/// Runs Phoenix and the rivals on the same random keys, alternating which goes first.
 template <class Ours, class Rivals>
 void take_turns(std::size_t size, std::uint64_t seed, Ours&& ours, Rivals&& rivals) {
     for (std::size_t round = 0; round < repetitions(size); ++round) {

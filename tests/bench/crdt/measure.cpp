@@ -37,7 +37,7 @@ double processor_time_ns() {
 
 void prepare_heap(heap kind, std::size_t bytes) {
     if (kind == heap::fresh) {
-        // malloc takes blocks above this threshold from the system. If it were not set, malloc would raise it later.
+        // malloc gets larger blocks with mmap. Setting the threshold explicitly keeps malloc from raising it.
         mallopt(M_MMAP_THRESHOLD, 128 << 10);
         return;
     }

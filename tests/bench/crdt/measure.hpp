@@ -85,7 +85,7 @@ private:
     std::string scene_;
 };
 
-/// Returns the number of repetitions after which work on `size` elements has taken long enough to be measured.
+/// Returns how often to repeat work on `size` elements, so that it takes long enough to be measured.
 [[nodiscard]] constexpr std::size_t repetitions(std::size_t size) {
     const std::size_t wanted = 500'000 / size;
     return wanted == 0 ? 1 : wanted;

@@ -17,7 +17,7 @@ inline constexpr replica_id alice{1, 10};
 inline constexpr replica_id bob{2, 10};
 inline constexpr replica_id carol{3, 10};
 
-/// Returns a write of `who` with an empty version vector.
+/// Returns a write by the replica `who`, with an empty version vector.
 template <byte_value Value>
 [[nodiscard]] sibling<Value> written(const replica_id& who, std::uint64_t at, Value value,
                                      std::uint64_t counter = 1) {
@@ -32,8 +32,8 @@ template <byte_value Value>
     return clock;
 }
 
-/// Returns the first write of `who`. Its version vector counts one write of each replica in `ticks`, which must include
-/// `who`.
+/// Returns the first write by the replica `who`. The write's version vector counts one write for each replica in
+/// `ticks`. `ticks` must include `who`.
 template <byte_value Value>
 [[nodiscard]] sibling<Value> clocked(const replica_id& who, std::uint64_t at, Value value,
                                      std::initializer_list<replica_id> ticks) {
@@ -45,8 +45,8 @@ template <byte_value Value>
     return (said ? "resolved " + shown(said.result()) : "unresolved") + " (" + said.why() + ")";
 }
 
-/// Returns the outcome of the strategy `by`. Checks that it depends neither on the order of the siblings (at most 5)
-/// nor on duplicates.
+/// Returns the outcome of the strategy `by`. Checks that the outcome does not change if the siblings (the conflicting
+/// writes, at most 5) are reordered or duplicated.
 template <byte_value Value>
 [[nodiscard]] outcome<Value> decided(const context<Value>& about, const strategy<Value>& by) {
     const outcome<Value> expected = decide(by, about);

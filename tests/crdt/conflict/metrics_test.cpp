@@ -114,7 +114,7 @@ BOOST_AUTO_TEST_CASE(buckets_are_split_in_proportion_to_their_widths) {
     const metric_histogram coarse{{0, 10}, {1, 10, 4}};
     const metric_histogram fine{{0, 2, 10, 100}, {0, 1, 1, 1, 0}};
     BOOST_TEST((split(coarse, std::array{0.0, 2.0, 10.0}) == metric_histogram{{0, 2, 10}, {1, 2, 8, 4}}));
-    // The first and the last bucket have no outer bound, so their counts cannot be divided.
+    // The first and the last bucket are open-ended, so their counts cannot be split.
     BOOST_TEST((split(coarse, std::array{-5.0, 0.0, 10.0, 20.0}) ==
                 metric_histogram{{-5, 0, 10, 20}, {1, 0, 10, 0, 4}}));
     BOOST_TEST((value_by(metrics(), measured({coarse, fine})) ==
@@ -156,7 +156,7 @@ BOOST_AUTO_TEST_CASE(merging_histograms_preserves_the_total_count_in_any_order) 
         }
         const auto found = std::get<metric_histogram>(value_by(metrics(), measured(values)));
         BOOST_TEST(found.total() == total);
-        // No count may move across a bound that all histograms have.
+        // If all histograms share a bucket boundary, merging must not move any count across it.
         const auto five = std::ranges::find(found.bounds, 5.0) - found.bounds.begin();
         BOOST_TEST(std::accumulate(found.counts.begin(), found.counts.begin() + five + 1, std::uint64_t(0)) ==
                    below_five);
@@ -226,7 +226,7 @@ BOOST_AUTO_TEST_CASE(claims_are_scaled_down_in_proportion_if_their_sum_is_not_av
     BOOST_TEST(granted({{{{"web", 6}}}, {{{"batch", 3}}}}, {.available = 6}) == "batch 2, web 4");
     BOOST_TEST(granted({{{{"a", 1}, {"b", 1}}}, {{{"c", 1}}}}, {.available = 2}) == "a 1, b 1, c 0");
     BOOST_TEST(granted({{{{"web", 6}}}}, {.available = 0}) == "web 0");
-    // Claims with the same name by two replicas are added up.
+    // If two replicas make claims under the same name, the amounts are added.
     BOOST_TEST(granted({{{{"web", 5}}}, {{{"web", 5}}}, {{{"batch", 5}}}}, {.available = 9}) ==
                "batch 3, web 6");
 }

@@ -190,7 +190,7 @@ BOOST_AUTO_TEST_CASE(maps_are_merged_key_by_key) {
     const auto about = conflict_of("map", {hers, his}, before);
     BOOST_TEST(to_text(value_by(map_merge({.by_key = {{"count", counter_merge()}}}), about)) ==
                R"({"count": 9, "hers": 1, "name": "new", "tags": {"a", "b", "c"}})");
-    // By default, the last write of a number wins.
+    // By default, numbers are not merged: the last write wins.
     BOOST_TEST(to_text(value_by(semantic<value>(), about)) ==
                R"({"count": 8, "hers": 1, "name": "new", "tags": {"a", "b", "c"}})");
     BOOST_TEST(to_text(value_by(map_merge({.otherwise = first_writer<value>()}), about)) ==
@@ -205,7 +205,7 @@ BOOST_AUTO_TEST_CASE(a_sibling_does_not_affect_a_map_key_that_it_left_unchanged)
     const value earlier(value::map{{"name", "new"}, {"other", 1}});
     const value later(value::map{{"name", "old"}, {"other", 2}});
     BOOST_TEST(merged("map", {earlier, later}, before) == R"({"name": "new", "other": 2})");
-    // Without the ancestor, it is unknown which sibling changed which value, so the last writer wins.
+    // Without the common ancestor, the merge cannot tell which sibling changed a value, so the last writer wins.
     BOOST_TEST(merged("map", {earlier, later}) == R"({"name": "old", "other": 2})");
 }
 
@@ -296,7 +296,7 @@ BOOST_AUTO_TEST_CASE(trap_map_type_conflict) {
         BOOST_TEST(said.why().starts_with("not all values are "));
     }
     BOOST_TEST(merged("counter", {1, 2.0}) == "2.0");
-    // An ancestor of another kind is ignored.
+    // An ancestor whose type differs from that of the siblings is ignored.
     BOOST_TEST(merged("counter", {1, 2}, "text") == "3");
     BOOST_TEST(merged("set", {set("a"), set("b")}, 1) == R"({"a", "b"})");
 }

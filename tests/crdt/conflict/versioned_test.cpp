@@ -145,9 +145,9 @@ BOOST_AUTO_TEST_CASE(a_write_after_a_resolution_also_replaces_the_resolved_sibli
     both.join(all[1].state);
     all[0].state = both;
     BOOST_TEST(all[0].resolve(5));
-    all[0].set(3, 10); // 5, plus 1 and 2 from the siblings, plus 2 by this write
+    all[0].set(3, 10); // 10 = 5 (ancestor) + 1 + 2 (the two siblings) + 2 (this write)
     all[2].state.join(both);
-    BOOST_TEST(all[2].resolve(5)); // 12
+    BOOST_TEST(all[2].resolve(5)); // resolves to 12
     sync(all);
     BOOST_TEST((context_of(all[1].state).siblings.size() == 2U));
     BOOST_TEST(all[1].resolve(5));

@@ -23,7 +23,7 @@ def main():
     work = Path(options.work)
     shutil.rmtree(work, ignore_errors=True)
     prefix = work / "prefix"
-    # `cmake --install` must first build the libraries that are missing. To test this, delete one. Building it
+    # `cmake --install` must first build any missing libraries. To test this, delete one library. Building it
     # again is fast, because its object files remain.
     (Path(options.build) / "net/sim/runner/libphoenix_sim_runner.a").unlink(missing_ok=True)
     run(options.cmake, "--install", options.build, "--prefix", prefix)

@@ -79,8 +79,8 @@ task<> session(progress& so_far) {
     so_far.has_ended = true;
 }
 
-/// Waits for `count` turns of the loop, or until the session ends, and then yields `passes` times. Consecutive turns
-/// without progress count as one.
+/// Waits for `count` turns (iterations) of the loop, or until the session ends, and then yields `passes` times.
+/// Consecutive turns without progress count as one.
 task<> wait_for_point(const progress& so_far, unsigned count, unsigned passes) {
     loop& here = co_await this_loop();
     const auto mark = [&] {
@@ -184,7 +184,7 @@ task<> deadlines_of_streams() {
     text = co_await read_text(pair.client, 4);
     BOOST_TEST(text == "late");
 
-    // When this write times out, more than 16 MiB are unsent, so the write fails. A smaller rest would still be sent.
+    // This write fails because over 16 MiB are unsent at the timeout. With less, the stream would still send the rest.
     const std::vector<std::byte> large = pattern(20 << 20, 11);
     co_await expect_timeout(write_all(pair.client, large), "write");
     // The peer has received only a part of the data, so the stream must refuse further writes.

@@ -94,7 +94,7 @@ void expect(bool holds, const std::string& what) {
 }
 
 void enter_own_network() {
-    // Root needs no user namespace, and a process with several threads (as under a sanitizer) cannot enter one.
+    // Try without a user namespace first: root needs none, and a process with threads (a sanitizer's) cannot enter one.
     if (::unshare(CLONE_NEWNET) != 0) {
         check(::unshare(CLONE_NEWUSER | CLONE_NEWNET), "unshare the network");
     }

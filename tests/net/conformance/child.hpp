@@ -20,7 +20,7 @@ namespace phoenix::net::conformance {
 /// whose failures would not be reported.
 void expect(bool holds, const std::string& what);
 
-/// Moves this child process to a new network namespace with only a loopback, which is down. Throws std::system_error.
+/// Moves this child to a new network namespace, whose only interface (loopback) is down. Throws std::system_error.
 void enter_own_network();
 
 /// Brings the loopback interface of this namespace up or down. Throws std::system_error.

@@ -161,7 +161,7 @@ task<> end_in_mid_chat(scope& tasks, unsigned after_turns, ending how, bool& has
     for (unsigned left = after_turns; left > 0 && !has_ended; --left) {
         co_await next_turn();
     }
-    // Closing must work even if the chat's reads and writes have completed, but its coroutines have not resumed yet.
+    // Closing must work even if reads and writes in chat() have completed, but their coroutines have not resumed yet.
     if (how == ending::close) {
         co_await ignore_failure(pair.client.close());
     } else if (how == ending::reset) {

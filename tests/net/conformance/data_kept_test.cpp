@@ -420,7 +420,7 @@ task<> end_too_late() {
     };
     const std::error_code code = co_await code_of(end(pair.client));
     check_code(code, errc::timed_out);
-    // The end of the stream was not sent, so more data can follow.
+    // shutdown_send() timed out before it took effect, so more data can be written.
     const auto finish = [](stream& to) -> task<> {
         co_await to.write("end");
         co_await to.shutdown_send();

@@ -76,7 +76,7 @@ private:
     loop loop_;
 };
 
-/// A single node in a simulated world with the seed of the test.
+/// A single node in a simulated world, which is seeded with the test's random seed.
 class simulated final : public world {
 public:
     explicit simulated(const loop_options& options)

@@ -31,7 +31,7 @@ public:
 };
 
 struct driver_row {
-    /// The end of the test suite's name, such as `uring` in conformance_uring.
+    /// The suffix of the test suite's name, such as `uring` in conformance_uring.
     const char* name;
     /// The expected result of loop::driver_name().
     const char* driver_name;

@@ -357,8 +357,8 @@ task<> refuse_names(const folder& place) {
         int expected;
     };
 
-    // Some of these calls are wrong in several ways, so the test shows which error takes precedence. Left out is
-    // "d/k" to "d/": Linux 6.18 reports ENOTDIR, and Linux 7.3 ENOTEMPTY.
+    // Some of these calls are wrong in several ways, so the test shows which error takes precedence. Renaming "d/k" to
+    // "d/" is not tested, because Linux 6.18 reports ENOTDIR and Linux 7.3 reports ENOTEMPTY.
     static constexpr move refused[] = {
         {"d/k", "d", ENOTEMPTY},     {"d/e", "d", ENOTEMPTY},   {"f", "d", EISDIR},
         {"f", "n/", ENOTDIR},        {"d", "d/e/n", EINVAL},    {"d", "d/k", EINVAL},

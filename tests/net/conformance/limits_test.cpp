@@ -335,8 +335,8 @@ CONFORMANCE_CASE(creating_a_loop_fails_if_no_descriptor_is_free, needs_kernel) {
                        message = e.what();
                        expect(retry_advice(e.code()) == retry::later, "expected advice to retry later");
                    }
-                   // A hosted loop needs an asio::io_context, whose constructor fails first. That error does not name
-                   // the limit.
+                   // A loop hosted in Asio needs an asio::io_context, whose constructor fails first. Asio's error does
+                   // not mention RLIMIT_NOFILE.
                    expect(!row.drives_itself || message.find("RLIMIT_NOFILE") != std::string::npos,
                           "expected a message that names RLIMIT_NOFILE, found " + message);
                }) == "");

@@ -105,7 +105,7 @@ task<> listen_for_both_families() {
     BOOST_TEST(code_of_listening(here, first_v4.with_port(port)) == make_error(EADDRINUSE));
 }
 
-/// Listeners at [::] and 0.0.0.0 conflict, since [::] needs the port for both families. The error must say so.
+/// Listeners at [::] and 0.0.0.0 conflict, since [::] takes the port for both IPv6 and IPv4. The error must say so.
 task<> listen_at_both_wildcards() {
     loop& here = co_await this_loop();
     const auto message_of_listening = [&here](const endpoint& at) {

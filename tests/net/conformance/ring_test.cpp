@@ -38,7 +38,7 @@ void send_behind(stream& from, std::string_view text) {
                static_cast<ssize_t>(text.size()));
 }
 
-// --- cq_overflow ----------------------------------------------------------------------------------------
+// --- Overflow of the completion queue -------------------------------------------------------------------
 
 std::string said_in(int round, std::size_t size) {
     std::string text = "round " + std::to_string(10 + round);
@@ -106,7 +106,7 @@ task<> close_while_many_arrive(std::size_t count, std::size_t closed_before) {
     }
 }
 
-// --- multishot_enobufs ----------------------------------------------------------------------------------
+// --- A multishot receive runs out of buffers (ENOBUFS) --------------------------------------------------
 
 task<> collect(stream& from, std::size_t size, std::string& all) {
     while (all.size() < size) {
@@ -156,7 +156,7 @@ task<> run_out_of_buffers(scope& readers, std::size_t count) {
     }
 }
 
-// --- ring_after_fork ------------------------------------------------------------------------------------
+// --- A ring inherited through fork() --------------------------------------------------------------------
 
 task<> open_door(std::unique_ptr<listener>& door, std::unique_ptr<connection>& pair) {
     loop& here = co_await this_loop();
@@ -170,7 +170,7 @@ task<> look_up() {
     expect(!found.empty(), "expected localhost to be known");
 }
 
-/// Lists a folder. All drivers use their file threads for this.
+/// Lists a folder. Every driver does this on one of its worker threads for files.
 task<> list_a_folder() {
     const testing::temporary_folder place;
     const auto names = co_await list_directory(place.path());
@@ -186,10 +186,10 @@ task<> talk_over(connection& pair) {
     expect(pong == "pong", "expected pong, found " + pong);
 }
 
-// --- a full submission queue --------------------------------------------------------------------------------
+// --- A full submission queue ----------------------------------------------------------------------------
 
 /// Reads a file while `count` other files are being closed. If this fills the submission queue, the driver processes
-/// completions early to make room. If the read is among them, the loop must resume this task before it sleeps.
+/// completions early to make room. If the read completes then, the loop must resume this task before going to sleep.
 task<> read_behind_closes(std::string path, std::size_t count) {
     file_options how;
     how.access = file_access::read_write;

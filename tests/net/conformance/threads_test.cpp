@@ -217,7 +217,7 @@ CONFORMANCE_CASE(post_wakes_a_sleeping_loop, needs_kernel) {
         world->run(wait_for(done));
     }
     BOOST_TEST(answered.load() == rounds);
-    // If the loop was woken only by posts, it has made few turns.
+    // Only posts should have woken the loop, so it must have run few iterations.
     BOOST_TEST(world->here().statistics().turns < 20 * rounds);
 }
 

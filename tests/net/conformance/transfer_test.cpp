@@ -178,7 +178,7 @@ task<> write_long(stream& to) {
     co_await to.write(text);
 }
 
-/// The kernel reports a reset only once. Even if a write received the report, later reads must throw the error.
+/// The kernel reports a reset only once. Even if a write got that error, later reads must throw it, too.
 task<> reset_in_mid_message(bool during_long_write) {
     loop& here = co_await this_loop();
     listener door(here, endpoint::loopback_v4(0));
@@ -309,7 +309,7 @@ CONFORMANCE_CASE(a_large_transfer_to_a_slow_reader_needs_little_memory, needs_ke
     BOOST_TEST(progress.received.size() == progress.total_bytes);
     BOOST_TEST(progress.received.value() == progress.sent.value());
     BOOST_TEST(progress.queued_most <= stream_options().write_limit_bytes);
-    // Sanitizers keep freed memory.
+    // Not checked under sanitizers, which hold on to freed memory.
     if (is_fast_build) {
         BOOST_TEST(progress.resident_most < progress.resident_at_start + (8U << 20),
                    "resident memory went from " << progress.resident_at_start << " to "

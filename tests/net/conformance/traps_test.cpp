@@ -22,7 +22,7 @@ namespace {
 
 using namespace std::chrono_literals;
 
-// --- cancel_race ----------------------------------------------------------------------------------------
+// --- Cancellation races with arriving data --------------------------------------------------------------
 
 constexpr std::byte canary{0xa5};
 
@@ -110,7 +110,7 @@ task<> cancel_as_data_arrives(int head_start) {
     backend.release(bare, false);
 }
 
-// --- short_send, send_order -----------------------------------------------------------------------------
+// --- Partial sends, and the order of sends --------------------------------------------------------------
 
 task<> write_then_close(stream& to, std::span<const std::byte> data, std::size_t piece) {
     while (!data.empty()) {
@@ -133,7 +133,7 @@ task<> send_in_short_pieces(std::size_t piece) {
 }
 
 task<> write_and_rest(stream& to, std::span<const std::byte> data) {
-    // Writes in bursts below the limit of the queue. The next burst starts when the kernel has taken all data.
+    // Each burst fits into the stream's write queue. The next one starts when the kernel has taken all data.
     while (!data.empty()) {
         for (int left = 400; left > 0 && !data.empty(); --left) {
             const std::size_t size = std::min<std::size_t>(100, data.size());
@@ -197,7 +197,7 @@ task<> send_in_order(stream_options options) {
                "found " << std::get<0>(both).size() << " bytes of " << order.size());
 }
 
-// --- slow_reader ----------------------------------------------------------------------------------------
+// --- A slow reader --------------------------------------------------------------------------------------
 
 task<> write_for_ever(stream& to, std::size_t& written, std::size_t& most_queued) {
     const std::vector<std::byte> data = pattern(3000, 41);
@@ -245,7 +245,7 @@ task<> flood_one_reader(scope& tasks) {
     }
     co_await when_all(std::move(conversations));
     BOOST_TEST(most_queued <= options.write_limit_bytes);
-    // This limit includes the queues of two writers, the socket buffers, and data that arrives before it is read.
+    // The bound allows for two write queues, the socket buffers, and data that was received but not yet read.
     BOOST_TEST(written < 300'000u);
     if (is_fast_build) {
         // The loop's receive buffers become resident when they are first used.
@@ -255,7 +255,7 @@ task<> flood_one_reader(scope& tasks) {
     }
 }
 
-// --- half_open ------------------------------------------------------------------------------------------
+// --- Half-open connections ------------------------------------------------------------------------------
 
 task<> notice_by_user_timeout() {
     loop& here = co_await this_loop();

@@ -156,7 +156,7 @@ BOOST_AUTO_TEST_CASE(a_large_object_that_changes_in_every_round_is_compared_even
         repair_lab::add(here[0], "large", "element " + std::to_string(i));
     }
     here.pass(10s);
-    // Each write is acknowledged long before the next round.
+    // Write 0.5 s after each comparison round, so that the write is acknowledged long before the next round.
     here.pass(4500ms - std::chrono::microseconds(here[0]->cluster_time() % 4'000'000));
     repair_lab::damage(here[1], "large", "salt");
     for (int round = 0; round < 125; ++round) {
@@ -204,7 +204,7 @@ BOOST_AUTO_TEST_CASE(a_peer_that_took_no_part_in_a_comparison_gives_no_vote) {
     here.pass(61s - std::chrono::microseconds(here[0]->cluster_time() % 20'000'000));
     repair_lab::add(here[0], "large", "tea");
     here.pass(1s);
-    // A bit flips before the element is hashed. The next round leaves out the set, since it has changed recently.
+    // A bit flips before "tea" is hashed. The next comparison round skips the set, since it has changed recently.
     repair_lab::flip_bit(here[0], "large");
     here.pass(20s);
     for (int round = 0; round < 2; ++round) {
@@ -251,7 +251,7 @@ BOOST_AUTO_TEST_CASE(under_heavy_load_parts_of_the_objects_are_repaired_in_turn)
     here.pass(3s);
     std::size_t rounds = 0;
     std::uint64_t repaired = 0;
-    // There are up to 16 parts. Each may have to be compared twice, once for each direction.
+    // The objects are divided into up to 16 parts. Each may need two comparisons, one for each direction.
     while (repaired < 100 && rounds < 40) {
         for (int i = 0; i < 100'000; ++i) {
             here[0]->objects().edit<crdt::grow_counter>("hits", [](auto hits) { hits.increment(); });

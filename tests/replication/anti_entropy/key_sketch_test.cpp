@@ -1,4 +1,4 @@
-// Sketches find the differences between two sets of objects.
+// A key_sketch is a small summary of a set of objects. Two sketches reveal the objects in which their sets differ.
 #include <phoenix/replication/anti_entropy/key_sketch.hpp>
 
 #include "../../net/random_seed.hpp"

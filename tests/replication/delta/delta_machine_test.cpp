@@ -227,7 +227,7 @@ BOOST_AUTO_TEST_CASE(trap_remote_merge_keeps_own_delta) {
     add(bench, 1, "shelf", "salt");
     bench.machine(1).request_reports();
     bench.pass(1ms);
-    // The milk is not in a batch yet, since node 1 still waits for the report of the salt from node 2.
+    // The milk is not put into a batch yet, since node 1 still waits for node 2 to acknowledge the salt.
     add(bench, 1, "basket", "milk");
     add(bench, 0, "basket", "tea");
     bench.pass(1ms);
@@ -463,7 +463,7 @@ BOOST_AUTO_TEST_CASE(trap_overtaken_state_is_joined) {
     lab bench(3);
     bench.connect(0, 2);
     bench.settle();
-    // Node 1 was cut off when a later process took its id, and returns with the writes of its own clients.
+    // While node 1 was cut off, a later process took its id. Node 1 now returns with its own clients' writes.
     codec::report heard;
     heard.peers.push_back({.about = {2, 1000}, .has = {{{2, 1000}, 1}}});
     bench.receive(2, 0, codec::encode(heard));
@@ -474,7 +474,7 @@ BOOST_AUTO_TEST_CASE(trap_overtaken_state_is_joined) {
     BOOST_TEST(bench.set(0, "orders").contains("tea"));
     BOOST_TEST(bench.set(2, "orders").contains("tea"));
     BOOST_TEST(bench.machine(1).reports().guard().overtaken_by() == 1000U);
-    // Node 1, the overtaken process, does not count as a holder of writes.
+    // Node 1 was superseded by the later process, so holders() does not count it.
     const std::uint64_t number = bench.machine(0).close_batch(bench.now());
     add(bench, 0, "orders", "coffee");
     const std::uint64_t next = bench.machine(0).close_batch(bench.now());

@@ -309,7 +309,7 @@ BOOST_AUTO_TEST_CASE(a_cancelled_transfer_does_not_end_the_one_in_the_other_dire
         bench.let_through(0, 1, 1);
     }
     BOOST_TEST_REQUIRE(bench.machine(1).is_receiving_transfer());
-    // Node 0 cancels its request 1. The transfer to node 1 is also number 1, since each node numbers its own requests.
+    // Node 0 cancels its request number 1. Node 1's own request also has that number, and must not be affected.
     bench.receive(0, 1, codec::encode(codec::transfer_cancel{1}));
     BOOST_TEST(bench.machine(1).is_receiving_transfer());
 }

@@ -83,7 +83,7 @@ public:
     /// Ticks all machines and delivers frames until the time `length` has passed.
     void pass(net::nanoseconds length);
 
-    /// Lets enough time pass for everything except the timeouts of stalled links.
+    /// Lets two seconds pass: enough for all timers to expire, except the timeouts of stalled links.
     void settle() { pass(std::chrono::seconds(2)); }
 
     /// All frames sent from `from` to `to`, including lost ones.

@@ -1,4 +1,4 @@
-// Paced batches, delayed reports, and the eviction of batches that all members have.
+// How a node limits the rate of its batches, delays its reports, and evicts batches that all members have.
 #include "lab.hpp"
 
 #include <boost/test/unit_test.hpp>
@@ -98,7 +98,7 @@ BOOST_AUTO_TEST_CASE(a_requested_report_relays_nothing) {
     fill(bench, 0, 1);
     bench.machine(0).request_reports();
     bench.pass(0ns);
-    // The last node acknowledges the batch before the request arrives in the middle.
+    // Node 2 acknowledges the batch before node 0's request for a report reaches node 1.
     bench.let_through(0, 1, 1);
     bench.machine(1).request_reports();
     bench.pass(1ms);

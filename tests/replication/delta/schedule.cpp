@@ -316,8 +316,8 @@ struct schedule::world {
 
     static std::string block_key(std::size_t index) { return "block " + std::to_string(index); }
 
-    /// Checks on each node that all counters of a block are equal. The first transfer ends these checks, since it may
-    /// deliver the counters in several frames.
+    /// Checks on each node that all counters of a block are equal. The check is skipped once there has been a state
+    /// transfer, since a transfer may deliver the counters in several frames.
     void look_for_half_a_block() {
         const bool had_transfers = std::ranges::any_of(nodes, [](const member& each) {
             return each.machine->is_receiving_transfer() || each.machine->counters().transfers_sent > 0;

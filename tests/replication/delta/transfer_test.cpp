@@ -194,7 +194,7 @@ BOOST_AUTO_TEST_CASE(objects_are_published_one_batch_at_a_time) {
     node.add("shelf", "tea");
     node.close();
     node.uncovered.add({1});
-    // An earlier batch is in flight.
+    // The last argument says that an earlier batch is still in flight.
     node.uncovered.serve(node.due, false, true);
     BOOST_TEST(node.objects.pending() == 0U);
     node.uncovered.serve(node.due, false, false);

@@ -1,4 +1,4 @@
-// A type gets a new version. Once all nodes can read it, they send the state that the first version cannot express.
+// A type gets a second version. Once all nodes can read it, they publish (send in new batches) the added state.
 #include <phoenix/crdt/grow_counter.hpp>
 
 #include "../store/tally.hpp"

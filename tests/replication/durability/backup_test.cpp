@@ -179,7 +179,7 @@ BOOST_AUTO_TEST_CASE(a_repair_sets_a_segment_aside_if_nothing_in_it_can_be_read)
     BOOST_TEST(count_hits(folder, 5) == 5U);
     const std::string segment = folder + "/segment-1";
     {
-        // Overwrite everything but the last bytes of the first record, which prove that the record is complete.
+        // Overwrite the whole segment, except for the bytes at the end of its first record that mark it complete.
         std::fstream file(segment, std::ios::in | std::ios::out | std::ios::binary);
         file << std::string(segment_begin_bytes - sizeof(std::uint64_t), 'x');
         file.seekp(segment_begin_bytes);

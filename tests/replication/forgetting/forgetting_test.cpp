@@ -40,11 +40,11 @@ void count(const sim_peer& peer, std::int64_t amount = 1) {
 }
 
 [[nodiscard]] std::size_t shares(const sim_peer& peer) {
-    // The encoding begins with its version and the number of shares.
+    // The second byte of the encoding is the number of shares (the replicas' contributions to the counter).
     return std::to_integer<std::size_t>(crdt::encode(*peer->open<tally>("hits")).at(1));
 }
 
-/// Three open nodes that dial each other.
+/// Three nodes that dial each other, and have finished loading.
 struct trio : sim_lab {
     explicit trio(void (*adjust)(node_options&) = [](node_options&) {}) {
         for (const std::uint64_t id : {1, 2, 3}) {
@@ -263,7 +263,7 @@ BOOST_AUTO_TEST_CASE(the_counts_of_an_overtaken_process_arrive_after_its_share_w
     here.let_return();
     BOOST_TEST(counted(successor) == 111);
     BOOST_TEST(!successor->is_overtaken());
-    // The overtaken process cannot follow the others any more, so it must not serve its old data.
+    // The old process of node 3 was superseded and gets no more changes, so it must not serve its old data.
     BOOST_TEST(here[3]->is_loading());
     add(here[1], "basket");
     here[1]->open<names>("basket").remove();

@@ -19,7 +19,7 @@ using origins = std::vector<crdt::replica_id>;
 const crdt::replica_id a{1, 1};
 const crdt::replica_id b{2, 1};
 
-/// Returns the visited keys; nothing if the log is too short.
+/// Returns the keys that have changed since `seen`, or nothing if the log no longer reaches back that far.
 [[nodiscard]] std::optional<origins> since(const change_log<crdt::replica_id>& changes, std::uint64_t seen) {
     origins visited;
     const bool is_complete = changes.visit_since(seen, [&](const auto& each) { visited.push_back(each); });

@@ -211,7 +211,7 @@ BOOST_AUTO_TEST_CASE(a_stop_without_peers_takes_a_bounded_time_and_counts_undeli
     open_pair(lives);
     add(lives.bench(), 0, "basket", "milk");
     lives.pass(1s);
-    // Node 1 has received the first write. Both writes count as undelivered nevertheless, since no node is linked now.
+    // Node 1 has received the first write, but both writes count as undelivered, since no node is linked now.
     lives.unlink(0, 1);
     add(lives.bench(), 0, "basket", "tea");
     lives.stop(0);

@@ -89,7 +89,7 @@ BOOST_AUTO_TEST_CASE(a_linked_node_cannot_be_forgotten) {
     member_lab node(1);
     node.link(2);
     BOOST_TEST(!node.exchange.forget(2));
-    // This row says that another node has forgotten node 2.
+    // This row says that another node has removed node 2 from the member list.
     node.receive({{row(2, 1)}});
     BOOST_TEST(node.members.is_listed(2));
     BOOST_TEST(node.members.rows().at(2).listing == 2U);
@@ -111,7 +111,7 @@ BOOST_AUTO_TEST_CASE(a_forgotten_node_that_links_again_changes_the_list) {
     const int before = node.changes;
     node.link(2);
     BOOST_TEST(node.members.is_listed(2));
-    // This counts as a change, because node 1 may now use only types that node 2 knows.
+    // This counts as a change, because it restricts node 1 to the types that node 2 knows.
     BOOST_TEST(node.changes == before + 1);
 }
 

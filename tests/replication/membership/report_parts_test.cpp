@@ -135,7 +135,7 @@ BOOST_AUTO_TEST_CASE(a_row_larger_than_a_frame_is_sent_in_pieces) {
         const auto message = codec::decode<codec::report>(each.frame.payload(), limits);
         BOOST_TEST_REQUIRE(message.peers.size() == 1U);
         has.insert(has.end(), message.peers[0].has.begin(), message.peers[0].has.end());
-        // Only the last frame has the question and the time, since the peer needs the whole row before it handles them.
+        // Only the last frame has `asks` and `joined_us`, since the peer must have the whole row to act on them.
         const bool is_last = &each == &out.frames.back();
         BOOST_TEST(message.tells_more == !is_last);
         BOOST_TEST(message.asks == (is_last ? 4U : 0U));

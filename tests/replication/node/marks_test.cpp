@@ -37,7 +37,7 @@ net::task<> begin_another_incarnation(node_lab& here, node_log& /*log*/) {
     after.count();
     here.expect("the node begins another incarnation", [&] { return after->self().incarnation > first; });
     co_await here.expected();
-    // Node 2 made the write before it began its present incarnation. Only node 1 has it, since node 3 was stopped.
+    // Node 2 made the write under its previous incarnation. Only node 1 has it, since node 3 was stopped.
     const std::size_t holders = co_await after->wait_for_holders(after->mark(), 2, 50ms);
     BOOST_TEST(holders == 1U);
     BOOST_TEST(peer.counted() == 1);

@@ -193,7 +193,7 @@ net::task<> told(node_lab& here, node_log& log) {
     });
     int from_others = 0;
     const auto others = b->on_change_elsewhere([&](const change&) { ++from_others; });
-    // Three changes in one turn cause one notification.
+    // Three changes in one iteration of the event loop cause one notification.
     a.count();
     a.count();
     a.count();

@@ -25,7 +25,7 @@ namespace {
 
 using namespace std::chrono_literals;
 
-/// A protocol that sends `payload` to each peer in every tick. If `complaint` is not empty, tick() then throws it.
+/// A protocol that sends `payload` to each peer in every tick(), and then throws if `complaint` is not empty.
 class greeting_protocol final : public protocol {
 public:
     explicit greeting_protocol(codec::frame_kind kind) : kind_(kind) {}

@@ -67,7 +67,6 @@ net::task<> slow_callback(node_lab& here, node_log& /*log*/) {
     co_await here.expected();
 }
 
-/// A notifier without a node.
 struct notifier_lab {
     net::loop here;
     type_registry types = node_types();

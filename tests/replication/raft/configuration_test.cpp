@@ -1,4 +1,4 @@
-// The quorums of a configuration, compared with a count of the voters.
+// Checks the quorums that a Raft configuration computes against a simple count of the voters.
 #include <phoenix/replication/raft/core/configuration.hpp>
 #include <phoenix/replication/raft/core/consensus.hpp>
 
@@ -97,7 +97,7 @@ BOOST_AUTO_TEST_CASE(a_group_has_at_most_32_voters_including_those_that_are_join
     BOOST_CHECK_THROW(full.validate(), std::system_error);
 }
 
-/// A snapshot file can be durable before the vote of its term.
+/// A crash can leave a snapshot on disk whose term is later than that of the saved vote.
 BOOST_AUTO_TEST_CASE(a_member_starts_at_least_in_the_term_of_its_snapshot) {
     saved_state saved;
     saved.snapshot.index = log_index(7);

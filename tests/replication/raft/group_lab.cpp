@@ -201,7 +201,7 @@ void group_lab::deliver(const pending_snapshot& arrived) {
         return;
     }
     lab_member& to = *found;
-    // A journal makes the snapshot durable after all earlier writes.
+    // Like a real journal, complete all earlier writes before the snapshot becomes durable.
     while (!to.writes.empty()) {
         complete_write(to);
     }

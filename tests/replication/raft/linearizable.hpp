@@ -35,8 +35,8 @@ struct register_operation {
 class linearizability_check {
 public:
     explicit linearizability_check(std::vector<register_operation> history) : all_(std::move(history)) {
-        // Ignore an operation of unknown outcome, unless another operation may have seen its value. A swap that has
-        // written nothing may have seen any value.
+        // Drop operations of unknown outcome, except for writes whose value another operation may have seen. A failed
+        // swap does not record the value that it saw, so it may have seen any.
         const bool has_failed_swap = std::ranges::any_of(all_, [](const register_operation& each) {
             return each.end != 0 && each.kind == operation_kind::swap && !each.has_swapped;
         });

@@ -127,7 +127,7 @@ BOOST_AUTO_TEST_CASE(trap_rejoin_same_id) {
         here.restart(3, has_empty_disk ? std::optional(disk_image()) : std::nullopt);
         here.write(1, "milk");
         here.await(1, here.group(1).add_member(3));
-        // The acknowledgements of node 3 count again, so its log must be complete.
+        // With node 2 down, commits depend on the acknowledgements of node 3, so its log must be complete.
         here.kill(2);
         here.write(1, "honey");
         here.kill(1);
@@ -203,7 +203,7 @@ BOOST_AUTO_TEST_CASE(trap_lost_disk_votes) {
     here.restart(3);
     here.all.run_for(10s);
     BOOST_TEST(here.leader() == 0U);
-    // Node 2 is replaced automatically, and both the log output and the status report this.
+    // The group automatically replaces node 2's old member by the new one, and reports this in log and status.
     here.restart(1);
     BOOST_TEST(here.has_converged());
     BOOST_TEST(here.at(1).has_said("node 2 has a new data directory"));
@@ -217,7 +217,7 @@ BOOST_AUTO_TEST_CASE(a_survivor_goes_on_alone_only_if_the_majority_is_lost) {
     BOOST_CHECK_EXCEPTION(here.group(1).recover(), std::system_error, [](const auto& e) {
         return mentions(e.what(), "a majority of the members is linked");
     });
-    // The other nodes are linked again, but they are not the old members.
+    // Nodes 2 and 3 return with empty disks, so they are linked again, but are not the old members.
     here.kill(3);
     here.restart(2, disk_image());
     here.restart(3, disk_image());
@@ -257,7 +257,7 @@ BOOST_AUTO_TEST_CASE(former_members_that_return_do_not_overwrite_a_recovered_gro
     here.all.run_for(30s);
     here.group(1).recover();
     here.write(1, "honey");
-    // While it restarts, node 1 is not a leader.
+    // The former members return. Each restart of node 1 leaves the recovered group without a leader for a while.
     here.all.rejoin(here.machine(1));
     for (int round = 0; round < 5; ++round) {
         here.restart(1);
@@ -269,7 +269,7 @@ BOOST_AUTO_TEST_CASE(former_members_that_return_do_not_overwrite_a_recovered_gro
 BOOST_AUTO_TEST_CASE(a_group_whose_directories_were_all_copied_can_be_recovered) {
     service_lab here({.nodes = 1});
     here.write(1, "tea");
-    // Simulated files have no inodes, so the copy is recognized by its missing id.
+    // A copy is normally recognized by its inodes. Simulated files have none, so remove the disk id instead.
     disk_image copy = here.copy_disk(1);
     copy.erase("disk");
     here.restart(1, copy);

@@ -206,7 +206,7 @@ BOOST_AUTO_TEST_CASE(a_restored_group_is_not_overwritten_by_a_snapshot_of_the_ol
     here.await(1, here.group(1).backup("/monday"));
     const disk_image saved{{"monday", here.copy_disk(1).at("monday")}};
     here.write(5, "old", 100);
-    // The other three cannot be reached, so an operator restores the backup on nodes 1 and 2.
+    // Nodes 3 to 5 cannot be reached, so an operator restores the backup on nodes 1 and 2.
     const auto each_link = [&](auto change) {
         for (const std::uint64_t one : {1, 2}) {
             for (const std::uint64_t other : {3, 4, 5}) {

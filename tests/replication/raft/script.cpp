@@ -54,7 +54,7 @@ private:
 
     lab_member& node(const words& given, std::size_t at = 0) { return lab_->at(value(given, at)); }
 
-    /// Prints outcomes since the last command.
+    /// Prints the outcomes of requests that have ended since the last command.
     void report() {
         if (!lab_) {
             return;
@@ -109,7 +109,7 @@ private:
         *found->second = value(given, 1);
     }
 
-    /// Takes the messages that match a filter such as "1->2 append 3": words to look for, and a maximum count.
+    /// Removes and returns the messages that match a filter such as "1->2 append 3" (3 is the maximum count).
     std::vector<message> take(const words& wanted) {
         std::vector<message> taken;
         std::deque<message> left;

@@ -207,7 +207,7 @@ void service_lab::run_to_end(std::uint64_t on, net::task<> work) {
     const auto end = std::make_shared<task_end>();
     machine(on).here().spawn(note_end(std::move(work), end));
     if (!all.run_until([&] { return end->is_done; }, 30s)) {
-        kill(on); // the task must not outlive the caller's variables, which it uses
+        kill(on); // the task uses the caller's variables, so it must not outlive them
         throw std::runtime_error("a task on node " + std::to_string(on) + " did not end");
     }
     if (end->failure) {

@@ -196,7 +196,7 @@ private:
 
     void run_to_end(std::uint64_t on, net::task<> work);
 
-    // Declared before `all`, because the simulated nodes use them until `all` is destroyed.
+    // Declared before `all`, because the simulated nodes use these members until `all` is destroyed.
     std::deque<lab_node> nodes_;
     std::deque<std::optional<outcome>> offers_;
     std::deque<texts> watches_;

@@ -191,7 +191,7 @@ BOOST_AUTO_TEST_CASE(an_unknown_outcome_can_turn_out_to_be_committed) {
 BOOST_AUTO_TEST_CASE(trap_resolve_without_fence) {
     service_lab here;
     here.write(2, "tea");
-    // The proposal reaches the leader only after another node has settled it.
+    // The proposal reaches the leader only after resolve() on node 3 has declared it rejected.
     here.all.clog(here.machine(2), here.machine(1));
     const outcome open = here.propose(2, "milk");
     BOOST_TEST((open.kind == outcome_kind::unknown), open.reason);

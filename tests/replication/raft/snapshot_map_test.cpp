@@ -49,7 +49,7 @@ struct running_snapshot {
         }
         BOOST_TEST(std::ranges::equal(restored, wanted));
         BOOST_TEST(returned == wanted.size());
-        // A map with the same content that never changed is divided into the same parts.
+        // The parts must equal those of a map that has the same content and did not change during the snapshot.
         part_list again;
         for (const auto calm = restored.stream_parts(); take_part(*calm, again);) {
         }

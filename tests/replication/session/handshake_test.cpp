@@ -282,7 +282,7 @@ BOOST_AUTO_TEST_CASE(a_dialer_can_offer_a_fallback_secret_after_its_first_secret
 }
 
 BOOST_AUTO_TEST_CASE(an_acceptor_must_prove_that_it_knows_the_offered_secret) {
-    // The dialer uses its first secret. Its fallback has leaked, so it must refuse a proof made with the fallback.
+    // The dialer offers its main secret, so it must refuse a proof that was made with its leaked fallback secret.
     handshake_options how = options_of(1);
     how.secret_fallbacks = {"a secret that has leaked"};
     handshake_options theirs = options_of(2);

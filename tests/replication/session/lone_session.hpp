@@ -46,7 +46,6 @@ namespace phoenix::replication::testing {
     return {reinterpret_cast<const char*>(payload.data()), payload.size()};
 }
 
-/// A running session whose peer is the test.
 class lone_session final : public session_receiver {
 public:
     /// `capacity` is the size of the transport's buffers. `compressions` are the methods that the peer announced.

@@ -101,7 +101,7 @@ BOOST_AUTO_TEST_CASE(a_network_that_is_faster_than_the_node_gets_plain_frames) {
 }
 
 BOOST_AUTO_TEST_CASE(methods_that_bring_no_gain_cost_less_than_two_percent) {
-    // The peer is busy, so compressed frames arrive more slowly than the samples promise.
+    // The peer is busy, so compression is slower in practice than the trials on sample data predict.
     connection misleading{.network = 100 * mb, .plain = 300 * mb, .packing = 60 * mb};
     misleading.run_for(20s);
     BOOST_TEST(misleading.packed_time > 0s);

@@ -265,7 +265,7 @@ BOOST_AUTO_TEST_CASE(restoring_an_object_replaces_its_state_without_sending_it_o
     BOOST_TEST(objects.pending() == 1U);
     BOOST_TEST(crdt::decode<text_set>(pending_of(objects, "basket")).size() == 1U);
     BOOST_TEST(hears.told.empty());
-    // Restored states count as changes, so a peer that later asks for everything it has missed gets them, too.
+    // Restored states count as changes, so a peer that later asks for all changes that it missed also gets them.
     BOOST_TEST(objects.table().find_changed(0, before) == 0U);
     BOOST_TEST(objects.table().find_changed(1, before) == 1U);
     BOOST_CHECK_THROW(objects.restore(sets().id(), "none", std::vector<std::byte>(9, std::byte{0xee})),

@@ -56,7 +56,7 @@ sim::outcome hang(const sim::run_options& how) {
 }
 
 /// Up to seed 200, every fifth seed fails for one reason, and all other seeds for a second one. Above 200, each seed
-/// fails for a reason of its own. The closer a seed is to the next multiple of 100, the shorter its journal.
+/// fails for a reason of its own. The closer a seed is to the next multiple of 100, the fewer events it has.
 sim::outcome fail(const sim::run_options& how) {
     sim::world all = how.make_world(sim::plan());
     all.add_node();

@@ -39,8 +39,8 @@ public:
     paths write(const scenario& what, const runner_options& how, const seed_result& known,
                 const std::string& replay);
 
-    /// Waits until all files are written. Returns warnings: incomplete files, seeds that behaved differently
-    /// this time, and the last event of seeds that never end.
+    /// Waits until all files are written. Returns warnings about incomplete files, about seeds that behaved differently
+    /// in the rerun, and about seeds that did not end (with their last event).
     [[nodiscard]] std::vector<std::string> finish();
 
 private:

@@ -1,4 +1,4 @@
-// The red (failed) seeds of a run, grouped by failure. The seed with the fewest events explains a group best.
+// The red (failed) seeds of a run, grouped by failure. The seed with the fewest events represents its group.
 #pragma once
 
 #include <phoenix/net/sim/runner/detail/seed_runner.hpp>

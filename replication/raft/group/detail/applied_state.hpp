@@ -1,10 +1,10 @@
-// The state that results from the log of a group: the user's state machine, and the sessions that apply each operation
-// only once.
+// The state that results from the log of a group: the user's state machine, and the sessions that prevent an operation
+// from being applied twice.
 //
-// A process proposes its operations in a session, numbered from 1. If it does not learn the result of an operation,
-// it proposes the same number again, perhaps to another leader. The group remembers each result until the process has
-// received it, so the second copy has no effect. A fence settles an operation of unknown outcome: if it was not
-// applied before the fence, it never will be. Source: D. Ongaro, "Consensus: Bridging Theory and Practice", 2014,
+// A process proposes its operations in a session, and numbers them from 1. If it does not learn the result of an
+// operation, it proposes the same number again, perhaps to another leader. The group remembers each result until the
+// process has received it, so the second copy has no effect. A fence settles an operation of unknown outcome: if it was
+// not applied before the fence, it never will be. Source: D. Ongaro, "Consensus: Bridging Theory and Practice", 2014,
 // section 6.3.
 #pragma once
 
@@ -33,7 +33,7 @@ inline constexpr entry_kind fence_entry{19};
 inline constexpr entry_kind time_entry{20};
 /// An entry without data: all members save a snapshot of the state at this entry.
 inline constexpr entry_kind save_entry{21};
-/// A state_report.
+/// An entry with a state_report (state_comparison.hpp).
 inline constexpr entry_kind state_report_entry{22};
 /// New kinds get the next number. A new kind is used only if all members support it.
 inline constexpr entry_kind entry_kind_max = state_report_entry;

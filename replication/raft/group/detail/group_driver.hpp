@@ -37,7 +37,7 @@ public:
     /// Reports that messages to and from a node may have been lost, and that it may have a different directory now.
     void reset_peer(std::uint64_t node);
 
-    /// Tells a node again that it has lost entries, in case it has missed the first message.
+    /// If a node has lost durable entries, tells it so again, in case it has missed the first message.
     void repeat_doubts(std::uint64_t node);
 
     /// Does all work that is due, and returns when to call it again.
@@ -51,7 +51,7 @@ public:
 private:
     struct pending_write {
         std::uint64_t record;
-        /// output::write
+        /// The value of output::write.
         std::uint64_t number;
         std::vector<message> messages_after;
     };
@@ -76,7 +76,7 @@ private:
     snapshot_receiver receiver_;
     /// Writes that are not durable yet, oldest first.
     std::deque<pending_write> writes_;
-    /// While the group is being founded, it ignores messages: they would make it a member of another group.
+    /// Number of foundings in progress. Meanwhile, messages are ignored: they could make this node join another group.
     unsigned foundings_ = 0;
     net::monotonic_time replacement_due_;
 };

@@ -222,7 +222,7 @@ void group_runner::tick(net::monotonic_time now) {
         take(next->second);
     }
     for (const std::uint64_t each : std::exchange(scheduled_, {})) {
-        // A group's write can interrupt the journal, so check again before each group.
+        // A group's write can make the shared log fail, which stops all groups. So check before each group.
         if (is_running_) {
             run_group(each);
         }

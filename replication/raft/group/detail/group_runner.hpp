@@ -76,8 +76,8 @@ private:
     void schedule(std::uint64_t group);
     void run_group(std::uint64_t group);
 
-    /// Ends run(), so that this node joins its groups as a new member. Returns false if a group cannot continue
-    /// without this member.
+    /// Ends run(), so that this node joins its groups as a new member. Does nothing and returns false if one of the
+    /// groups would have no quorum without this member.
     bool renew(const std::string& why);
 
     service_context& with_;

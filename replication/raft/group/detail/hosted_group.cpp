@@ -75,8 +75,8 @@ void hosted_group::reset_peer(std::uint64_t node) {
 }
 
 bool hosted_group::can_submit() const noexcept {
-    // A non-member would never learn the outcome. A new voter waits until its promotion is complete, because operators
-    // take its first reply to a client as the sign that they can restart the next node.
+    // A non-member cannot submit requests, since it would never learn their outcome. A new voter waits until its
+    // promotion is complete: in a rolling restart, its first reply tells operators that they can restart the next node.
     const configuration& members = core_->log().members();
     const auto own = std::ranges::find(members.learners, core_->self(), &member::id);
     const bool is_joining =
@@ -150,8 +150,8 @@ net::monotonic_time hosted_group::time_due() const {
     if (!deadline) {
         return net::no_deadline;
     }
-    // A time entry is due at the deadline, and at the latest 1 s after the last entry. A deadline that the last entry
-    // has already reached needs no time entry of its own: it expires when that entry is applied.
+    // A time entry is due at the deadline or 1 s after the last entry, whichever is earlier. A deadline that the last
+    // entry has already reached needs no time entry of its own: it expires when that entry is applied.
     const std::chrono::microseconds last = core_->log().last_time();
     const std::chrono::microseconds wanted = *deadline > last ? std::min(*deadline, last + 1s) : last + 1s;
     const net::monotonic_time now = with_.loop.now();
@@ -169,7 +169,7 @@ net::monotonic_time hosted_group::next_tick() const {
     if (can_submit()) {
         return std::min({next, proposals_.next_due(), reads_.next_due()});
     }
-    // See give_up_without_quorum().
+    // Wake up when give_up_without_quorum() may have to end the oldest request.
     const net::monotonic_time last_chance =
         net::later(std::min(proposals_.oldest(), reads_.oldest()), 2 * options_.election_timeout);
     return std::min(next, last_chance > now ? last_chance : net::later(now, options_.heartbeat_interval / 4));

@@ -1,7 +1,7 @@
 // One member of a Raft group in this process: consensus, the applied state, and the coroutines that wait for them.
 //
-// It lives as long as its raft_service, and does no I/O. While the service runs, a group_host passes messages to it,
-// and does the work in the output of tick().
+// A hosted_group lives as long as its raft_service, and does no I/O. While the service runs, a group_host passes
+// messages to the group, and does the work that tick() returns.
 #pragma once
 
 #include <phoenix/net/event.hpp>
@@ -31,7 +31,7 @@
 
 namespace phoenix::replication::raft {
 
-/// A request to found a group. It is shared, since either the caller or the host may finish first.
+/// A request to found a group. The caller and the host share ownership, since either may finish first.
 struct founding_request {
     /// The path of a backup, or empty.
     std::string backup;
@@ -43,7 +43,7 @@ class group_host {
 public:
     /// Asks for a call of hosted_group::tick().
     virtual void wake() = 0;
-    /// Saves a snapshot immediately, because all members save one at this entry.
+    /// Saves a snapshot immediately. Called at a save_entry, where all members save one.
     virtual void save_with_all() = 0;
     virtual void found(std::shared_ptr<founding_request> request) = 0;
 
@@ -136,7 +136,7 @@ public:
     /// The reason why this member must drop its data and join again; empty if all is well.
     std::string doubt;
     group_counters counters;
-    /// Lets one backup run at a time.
+    /// Allows only one backup at a time.
     net::semaphore backups{1};
 
     // --- Requests.

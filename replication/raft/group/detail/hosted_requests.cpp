@@ -128,7 +128,7 @@ std::string hosted_group::diagnose() const {
     }
     std::string missing;
     for (const member& each : members.all()) {
-        // Learners get no messages from other followers, so they can judge only by their links.
+        // Learners get no messages from other followers, so they check their links instead.
         const bool answers = members.is_voter(core_->self()) ? hears(each.id) : with_.links.reaches(each.id);
         if (members.is_voter(each.id) && !answers) {
             missing += (missing.empty() ? "no answer from node " : ", ") + std::to_string(each.id.node);
@@ -142,7 +142,7 @@ std::string hosted_group::diagnose() const {
 }
 
 void hosted_group::give_up_without_quorum() {
-    // Followers hear from each other only in elections, so the others need some time to answer.
+    // Followers hear from each other only in elections. So after losing the leader, give the others time to answer.
     if (can_submit() || with_.loop.now() - leader_seen_at_ < options_.election_timeout / 4) {
         return;
     }

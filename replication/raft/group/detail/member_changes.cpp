@@ -18,7 +18,7 @@ namespace {
     throw_error(errc::invalid_request, action + " group " + group.name() + ": " + why);
 }
 
-/// Edits the members, and returns the reason if that is not possible yet.
+/// Edits the members. Returns the reason if the change is not possible or not complete yet, otherwise an empty string.
 using member_edit = std::function<std::string(configuration&)>;
 
 /// Repeats a change request until the configuration is the requested one.
@@ -66,7 +66,7 @@ private:
 [[nodiscard]] net::task<> change_members(hosted_group* group, std::string action, member_edit edit,
                                          net::nanoseconds timeout) {
     const net::monotonic_time deadline = net::later(group->context().loop.now(), timeout);
-    // Without this, an outdated list of members could look as if the change had been made.
+    // Catch up first, since an outdated list of members could look as if the change had been made.
     co_await group->catch_up(timeout, action);
     const hosted_group::obstacle attempts = change_attempts(*group, action, std::move(edit));
     co_await group->wait_while(attempts, action, deadline - group->context().loop.now());
@@ -171,7 +171,7 @@ void recover_alone(hosted_group& group) {
     }
     const service_context& with = group.context();
     const configuration& members = group.core().log().members();
-    // The disk id of this node may differ, since its directory may be a copy.
+    // Compare only the node id: if the directory is a copy, the disk id has changed.
     if (find_node(members.all(), with.self.node) == nullptr) {
         refuse_request(group, action, "this node has no data for the group");
     }

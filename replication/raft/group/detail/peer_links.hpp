@@ -1,6 +1,6 @@
 // The links that carry the messages of Raft groups. Of several links to a node, the one to its latest process is used.
 //
-// Nodes greet each other with the ids of their directories. A message is sent only if its recipient is the member
+// Nodes greet each other with the ids of their data directories. A message is sent only if its recipient is the member
 // named in the greeting. All groups share the same frames. Each group limits its own data in flight, but many groups
 // together could overload a link. So messages with entries are dropped while the link's backlog is large; Raft sends
 // them again.
@@ -47,7 +47,7 @@ public:
     /// Tells a member that it has lost entries, and must join again.
     void send_doubt(const member_id& who);
 
-    /// Sends the messages of a group with the next flush(), and clears the vector. Drops those to unreachable members.
+    /// Queues the messages of a group for the next flush(), except those to unreachable members. Clears `messages`.
     void send(std::uint64_t group, std::uint64_t founding, std::vector<message>& messages);
 
     /// Sends a frame with the next flush(), if the node is linked.

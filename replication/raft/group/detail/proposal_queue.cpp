@@ -26,7 +26,7 @@ void proposal_queue::remove(waiting_operation& gone) {
     set_in_flight(gone, false);
     const bool is_unknown = !gone.result || gone.result->kind == outcome_kind::unknown;
     if (is_unknown && gone.copies > 0) {
-        // The caller of a cancelled operation never learns its id, so nobody can ask for the verdict.
+        // The caller of a cancelled operation never learns its id, so the group need not keep the fence's verdict.
         const bool is_kept = gone.result.has_value();
         add(fences_.try_emplace(last_number_ + 1, gone.id, is_kept, loop_.now()).first->second.operation);
     }
@@ -57,8 +57,7 @@ void proposal_queue::submit(consensus& to) {
         retry_due_ = net::no_deadline;
     }
     const std::uint64_t settled = settled_before();
-    // Links and the leader can accept only a limited amount at once. Later operations wait until earlier ones have
-    // ended.
+    // Links and the leader accept only so many bytes at once. Beyond that, operations wait until earlier ones end.
     const std::size_t window_bytes =
         to.leading() != nullptr ? options_.uncommitted_bytes_max : options_.forwarded_bytes_max;
     if (submitted_ == 0) {
@@ -75,7 +74,7 @@ void proposal_queue::submit(consensus& to) {
             is_window_full_ = bytes_in_flight_ >= window_bytes;
             if (is_window_full_) {
                 submitted_ = next->first - 1;
-                // Later operations may have been sent and lost.
+                // Schedule a retry, since operations after this one may have been sent earlier and lost.
                 retry_due_ = std::min(retry_due_, net::later(now, 4 * options_.election_timeout));
                 return;
             }

@@ -36,9 +36,9 @@ struct waiting_operation {
     const entry_kind kind;
     const std::vector<std::byte> data;
     const net::monotonic_time began;
-    /// The session can change while `copies` is 0.
+    /// `id.session` can change while `copies` is 0.
     operation_id id;
-    /// Copies that may be applied: those that were sent and not refused.
+    /// Number of times that the operation was proposed and not refused. Any of these copies may be applied.
     unsigned copies = 0;
     /// True from when a copy is sent until it is applied, or considered lost.
     bool is_in_flight = false;
@@ -60,8 +60,8 @@ public:
     /// Numbers an operation, and proposes it with the next submit(). Call remove() before it is destroyed.
     void add(waiting_operation& added);
 
-    /// Removes an operation. If its outcome is unknown, settles it in the background, so that the group need not keep
-    /// results for it.
+    /// Removes an operation. If its outcome is unknown, proposes a fence for it in the background, so that the group
+    /// need not keep its result.
     void remove(waiting_operation& gone);
 
     /// Proposes everything that is due.

@@ -37,7 +37,7 @@ public:
     /// Waits long enough after `bytes` of snapshot data to stay within service_options::snapshot_bytes_per_second.
     /// Always yields to other work on the loop.
     [[nodiscard]] net::sleep_awaiter pace(std::size_t bytes) noexcept {
-        // Timers can fire late. Later data may make up for such a delay, but not for a long pause.
+        // Timers can fire late. Later data may be sent faster to catch up, but by no more than credit_max.
         constexpr net::nanoseconds credit_max = std::chrono::milliseconds(10);
         const net::nanoseconds length(bytes * 1'000'000'000 / options.snapshot_bytes_per_second);
         paced_until_ = net::later(std::max(paced_until_, loop.now() - credit_max), length);

@@ -53,7 +53,7 @@ net::task<> snapshot_receiver::run() {
         }
         if (!offset) {
             co_await discard();
-            // Delay the answer: the sender starts over as soon as it arrives, and the disk may still be full.
+            // Delay the answer, since it makes the sender start over at once, while the disk may still be full.
             co_await net::sleep_for(std::chrono::seconds(1));
         }
         answer(parts_.front(), offset.value_or(0));
@@ -82,7 +82,7 @@ net::task<std::uint64_t> snapshot_receiver::take(arrived_part* next) {
         partial_ = co_await partial_snapshot::open(path());
     }
     if (part.offset > partial_->size()) {
-        // A part was refused, or the records of this sender differ from those that have arrived before.
+        // There is a gap: an earlier part was refused, or this sender's records differ from those received so far.
         co_await discard();
         co_return 0;
     }

@@ -58,7 +58,7 @@ net::task<> snapshot_sender::run(std::list<transfer>::iterator own) {
         with.loop.log(net::log_level::error, raft_component, "snapshot",
                       "sending a snapshot of group " + group_.name() + ": " + e.what());
     }
-    store_.save(false); // the file may be damaged or missing
+    store_.save(false); // save a new snapshot, since the file may be damaged or missing
     co_await net::sleep_for(std::chrono::seconds(1));
 }
 

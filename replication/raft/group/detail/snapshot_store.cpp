@@ -266,7 +266,7 @@ net::task<> snapshot_store::copy_backup(std::string backup, const snapshot_point
 net::task<> snapshot_store::found(std::string backup) {
     service_context& with = group_.context();
     net::semaphore::permit permit = co_await busy_.acquire();
-    // A node with a term has heard from a group, even if it has no entries yet.
+    // A term above 0 means that this node has heard from an existing group, even if it has no entries yet.
     if (!group_.core().log().members().voters.empty() || group_.core().vote().term != term()) {
         throw_error(errc::invalid_request, "founding group " + group_.name() + ": it exists already");
     }

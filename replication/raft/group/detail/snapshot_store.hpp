@@ -1,7 +1,7 @@
 // The snapshots of one group on this node: saves them, restores them, and installs those of other members.
 //
-// Without a directory, nothing is written. A snapshot then only shortens the log, and other members get the live
-// state.
+// Without a directory, nothing is written. Saving then only shortens the log, and snapshots for other members are made
+// from the current state.
 #pragma once
 
 #include <phoenix/net/scope.hpp>
@@ -42,14 +42,14 @@ public:
     /// when it is durable; the state is restored afterwards. Throws the errors of net::file.
     [[nodiscard]] net::task<> install(partial_snapshot* arrived, member_id from, std::uint64_t session);
 
-    /// Restarts the group with this node as its only member, and with the state of a backup unless the path is empty.
+    /// Founds the group with this node as its only member. `backup` is the path of the initial state, or empty.
     [[nodiscard]] net::task<> found(std::string backup);
 
 private:
     [[nodiscard]] std::string path() const;
     [[nodiscard]] bool all_know(entry_kind kind) const;
     [[nodiscard]] net::task<> run_save(net::semaphore::permit, snapshot_encoder records, bool is_common);
-    /// Restores the state from `records`, or from the file at `from` if they are null.
+    /// Restores the state from `records`, or from the file at `from` if `records` is null.
     [[nodiscard]] net::task<> run_restore(net::semaphore::permit, std::unique_ptr<record_source> records,
                                           std::string from);
     [[nodiscard]] net::task<> copy_backup(std::string backup, const snapshot_point* as);

@@ -34,7 +34,7 @@ public:
     [[nodiscard]] std::vector<member_id> add(const state_report& next, const configuration& members);
 
 private:
-    /// The latest entry of any report.
+    /// The highest state_report::at so far. `hashes_` holds the reports for this entry.
     log_index at_;
     std::map<member_id, std::uint64_t> hashes_;
 };

@@ -15,8 +15,8 @@ void add_step(codec::raft_steps& to, std::uint64_t group, std::uint64_t founding
 /// Returns the approximate size of a message in a frame.
 [[nodiscard]] std::size_t bytes_of(const message& from) noexcept;
 
-/// Reads the messages of a frame, in order. The entries of a message share one copy of their data. Messages share
-/// nothing, since one group may keep its entries much longer than another.
+/// Reads the messages of a frame, in order. The data of each message's entries is copied into one buffer. Messages do
+/// not share a buffer, since one group may keep its entries much longer than another.
 class step_reader {
 public:
     /// `all` and the payload that it refers to must outlive the reader.
