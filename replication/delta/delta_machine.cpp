@@ -30,7 +30,7 @@ delta_machine::delta_machine(object_store& objects, const delta_options& how,
       reports_(objects, joined_.vector, options_.reports, lowest_, out_, std::move(members)),
       marks_(reports_, joined_.sources, lowest_),
       context_{objects_, options_, lowest_, joined_, reports_, marks_, out_, counters_}, own_(context_),
-      uncovered_(context_), incoming_(context_, uncovered_) {
+      uncovered_(context_), removals_(context_), incoming_(context_, uncovered_) {
     options_.validate();
     if (objects_.options().key_bytes_max > options_.frames.key_bytes_max) {
         throw_error(errc::invalid_options,
@@ -148,7 +148,10 @@ void delta_machine::receive_report_request(link_state& from) {
 
 void delta_machine::tick(net::monotonic_time now, protocol_output& out) {
     next_tick_ = net::no_deadline;
-    update_limits();
+    apply_members();
+    if (removals_.is_due() && own_in_flight() != in_flight::backlog && removals_.repeat_some()) {
+        wake_at(now);
+    }
     wake_at(uncovered_.serve(now, incoming_.is_active(), is_under_way(uncovered_.last_batch())));
     const bool is_publishing = !uncovered_.last_batch().empty() && is_under_way(uncovered_.last_batch());
     wake_at(own_.close_if_due(now, own_in_flight()));
@@ -219,12 +222,13 @@ void delta_machine::trim_log() {
     }
 }
 
-void delta_machine::update_limits() {
+void delta_machine::apply_members() {
     const member_list& members = reports_.members();
     if (members_revision_ == members.changes().count()) {
         return;
     }
     members_revision_ = members.changes().count();
+    removals_.members_changed();
     if (const codec::limits lowest = members.lowest_limits(options_.frames); lowest != lowest_) {
         lowest_ = lowest;
         own_.update_limits();

@@ -34,6 +34,7 @@
 #include <phoenix/replication/delta/joined_batches.hpp>
 #include <phoenix/replication/delta/outgoing_transfer.hpp>
 #include <phoenix/replication/delta/own_batches.hpp>
+#include <phoenix/replication/delta/repeated_removals.hpp>
 #include <phoenix/replication/delta/uncovered_objects.hpp>
 #include <phoenix/replication/membership/report_exchange.hpp>
 #include <phoenix/replication/store/object_store.hpp>
@@ -186,7 +187,7 @@ public:
 
     /// True if the joined batches and the pending changes contain all changes of this node's objects.
     [[nodiscard]] bool is_covered() const noexcept {
-        return !incoming_.is_active() && uncovered_.is_empty() && !uncovered_.has_refused();
+        return !incoming_.is_active() && uncovered_.is_empty() && !uncovered_.has_refused() && !removals_.is_due();
     }
 
 private:
@@ -194,7 +195,7 @@ private:
     /// to call again.
     net::monotonic_time note_changes(net::monotonic_time now);
     void trim_log();
-    void update_limits();
+    void apply_members();
     void serve(net::monotonic_time now, link_state& link);
     void serve_transfer(net::monotonic_time now, link_state& link);
     [[nodiscard]] in_flight own_in_flight() const;
@@ -221,6 +222,7 @@ private:
     delta_context context_;
     own_batches own_;
     uncovered_objects uncovered_;
+    repeated_removals removals_;
     incoming_transfer incoming_;
     transfer_progress interrupted_;
     std::map<link_id, link_state> links_;

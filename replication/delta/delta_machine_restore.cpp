@@ -65,7 +65,7 @@ crdt::version_vector delta_machine::covered() const {
 }
 
 bool delta_machine::hand_over(net::monotonic_time now) {
-    if (incoming_.is_active()) {
+    if (incoming_.is_active() || removals_.is_due()) {
         return false;
     }
     publish_leftovers(now);

@@ -43,6 +43,8 @@ RULES = dict(
         'add 0, sync, unlist 2, remove 0, FORGET 0, REBOOT 1 0, relist 2, load 1 2'),
     stale_reloads=('a stale node takes no transfer; it hands over its batches, drops its state and loads',
         'add 0, sync, unlist 2, remove 0, FORGET 0, relist 2, load 0 2'),
+    repeat_removals=('a node that returns to the list sends its removals again',
+        'add 0, send 0 1 0, remove 1, send 1 2 1, unlist 1, restart 0, load 2 0, FORGET 2, relist 1'),
     mutual_lack=("two nodes that lack each other's watermarks exchange their changes nevertheless",
         'add 0, unlist 1, unlist 2, FORGET 0, relist 2, unlist 0, add 2, FORGET 2'),
     answer_late=('a node answers a barrier only after it has joined the batches of the asker',
@@ -70,6 +72,9 @@ def is_former(name, origin): return name[0] == origin[0] and name[1] < origin[1]
 # A counter maps names (node, incarnation, is folded) to shares (total, floor, start). A prepared share has no start and reads 0.
 def join_entry(key, a, b): return a and b if key == 'set' else (max(a[0], b[0]), max(a[1], b[1]), min(a[2], b[2]))
 def floors(shares): return {name: (share[0], share[0], NO_START) for name, share in shares.items() if not is_reset(share)}
+def removals(key, entries):
+    if key == 'set': return {dot: None for dot, element in entries.items() if not element}
+    return {name: (floor, floor, NO_START) for name, (_, floor, _) in entries.items() if floor}
 
 # A state or a delta. `needs` is the vector of the batches that it reflects. `added` and `removed` are the ghost state.
 Object = collections.namedtuple('Object', 'entries needs added removed', defaults=({}, {}, frozenset(), frozenset()))
@@ -96,8 +101,8 @@ class Node:
 
 class World:
     """The cluster. STEPS names the methods that a schedule calls; their arguments are node indexes."""
-    def __init__(self, size, without=None):
-        self.on = Record(**{rule: rule != without for rule in SWITCHES})
+    def __init__(self, size, without):
+        self.on = Record(**{rule: rule not in without for rule in SWITCHES})
         self.indexes, self.nodes = range(size), [Node(index, 1) for index in range(size)]
         self.unlisted, self.dismissed, self.list_changes, self.transfers = set(), set(), 0, {}
         self.sources = {}       # The batches that each folded share sums.
@@ -232,7 +237,11 @@ class World:
     def dismiss(self, p):
         self.unlist(p)
         if p in self.unlisted: self.dismissed, self.nodes[p].excused = self.dismissed | {p}, True
-    def relist(self, p): self.set_unlisted(self.unlisted - {p})
+    def relist(self, p):
+        node = self.nodes[p]
+        for key, state in node.objects.items() if p in self.unlisted and self.on.repeat_removals else ():
+            if entries := removals(key, state.entries): self.write(node, key, entries, state.needs)
+        self.set_unlisted(self.unlisted - {p})
 
     # Barriers. A node asks and answers only while its batches contain all changes of its objects.
     def answer(self, p, q):
@@ -313,7 +322,7 @@ class World:
     def heal(self):
         """Connects all nodes and lets them exchange everything. Returns false if their vectors stay different."""
         for link in list(self.transfers): self.cut(*link)
-        self.set_unlisted(set())
+        for p in sorted(self.unlisted): self.relist(p)
         for _ in range(8):
             if all(node.vector == self.nodes[0].vector for node in self.nodes): return True
             self.sync()
@@ -374,7 +383,7 @@ def schedule(seed):
         steps.insert(rng.randrange(len(steps) + 1), (name, *(rng.randrange(size) for _ in range(STEPS[name][0]))))
     return size, steps
 
-def run(size, steps, without=None):
+def run(size, steps, without=()):
     world = World(size, without)
     for name, *arguments in steps: getattr(world, name)(*arguments)
     return world.check()
@@ -387,13 +396,15 @@ def shrink(size, steps, without):
     return f'{size} nodes: ' + ', '.join(' '.join(map(str, step)) for step in steps) + f' => {run(size, steps, without)}'
 
 def main(count=2000, first=0):
-    failures = [f'seed {seed}, {shrink(*schedule(seed), None)}' for seed in range(first, first + count) if run(*schedule(seed))]
+    failures = [f'seed {seed}, {shrink(*schedule(seed), ())}' for seed in range(first, first + count) if run(*schedule(seed))]
     print(f'All switches on: {len(failures)} failures in {count} schedules from seed {first}')
     for title, switches in ('Implemented rules:', RULES), ('Known gaps of the implementation:', GAPS):
         print(title)
         for name, (text, story) in switches.items():
-            steps = list(parse(story))
-            if run(3, steps, name) and not run(3, steps): print(f'  {name}: {text}\n    {shrink(3, steps, name)}')
+            # The switch `pin` would hide the failure that `repeat_removals` prevents.
+            steps, others = list(parse(story)), ['pin'] if name == 'repeat_removals' else []
+            without = [name, *others]
+            if run(3, steps, without) and not run(3, steps, others): print(f'  {name}: {text}\n    {shrink(3, steps, without)}')
             else: failures.append(f'expected the schedule of {name} to fail if and only if that switch is off')
     return '\n'.join(f'FAILED: {failure}' for failure in failures) or 0
 

@@ -172,6 +172,35 @@ BOOST_AUTO_TEST_CASE(trap_collected_below_vector) {
     BOOST_TEST((here[3]->self() > before && !here[3]->is_loading()));
 }
 
+BOOST_AUTO_TEST_CASE(a_removal_that_overtook_its_addition_holds_after_the_remover_has_returned) {
+    for (const bool must_load_again : {false, true}) {
+        trio here;
+        here.all.clog(here[1].machine(), here[2].machine());
+        add(here[1], "basket");
+        count(here[1], 5);
+        here.all.run_for(5ms);
+        BOOST_TEST(here[3]->open<names>("basket").remove());
+        BOOST_TEST(here[3]->open<tally>("hits").remove());
+        here.all.run_for(5ms);
+        here.all.isolate(here[3].machine());
+        here.all.lose_power(here[1].machine());
+        here.all.run_for(10s);
+        here.all.unclog(here[1].machine(), here[2].machine());
+        here.restart(1);
+        BOOST_TEST_REQUIRE(here[2]->status().has.size() == 1U);
+        if (must_load_again) {
+            add(here[1], "other");
+            here[1]->open<names>("other").remove();
+        }
+        BOOST_TEST(here[2]->forget(3));
+        here.all.run_for(5s);
+        BOOST_TEST_REQUIRE(here[2]->status().objects == 0U);
+        here.let_return();
+        BOOST_TEST(here.all_have(0));
+        BOOST_TEST(here[3]->status().forgetting.reloads == (must_load_again ? 1U : 0U));
+    }
+}
+
 BOOST_AUTO_TEST_CASE(a_node_whose_batches_were_evicted_hands_over_only_its_own_data) {
     trio here([](node_options& how) { how.delta.buffer_batches_max = 2; });
     add(here[1], "basket", "old");
