@@ -71,9 +71,7 @@ loop::~loop() {
     // The driver's threads use driver_ until its destructor has stopped them. reset() would set driver_ to null first.
     delete driver_.get();
     static_cast<void>(driver_.release());
-    for (std::byte* const block : write_blocks_) {
-        ::operator delete(block);
-    }
+    release_write_blocks();
 }
 
 void loop::assert_at_rest() const noexcept {
@@ -343,6 +341,19 @@ void loop::log(log_level level, std::string_view component, std::string_view key
     if (logger_.enabled(level)) {
         logger_.log(level, component, key, now(), message, driver_->wall_now());
     }
+}
+
+void loop::release_memory() noexcept {
+    assert_here();
+    release_write_blocks();
+    detail::release_frames();
+}
+
+void loop::release_write_blocks() noexcept {
+    for (std::byte* const block : write_blocks_) {
+        ::operator delete(block);
+    }
+    write_blocks_.clear();
 }
 
 std::byte* loop::take_write_block() {

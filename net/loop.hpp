@@ -161,6 +161,9 @@ public:
 
     [[nodiscard]] logger& log_messages() noexcept { return logger_; }
 
+    /// Frees the write buffers and coroutine frames that this thread keeps for reuse, for example after a peak of load.
+    void release_memory() noexcept;
+
     [[nodiscard]] const loop_statistics& statistics() const noexcept { return statistics_; }
 
     [[nodiscard]] const loop_options& options() const noexcept { return options_; }
@@ -334,6 +337,7 @@ private:
 
     void assert_at_rest() const noexcept;
     void take_thread() noexcept;
+    void release_write_blocks() noexcept;
     void run_main(start_function start, void* branch, strand& main);
     void drive(bool (*is_over)(const void*), const void* subject);
     void work() noexcept;

@@ -2,43 +2,137 @@
 
 #include <phoenix/net/sleep.hpp>
 
+#include "redis_value.hpp"
+
 #include <algorithm>
 #include <chrono>
 #include <cstdint>
+#include <ctime>
+#include <fstream>
+#include <memory>
+#include <string_view>
+#include <utility>
+#include <vector>
 
 #include <malloc.h>
+#include <unistd.h>
 
 namespace resp {
 
+namespace {
+
+namespace net = phoenix::net;
+namespace replication = phoenix::replication;
+using namespace std::chrono_literals;
+
+[[nodiscard]] net::nanoseconds thread_time() noexcept {
+    timespec now{};
+    ::clock_gettime(CLOCK_THREAD_CPUTIME_ID, &now);
+    return std::chrono::seconds(now.tv_sec) + net::nanoseconds(now.tv_nsec);
+}
+
+[[nodiscard]] std::size_t allocated_bytes() noexcept {
+    const struct mallinfo2 heap = ::mallinfo2();
+    return heap.uordblks + heap.hblkhd;
+}
+
+/// Returns the bytes that are resident but neither allocated nor part of a file; 0 if the system does not tell.
+[[nodiscard]] std::size_t wasted_bytes() {
+    std::size_t size = 0;
+    std::size_t resident = 0;
+    std::size_t of_files = 0;
+    std::ifstream("/proc/self/statm") >> size >> resident >> of_files;
+    const std::size_t anonymous = (resident - of_files) * static_cast<std::size_t>(::sysconf(_SC_PAGESIZE));
+    return anonymous - std::min(anonymous, allocated_bytes());
+}
+
+/// True if copying the value takes only microseconds.
+[[nodiscard]] bool is_small(const redis_value& value) {
+    constexpr std::size_t elements_max = 64;
+    constexpr std::size_t bytes_max = 4096;
+    if (value.set().size() > elements_max || value.field_count() > elements_max) {
+        return false;
+    }
+    scalar::digits room;
+    std::size_t bytes = value.string().exists() ? value.string().text(room).size() : 0;
+    for (const std::string_view member : value.set()) {
+        bytes += member.size();
+    }
+    for (const auto& [name, field] : value.unsorted_fields()) {
+        bytes += name.size() + field.text(room).size();
+    }
+    return bytes <= bytes_max;
+}
+
+/// Moves each small key to new memory, and returns the number of moved keys. Takes a tenth of the loop's time.
+net::task<std::uint64_t> relocate_keys(replication::object_store* objects) {
+    // The old copies of a step are freed together, and glibc's lists of small free blocks (fastbins) are switched off.
+    // Otherwise, each key would get the blocks of the previous key, and the gaps would stay.
+    constexpr int keys_a_step = 512;
+    constexpr int default_fastbin_bytes = 128;
+    const replication::object_table& all = objects->table();
+    std::vector<std::unique_ptr<replication::stored_object>> old;
+    std::uint64_t moved = 0;
+    for (std::size_t place = all.find_present(0); place != replication::no_place; place = all.find_present(place)) {
+        const net::nanoseconds began = thread_time();
+        ::mallopt(M_MXFAST, 0);
+        for (int left = keys_a_step; left > 0 && place != replication::no_place; --left) {
+            const redis_value* const value = objects->find<redis_value>(all.at(place).key());
+            if (value != nullptr && is_small(*value)) {
+                moved += old.emplace_back(objects->relocate(place)) != nullptr ? 1U : 0U;
+            }
+            place = all.find_present(place + 1);
+        }
+        old.clear();
+        ::mallopt(M_MXFAST, default_fastbin_bytes);
+        co_await net::sleep_for(9 * (thread_time() - began));
+    }
+    co_return moved;
+}
+
+} // namespace
+
 std::size_t heap_gauge::used() {
     if (loop_.now() >= due_) {
-        // loop::now() does not advance during a turn of the loop, so the time is read from the backend.
-        const phoenix::net::monotonic_time began = loop_.backend().now();
-        const struct mallinfo2 heap = ::mallinfo2();
-        used_ = heap.uordblks + heap.hblkhd;
-        const phoenix::net::nanoseconds took = loop_.backend().now() - began;
-        due_ = began + std::max<phoenix::net::nanoseconds>(100 * took, std::chrono::milliseconds(1));
+        const net::nanoseconds began = thread_time();
+        used_ = allocated_bytes();
+        due_ = loop_.now() + std::max<net::nanoseconds>(100 * (thread_time() - began), 1ms);
     }
     return used_;
 }
 
-phoenix::net::task<> release_free_memory(const phoenix::replication::node* self) {
+net::task<> release_free_memory(net::loop* here, replication::object_store* objects) {
     // With steady creations and deletions, released memory would be needed again at once. So memory is released only
     // after many keys were forgotten or have shrunk, and that activity has died down.
     constexpr std::size_t objects_min = 1024;
-    const phoenix::replication::object_table& all = self->objects().table();
+    const replication::object_table& all = objects->table();
     std::size_t peak = 0;
     std::uint64_t released_at = 0;
+    bool may_have_gaps = false;
+    net::monotonic_time rest_until{};
     for (;;) {
         const std::uint64_t rebuilds = all.rebuilds();
-        co_await phoenix::net::sleep_for(std::chrono::milliseconds(500));
+        co_await net::sleep_for(500ms);
         peak = std::max(peak, all.size());
         const std::size_t few = all.size() / 16;
-        const std::uint64_t freed = peak - all.size() + all.rebuilds() - released_at;
-        if (freed > few + objects_min && all.removed() <= few && all.rebuilds() == rebuilds) {
+        if (all.removed() > few || all.rebuilds() != rebuilds) {
+            continue;
+        }
+        if (peak - all.size() + rebuilds - released_at > few + objects_min) {
             peak = all.size();
             released_at = rebuilds;
+            may_have_gaps = true;
+            here->release_memory();
             ::malloc_trim(0);
+        }
+        if (here->now() >= rest_until && std::exchange(may_have_gaps, false) &&
+            wasted_bytes() > allocated_bytes() / 16) {
+            const net::monotonic_time began = here->now();
+            const std::uint64_t moved = co_await relocate_keys(objects);
+            released_at += moved;
+            ::malloc_trim(0);
+            // On average, relocation then takes at most 1 % of the loop's time.
+            rest_until = here->now() + 9 * (here->now() - began);
         }
     }
 }

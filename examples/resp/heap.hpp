@@ -1,10 +1,14 @@
 // Measures the heap usage of the process, and returns free heap memory to the system.
+//
+// The system can take back only whole pages. After many deletions, free blocks lie between the remaining keys, and few
+// pages are entirely free. The peer then moves its small keys to new blocks, which closes these gaps. Redis calls this
+// active defragmentation.
 #pragma once
 
 #include <phoenix/net/loop.hpp>
 #include <phoenix/net/task.hpp>
 #include <phoenix/net/time.hpp>
-#include <phoenix/replication/node.hpp>
+#include <phoenix/replication/store/object_store.hpp>
 
 #include <cstddef>
 
@@ -14,8 +18,8 @@ class heap_gauge {
 public:
     explicit heap_gauge(phoenix::net::loop& here) noexcept : loop_(here) {}
 
-    /// Returns the allocated bytes. Measuring visits all free blocks, so the result is cached for 100 times as long as
-    /// the measurement took, and for at least a millisecond.
+    /// Returns the allocated bytes. Measuring visits all free blocks, so the result is cached for 100 times the CPU time
+    /// of the measurement, and for at least a millisecond.
     [[nodiscard]] std::size_t used();
 
 private:
@@ -25,6 +29,7 @@ private:
 };
 
 /// Returns free memory to the system whenever the node has forgotten many keys. Runs until it is stopped.
-[[nodiscard]] phoenix::net::task<> release_free_memory(const phoenix::replication::node* self);
+[[nodiscard]] phoenix::net::task<> release_free_memory(phoenix::net::loop* here,
+                                                       phoenix::replication::object_store* objects);
 
 } // namespace resp

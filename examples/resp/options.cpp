@@ -118,9 +118,10 @@ parsed_options parse_options(int argc, char** argv) {
         ->capture_default_str();
     app.add_option("--peer", made.peers, "HOST:PORT of a peer to dial; may be repeated");
     app.add_option(
-        "--member", made.members,
-        "The id of a member of the cluster; repeat this option for each member, including this node. By "
-        "default, every node that this one has heard of is a member, until PHOENIX.FORGET removes it");
+           "--member", made.members,
+           "The id of a member of the cluster; repeat this option for each member, including this node. By "
+           "default, every node that this one has heard of is a member, until PHOENIX.FORGET removes it")
+        ->check(CLI::PositiveNumber);
     app.add_option("--driver", driver, "auto, uring or asio")
         ->check(CLI::IsMember(drivers))
         ->capture_default_str();

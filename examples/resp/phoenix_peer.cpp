@@ -145,7 +145,7 @@ net::task<> run_all(net::scope& children, replication::node* self, std::vector<n
                     server_options clients) {
     children.spawn(self->run());
     children.spawn(agree(here, service));
-    children.spawn(release_free_memory(self));
+    children.spawn(release_free_memory(here, &self->objects()));
     children.spawn(sweep_expired(&run->keys()));
     children.spawn(serve_until_stopped(doors, run, self, agreed, clients));
     co_await children.join();

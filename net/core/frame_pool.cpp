@@ -11,18 +11,22 @@ namespace {
 struct list_reaper {
     ~list_reaper() {
         thread_frames.are_closed = true;
-        for (frame_list& list : thread_frames.classes) {
-            while (list.head != nullptr) {
-                void* const block = list.head;
-                list.head = *static_cast<void**>(block);
-                ::operator delete(block);
-            }
-            list.count = 0;
-        }
+        release_frames();
     }
 };
 
 } // namespace
+
+void release_frames() noexcept {
+    for (frame_list& list : thread_frames.classes) {
+        while (list.head != nullptr) {
+            void* const block = list.head;
+            list.head = *static_cast<void**>(block);
+            ::operator delete(block);
+        }
+        list.count = 0;
+    }
+}
 
 void* frame_allocate_slow(std::size_t size_class) {
     return ::operator new((size_class + 1) * frame_granularity_bytes);

@@ -28,6 +28,9 @@ struct frame_lists {
 
 extern constinit thread_local frame_lists thread_frames;
 
+/// Returns all blocks in the freelists of this thread to the heap.
+void release_frames() noexcept;
+
 void* frame_allocate_slow(std::size_t size_class);
 void frame_deallocate_slow(void* block, std::size_t size_class) noexcept;
 

@@ -187,7 +187,8 @@ public:
 
     /// True if the joined batches and the pending changes contain all changes of this node's objects.
     [[nodiscard]] bool is_covered() const noexcept {
-        return !incoming_.is_active() && uncovered_.is_empty() && !uncovered_.has_refused() && !removals_.is_due();
+        return !incoming_.is_active() && uncovered_.is_empty() && !uncovered_.has_refused() &&
+               !removals_.is_due();
     }
 
 private:

@@ -35,7 +35,7 @@ bool transfer_source::find_next(const object_store& objects) {
 codec::frame transfer_source::next(const object_store& objects, const codec::limits& limits,
                                    protocol_output& out,
                                    const std::function<bool(const stored_object&)>& is_corrupt) {
-    if (large_ != nullptr) {
+    if (large_key_) {
         return next_part(limits);
     }
     codec::entries_writer writer(limits);
@@ -97,7 +97,7 @@ codec::frame transfer_source::next(const object_store& objects, const codec::lim
 
 void transfer_source::begin_parts(std::uint64_t type, const stored_object& object,
                                   std::span<const std::byte> state) {
-    large_ = &object;
+    large_key_ = object.key();
     large_type_ = type;
     large_bytes_.assign(state.begin(), state.end());
     large_sent_ = 0;
@@ -107,15 +107,15 @@ void transfer_source::begin_parts(std::uint64_t type, const stored_object& objec
 
 codec::frame transfer_source::next_part(const codec::limits& limits) {
     const auto rest = std::span(large_bytes_).subspan(large_sent_);
-    const auto part = rest.first(std::min(rest.size(), codec::part_bytes_max(large_->key().size(), limits)));
+    const auto part = rest.first(std::min(rest.size(), codec::part_bytes_max(large_key_->size(), limits)));
     codec::transfer_part made;
     made.transfer = id_;
-    made.part = {large_type_, key_bytes_of(large_->key()), large_sent_, large_bytes_.size(), part};
+    made.part = {large_type_, key_bytes_of(*large_key_), large_sent_, large_bytes_.size(), part};
     made.sequence = messages_;
     codec::frame encoded = codec::encode(made, limits);
     large_sent_ += part.size();
     if (large_sent_ == large_bytes_.size()) {
-        large_ = nullptr;
+        large_key_.reset();
         std::vector<std::byte>().swap(large_bytes_);
     }
     return count(std::move(encoded));
@@ -123,7 +123,7 @@ codec::frame transfer_source::next_part(const codec::limits& limits) {
 
 codec::frame transfer_source::count(codec::frame made) {
     ++messages_;
-    unacked_.push_back({made.bytes().size(), large_ == nullptr ? place_ : place_ - 1});
+    unacked_.push_back({made.bytes().size(), large_key_ ? place_ - 1 : place_});
     in_flight_ += made.bytes().size();
     check();
     return made;

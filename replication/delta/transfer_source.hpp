@@ -17,6 +17,7 @@
 #include <optional>
 #include <set>
 #include <span>
+#include <string>
 #include <string_view>
 #include <utility>
 #include <vector>
@@ -96,7 +97,7 @@ private:
     bool is_over_ = false;
 
     /// The state of an object that is sent in parts, and the number of bytes that were sent.
-    const stored_object* large_ = nullptr;
+    std::optional<std::string> large_key_;
     std::uint64_t large_type_ = 0;
     std::vector<std::byte> large_bytes_;
     std::size_t large_sent_ = 0;

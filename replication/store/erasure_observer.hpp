@@ -16,8 +16,8 @@ public:
     /// Called before an object is erased. Another object may get its place afterwards.
     virtual void erasing(const stored_object& /*object*/) noexcept {}
 
-    /// Returns the lowest change number that the observer still needs. An object is not erased while its last change
-    /// has this number or a higher one.
+    /// Returns the lowest change number that the observer still needs. An object is neither erased nor relocated while
+    /// its last change has this number or a higher one.
     [[nodiscard]] virtual std::uint64_t first_change_in_use() const noexcept {
         return std::numeric_limits<std::uint64_t>::max();
     }

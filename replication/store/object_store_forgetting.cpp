@@ -4,6 +4,8 @@
 
 #include <algorithm>
 #include <limits>
+#include <memory>
+#include <utility>
 
 namespace phoenix::replication {
 
@@ -93,6 +95,15 @@ void object_store::shrink() {
         pending_.shrink_to_fit();
         order_ = std::vector<object_order>();
     }
+}
+
+std::unique_ptr<stored_object> object_store::relocate(std::size_t place) {
+    const stored_object& object = objects_.at(place);
+    if (object.is_pending_ || object.changed() >= first_change_in_use()) {
+        return nullptr;
+    }
+    std::unique_ptr<stored_object> copy = object.clone();
+    return copy != nullptr ? objects_.replace(place, std::move(copy)) : nullptr;
 }
 
 void object_store::drop_all() {

@@ -97,6 +97,21 @@ void object_table::erase(stored_object& gone) noexcept {
     first_free_ = std::min(first_free_, groups_.size());
 }
 
+std::unique_ptr<stored_object> object_table::replace(std::size_t place,
+                                                     std::unique_ptr<stored_object> copy) noexcept {
+    std::unique_ptr<stored_object>& original = (*groups_[place / group_size].objects)[place % group_size];
+    copy->changed_ = original->changed_;
+    copy->place_ = original->place_;
+    copy->is_watched_ = original->is_watched_;
+    copy->is_removed_ = original->is_removed_;
+    const std::uint64_t hash = hash_of(copy->type(), copy->key());
+    by_name_.erase(hash, original.get());
+    by_name_.insert(hash, copy.get());
+    recent_ = nullptr;
+    note_rebuild();
+    return std::exchange(original, std::move(copy));
+}
+
 void object_table::shrink() {
     by_name_.shrink();
     if (groups_.size() < groups_.capacity() / 4) {

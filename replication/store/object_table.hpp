@@ -71,6 +71,10 @@ public:
 
     void erase(stored_object& gone) noexcept;
 
+    /// Puts `copy`, a result of stored_object::clone(), into the place of its original. Returns the original.
+    [[nodiscard]] std::unique_ptr<stored_object> replace(std::size_t place,
+                                                         std::unique_ptr<stored_object> copy) noexcept;
+
     /// Frees memory after many objects were erased.
     void shrink();
 

@@ -106,6 +106,9 @@ public:
     [[nodiscard]] virtual std::unique_ptr<stored_object>
     part_of(std::span<const crdt::replica_id> writers) const = 0;
 
+    /// Returns a new object with the same type, key and state. Returns null if this object has pending changes.
+    [[nodiscard]] virtual std::unique_ptr<stored_object> clone() const = 0;
+
     /// Replaces the state with bottom, without a delta.
     virtual void drop() = 0;
 

@@ -212,14 +212,16 @@ public:
 
     [[nodiscard, gnu::cold]] std::unique_ptr<stored_object>
     part_of(std::span<const crdt::replica_id> writers) const override {
-        std::unique_ptr<stored_object> copy;
+        std::unique_ptr<stored_object> part;
         if constexpr (crdt::removable<T>) {
-            copy.reset(new typed_object(type(), key()));
-            T& part = static_cast<typed_object&>(*copy).state_;
-            part.join(state_);
-            part.keep_only(writers);
+            part = copy();
+            static_cast<typed_object&>(*part).state_.keep_only(writers);
         }
-        return copy;
+        return part;
+    }
+
+    [[nodiscard]] std::unique_ptr<stored_object> clone() const override {
+        return pending_ == nullptr ? copy() : nullptr;
     }
 
     [[gnu::cold]] void drop() override { state_ = T(); }
@@ -233,6 +235,14 @@ public:
 
 private:
     struct pending_state;
+
+    /// Returns a new object with the same state and without pending changes.
+    [[nodiscard]] std::unique_ptr<stored_object> copy() const {
+        std::unique_ptr<stored_object> made(new typed_object(type(), key()));
+        static_cast<typed_object&>(*made).state_.join(state_);
+        made->start_above(start());
+        return made;
+    }
 
     /// Replaces the state, but keeps start(), the lower bound for new dots and totals.
     void replace(T&& other) {

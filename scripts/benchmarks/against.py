@@ -1,8 +1,7 @@
 """Compares two builds of Phoenix, for `scripts/bench SUITE --against BUILD_DIR`.
 
-A suite consists of steps: short runs of one program. In each round, the two builds run each step back to back, and
-alternate in going first. If a step measures only one thread's CPU time, both builds run it concurrently on one core
-instead, so that they see the same machine speed. Each ratio compares the two results of one round."""
+A suite consists of steps: short runs of one program. In each round, both builds run each step, and they alternate in
+going first. Each ratio compares the two results of one round."""
 
 import sys
 from concurrent.futures import ThreadPoolExecutor
@@ -16,12 +15,27 @@ from benchmarks.result import Measured, of_ratios
 BENCHMARKS = Path("tests", "bench") # folder of the programs within a build folder
 
 
+def back_to_back(run, folders, number):
+    return [run(folder, number) for folder in folders]
+
+
+def side_by_side(run, folders, number):
+    """Runs both builds concurrently, so that they see the same machine speed. For steps that measure one thread's CPU time."""
+    with ThreadPoolExecutor(2) as both:
+        return list(both.map(run, folders, (number, number)))
+
+
+def in_one_call(run, folders, number):
+    """For steps that interleave the builds themselves: `run` gets both folders, and returns both results."""
+    return run(folders, number)
+
+
 @dataclass(frozen=True)
 class Step:
     name: str
     program: str  # relative to BENCHMARKS
     run: Callable # called with a build's BENCHMARKS folder and the number of the round; returns {(scene, label, unit): value}
-    is_side_by_side: bool = False
+    schedule: Callable = back_to_back
 
 
 def find_programs(option, build_dir, programs):
@@ -47,13 +61,8 @@ def measure(steps, given, ours, theirs):
                 continue
             progress(f"{step.name}: round {number + 1} of {given.repeat}")
             try:
-                if step.is_side_by_side:
-                    with ThreadPoolExecutor(2) as both:
-                        mine, other = both.map(step.run, (ours, theirs), (number, number))
-                elif (number + place) % 2 == 0:
-                    mine, other = step.run(ours, number), step.run(theirs, number)
-                else:
-                    other, mine = step.run(theirs, number), step.run(ours, number)
+                order = 1 if (number + place) % 2 == 0 else -1
+                mine, other = step.schedule(step.run, (ours, theirs)[::order], number)[::order]
             except ProgramFailed as failure:
                 measured.failures.append(str(failure))
                 broken.add(step)

@@ -1,6 +1,6 @@
 """The suite crdt: the CPU time and memory of replicated types, compared with those of plain containers."""
 
-from benchmarks.against import Step
+from benchmarks.against import Step, side_by_side
 from benchmarks.programs import Programs, by_measure, measure_lines
 from benchmarks.result import Measured, of_ratios, of_values
 
@@ -48,7 +48,7 @@ def steps(given):
         return by_measure(Programs(folder, 300).lines(PROGRAM, "--seed", str(number + 1), "--only", scene))
 
     scenes = [f"{kind}, {size:,} {of}" for kind, of, sizes in COMPARED for size in sizes if size <= QUICK_MOST or not given.quick]
-    return [Step(scene, PROGRAM, lambda folder, number, scene=scene: play(folder, number, scene), is_side_by_side=True)
+    return [Step(scene, PROGRAM, lambda folder, number, scene=scene: play(folder, number, scene), side_by_side)
             for scene in scenes if not given.only or given.only in scene]
 
 

@@ -10,8 +10,9 @@ import shutil
 import subprocess
 import sys
 import time
+from contextlib import ExitStack
 
-from benchmarks.against import Step
+from benchmarks.against import Step, in_one_call
 from benchmarks.programs import ProgramFailed, progress
 from benchmarks.result import Measured, of_ratios
 from peers.processes import HOST, Cluster, Failed, Process, free_ports, within
@@ -97,7 +98,8 @@ class PeerPair:
         """Empties both peers by restarting them, since deleted keys would leave metadata. Uses SIGKILL, since after
         SIGTERM a peer first waits until another peer has its data."""
         for peer in (self.server, self.other):
-            peer.kill()
+            if peer.is_running():
+                peer.kill()
         self.start()
 
     def sent_bytes(self):
@@ -109,23 +111,35 @@ def cpu_seconds(process):
     return time.clock_gettime(~process.pid << 3 | 2)
 
 
-def run(pair, command, pipeline, requests):
-    """Returns requests per second, bytes sent to the other server per write, and the processor time per request in microseconds."""
-    pair.empty()
-    before, cpu_before = pair.sent_bytes(), cpu_seconds(pair.server.process)
-    words = pinned(OTHER_CPU, ["redis-benchmark", "-p", str(pair.server.port), "-t", command, "-r", str(KEYS), "-n",
-                               str(requests), "-P", str(pipeline), "--csv"])
-    done = subprocess.run(words, stdout=subprocess.PIPE, stderr=subprocess.STDOUT, text=True, timeout=300)
-    found = re.search(rf'^"{command}[^"]*","([\d.]+)"', done.stdout, re.MULTILINE | re.IGNORECASE)
-    if done.returncode != 0 or not found:
-        raise ProgramFailed(f"{' '.join(words)}: status {done.returncode}: {done.stdout.strip()[-300:]}")
-    with pair.server.client() as client:
-        # WAIT waits only for writes of its own connection. This extra write is acknowledged after all others.
-        client("SET", "last", "")
-        if client("WAIT", 1, 20_000) < 1:
-            raise ProgramFailed(f"the second {pair.name} did not acknowledge all writes of the first within 20 s")
-    cpu_us = (cpu_seconds(pair.server.process) - cpu_before) * 1e6 / requests
-    return float(found[1]), (pair.sent_bytes() - before) / requests, cpu_us
+class Run:
+    """One measurement of a pair of servers, in one or several slices."""
+
+    def __init__(self, pair, command, pipeline):
+        pair.empty()
+        self.pair, self.command, self.pipeline = pair, command, pipeline
+        self.sent_before, self.cpu_before = pair.sent_bytes(), cpu_seconds(pair.server.process)
+        self.requests, self.seconds = 0, 0.0
+
+    def send(self, requests):
+        words = pinned(OTHER_CPU, ["redis-benchmark", "-p", str(self.pair.server.port), "-t", self.command, "-r", str(KEYS),
+                                   "-n", str(requests), "-P", str(self.pipeline), "--csv"])
+        done = subprocess.run(words, stdout=subprocess.PIPE, stderr=subprocess.STDOUT, text=True, timeout=300)
+        found = re.search(rf'^"{self.command}[^"]*","([\d.]+)"', done.stdout, re.MULTILINE | re.IGNORECASE)
+        if done.returncode != 0 or not found:
+            raise ProgramFailed(f"{' '.join(words)}: status {done.returncode}: {done.stdout.strip()[-300:]}")
+        with self.pair.server.client() as client:
+            # WAIT waits only for writes of its own connection. This extra write is acknowledged after all others.
+            client("SET", "last", "")
+            if client("WAIT", 1, 20_000) < 1:
+                raise ProgramFailed(f"the second {self.pair.name} did not acknowledge all writes of the first within 20 s")
+        self.requests += requests
+        self.seconds += requests / float(found[1])
+        return self
+
+    def results(self):
+        """Returns requests per second, bytes sent to the other server per write, and the processor time per request in microseconds."""
+        cpu_us = (cpu_seconds(self.pair.server.process) - self.cpu_before) * 1e6 / self.requests
+        return self.requests / self.seconds, (self.pair.sent_bytes() - self.sent_before) / self.requests, cpu_us
 
 
 def scenes(given):
@@ -137,25 +151,29 @@ def requests_of(given):
     return QUICK_REQUESTS if given.quick else REQUESTS
 
 
-def play_alone(folder, pipeline, command, requests):
-    """Measures a command in one run with a new pair of peers."""
+def play_in_turns(folders, pipeline, command, requests):
+    """Measures a command with a new pair of peers for each build. The pairs take turns, so that a change in the speed of
+    the machine affects all of them alike."""
+    slices = 2 * (requests // QUICK_REQUESTS[pipeline])
     try:
-        with Cluster(folder / PEER, "bench") as cluster:
-            pair = PeerPair(cluster)
-            pair.start()
-            rate, size, cpu_us = run(pair, command, pipeline, requests)
+        with ExitStack() as clusters:
+            runs = [Run(PeerPair(clusters.enter_context(Cluster(folder / PEER, "bench"))), command, pipeline) for folder in folders]
+            for number in range(slices):
+                for run in runs if number % 2 == 0 else runs[::-1]:
+                    run.send(requests // slices)
+            results = [run.results() for run in runs]
     except (Failed, OSError) as failure:
         raise ProgramFailed(str(failure)) from None
     scene = f"-P {pipeline}"
-    return {(scene, command, "requests/s"): rate, (scene, f"{command}, CPU per request", "us"): cpu_us,
-            (scene, f"{command}, sent per write", "bytes"): size}
+    return [{(scene, command, "requests/s"): rate, (scene, f"{command}, CPU per request", "us"): cpu_us,
+             (scene, f"{command}, sent per write", "bytes"): size} for rate, size, cpu_us in results]
 
 
 def steps(given):
     tools()
     return [Step(f"{command}, -P {pipeline}", PEER,
-                 lambda folder, _, pipeline=pipeline, command=command:
-                 play_alone(folder, pipeline, command, requests_of(given)[pipeline]))
+                 lambda folders, _, pipeline=pipeline, command=command:
+                 play_in_turns(folders, pipeline, command, requests_of(given)[pipeline]), in_one_call)
             for pipeline, command in scenes(given)]
 
 
@@ -178,7 +196,7 @@ def measure(_, given, find_programs):
                 for place, (pipeline, command) in enumerate(chosen):
                     for pair in pairs if (number + place) % 2 == 0 else pairs[::-1]:
                         progress(f"{command}, -P {pipeline}: round {number + 1} of {given.repeat}, {pair.name}")
-                        rate, size, _ = run(pair, command, pipeline, requests[pipeline])
+                        rate, size, _ = Run(pair, command, pipeline).send(requests[pipeline]).results()
                         rates.setdefault((pipeline, command, pair.name), []).append(rate)
                         sizes.setdefault((pipeline, command, pair.name), []).append(size)
     except (ProgramFailed, Failed, OSError) as failure:

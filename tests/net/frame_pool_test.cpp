@@ -1,5 +1,6 @@
 #include <phoenix/config.hpp>
 #include <phoenix/net/core/frame_pool.hpp>
+#include <phoenix/net/loop.hpp>
 
 #include "heap_in_use.hpp"
 
@@ -156,6 +157,13 @@ BOOST_AUTO_TEST_CASE(a_thread_releases_its_freelists_when_it_ends) {
     }
     const std::size_t after = phoenix::net::testing::heap_in_use_bytes();
     BOOST_TEST(after < before + blocks * bytes);
+}
+
+BOOST_AUTO_TEST_CASE(a_loop_empties_the_freelists_on_request) {
+    phoenix::net::loop here;
+    frame_deallocate(frame_allocate(100), 100);
+    here.release_memory();
+    BOOST_TEST(kept(100) == 0U);
 }
 
 BOOST_AUTO_TEST_CASE(a_block_freed_after_the_destruction_of_the_freelists_is_released) {

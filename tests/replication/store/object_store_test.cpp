@@ -335,6 +335,47 @@ BOOST_AUTO_TEST_CASE(objects_that_changed_after_a_given_change_are_found) {
     BOOST_TEST(objects.table().find_changed(300, since) >= objects.places());
 }
 
+BOOST_AUTO_TEST_CASE(a_relocated_object_keeps_its_place_and_state_and_makes_no_change) {
+    object_store objects(types(), self);
+    const std::size_t place = *objects.join(sets().id(), "basket", set_of({"tea", "rum"}));
+    const stored_object* const before = &objects.at(place);
+    const auto old = objects.relocate(place);
+    BOOST_TEST((old.get() == before && objects.find_object(sets(), "basket") == &objects.at(place)));
+    BOOST_TEST((&objects.at(place) != before && objects.at(place).place() == place));
+    BOOST_TEST(objects.at(place).changed() == objects.changes());
+    BOOST_TEST(objects.pending() == 0U);
+    BOOST_TEST(objects.table().rebuilds() == 1U);
+    objects.join(sets().id(), "basket", set_of({"tea"}));
+    BOOST_TEST(objects.read<text_set>("basket").size() == 2U);
+}
+
+BOOST_AUTO_TEST_CASE(an_object_with_unsent_changes_is_not_relocated) {
+    object_store objects(types(), self);
+    add(objects, "basket", "tea");
+    BOOST_TEST((objects.relocate(0) == nullptr));
+    objects.set_aside(*objects.sorted_pending().front());
+    objects.sweep_pending();
+    BOOST_TEST((objects.relocate(0) == nullptr));
+}
+
+BOOST_AUTO_TEST_CASE(a_relocated_object_reuses_no_dot_of_a_forgotten_one) {
+    object_store objects(types(), self);
+    const auto send = [&] {
+        objects.settle(*objects.sorted_pending().front());
+        objects.sweep_pending();
+    };
+    add(objects, "basket", "tea");
+    objects.remove(0);
+    text_set removed = objects.read<text_set>("basket");
+    send();
+    BOOST_TEST(objects.forget(0));
+    objects.join(sets().id(), "basket", set_of({"rum"}));
+    BOOST_TEST((objects.relocate(0) != nullptr));
+    add(objects, "basket", "tea");
+    removed.join(objects.read<text_set>("basket"));
+    BOOST_TEST(removed.contains("tea"));
+}
+
 BOOST_AUTO_TEST_CASE(stamps_follow_the_given_wall_time_and_never_go_back) {
     object_store objects(types(), self);
     objects.set_wall_time(5'000'000);
