@@ -99,6 +99,9 @@ public:
     virtual void give_back(lent_buffer& buffer) noexcept = 0;
     [[nodiscard]] virtual bool can_lend() const noexcept = 0;
 
+    /// Begins to return the memory of receive buffers that are needed only under heavy load.
+    virtual void release_memory() noexcept {}
+
     /// Passes the submitted operations to the kernel. Waits until an operation has completed, wake() is called or
     /// `deadline` has passed. Then completes operations through the loop. Does not wait if the deadline is in the past.
     virtual void turn(monotonic_time deadline) = 0;

@@ -347,6 +347,7 @@ void loop::release_memory() noexcept {
     assert_here();
     release_write_blocks();
     detail::release_frames();
+    driver_->release_memory();
 }
 
 void loop::release_write_blocks() noexcept {

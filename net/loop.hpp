@@ -162,6 +162,7 @@ public:
     [[nodiscard]] logger& log_messages() noexcept { return logger_; }
 
     /// Frees the write buffers and coroutine frames that this thread keeps for reuse, for example after a peak of load.
+    /// With io_uring, most receive buffers are freed too, each after its next use. They return when the load needs them.
     void release_memory() noexcept;
 
     [[nodiscard]] const loop_statistics& statistics() const noexcept { return statistics_; }

@@ -73,7 +73,8 @@ net::task<std::uint64_t> relocate_keys(replication::object_store* objects) {
     const replication::object_table& all = objects->table();
     std::vector<std::unique_ptr<replication::stored_object>> old;
     std::uint64_t moved = 0;
-    for (std::size_t place = all.find_present(0); place != replication::no_place; place = all.find_present(place)) {
+    for (std::size_t place = all.find_present(0); place != replication::no_place;
+         place = all.find_present(place)) {
         const net::nanoseconds began = thread_time();
         ::mallopt(M_MXFAST, 0);
         for (int left = keys_a_step; left > 0 && place != replication::no_place; --left) {

@@ -31,8 +31,9 @@ bool is_digit(char c) noexcept {
 }
 
 /// A fast path for lines such as "$12", whose number has one or two digits. Moves `position` past the line. Returns
-/// nothing if read_line() must parse the line.
-std::optional<std::int64_t> take_short_count(std::string_view input, std::size_t& position) noexcept {
+/// nothing if read_line() must parse the line. Always inlined, since g++ returns an optional slowly, through memory.
+[[gnu::always_inline]] inline std::optional<std::int64_t> take_short_count(std::string_view input,
+                                                                           std::size_t& position) noexcept {
     constexpr std::size_t longest = 5;
     if (input.size() - position < longest) {
         return std::nullopt;

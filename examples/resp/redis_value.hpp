@@ -102,6 +102,9 @@ public:
 
     enum class type : std::uint8_t { none, string, set, hash };
 
+    /// With `= default`, each new value would first be filled with zeros, which makes SET measurably slower.
+    redis_value() noexcept {}
+
     /// The type that readers see.
     [[nodiscard]] type visible() const noexcept;
 

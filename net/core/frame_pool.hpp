@@ -47,6 +47,8 @@ inline void* frame_allocate(std::size_t bytes) {
     void* const block = list.head;
     list.head = *static_cast<void**>(block);
     --list.count;
+    // In a long list, the next block has probably left the cache.
+    __builtin_prefetch(list.head);
     return block;
 }
 

@@ -27,6 +27,8 @@ constexpr std::uint32_t needed_features =
 constexpr unsigned registered_ring_flag = 1;
 
 constexpr std::size_t huge_page_bytes = std::size_t{2} << 20;
+/// The number of receive buffers that the kernel has at first.
+constexpr std::uint32_t first_buffers = 16;
 
 [[noreturn]] void refuse(int error, const char* step) {
     throw_error(make_error(error), std::string(step) + ": " + explain_ring_refusal(error));
@@ -131,6 +133,7 @@ void ring::enable() {
 
 buffer_ring::buffer_ring(ring& owner, std::uint32_t count, std::uint32_t bytes_each)
     : owner_(owner), count_(count), bytes_each_(bytes_each) {
+    spare_.reserve(count);
     const std::size_t bytes = std::size_t{count} * bytes_each;
     memory_ = map_anonymous(bytes);
     try {
@@ -150,8 +153,13 @@ buffer_ring::buffer_ring(ring& owner, std::uint32_t count, std::uint32_t bytes_e
         ::munmap(entries_, std::size_t{count} * sizeof(io_uring_buf));
         refuse(-result, "io_uring_register_buf_ring");
     }
-    constexpr std::uint32_t first_count = 16;
-    grow(std::min(count, first_count));
+    for (std::uint32_t id = 0; id < count; ++id) {
+        if (id < first_buffers) {
+            add(id);
+        } else {
+            spare_.push_back(id);
+        }
+    }
     publish();
 }
 
@@ -163,25 +171,45 @@ buffer_ring::~buffer_ring() {
     ::munmap(entries_, std::size_t{count_} * sizeof(io_uring_buf));
 }
 
-void buffer_ring::grow(std::uint32_t count) noexcept {
-    if (const std::size_t bytes = std::size_t{count} * bytes_each_; bytes >= huge_page_bytes) {
+void buffer_ring::grow() noexcept {
+    is_shrinking_ = false;
+    if (const std::size_t bytes = std::size_t{count_} * bytes_each_; bytes >= huge_page_bytes) {
         // With small pages, each buffer would cause a TLB miss.
         static_cast<void>(::madvise(memory_, bytes, MADV_HUGEPAGE));
     }
-    while (used_ < count) {
-        add(used_++);
+    for (const std::uint32_t id : spare_) {
+        add(id);
+    }
+    spare_.clear();
+}
+
+void buffer_ring::shrink() noexcept {
+    if (free_ > 0) {
+        is_shrinking_ = true;
+        static_cast<void>(::madvise(memory_, std::size_t{count_} * bytes_each_, MADV_NOHUGEPAGE));
+    }
+}
+
+void buffer_ring::retire(std::uint32_t id) noexcept {
+    spare_.push_back(id);
+    // A buffer that shares a page with another one keeps its memory.
+    if (bytes_each_ % static_cast<std::size_t>(::sysconf(_SC_PAGESIZE)) == 0) {
+        static_cast<void>(::madvise(data(id), bytes_each_, MADV_DONTNEED));
     }
 }
 
 void buffer_ring::take() noexcept {
-    PHOENIX_ASSERT(free_ > 0, "the kernel fills only buffers that it was given", used_);
-    if (--free_ == 0 && used_ < count_) [[unlikely]] {
-        grow(count_);
+    PHOENIX_ASSERT(free_ > 0, "the kernel fills only buffers that it was given", count_, spare_.size());
+    if (--free_ == 0 && (is_shrinking_ || !spare_.empty())) [[unlikely]] {
+        grow();
     }
 }
 
 void buffer_ring::add(std::uint32_t id) noexcept {
-    PHOENIX_ASSERT(id < used_ && free_ < used_, "a lent buffer is returned once", id, free_, used_);
+    PHOENIX_ASSERT(id < count_ && free_ < count_, "a lent buffer is returned once", id, free_, count_);
+    if (is_shrinking_ && id >= first_buffers) [[unlikely]] {
+        return retire(id);
+    }
     ++free_;
     ::io_uring_buf_ring_add(entries_, data(id), bytes_each_, static_cast<std::uint16_t>(id),
                             ::io_uring_buf_ring_mask(count_), added_);

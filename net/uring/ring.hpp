@@ -8,6 +8,7 @@
 
 #include <cstddef>
 #include <cstdint>
+#include <vector>
 
 namespace phoenix::net::detail {
 
@@ -78,18 +79,25 @@ public:
     void add(std::uint32_t id) noexcept;
     void publish() noexcept;
 
+    /// Goes back to the first few buffers. The kernel may write into any buffer that it has, so each of the others is
+    /// freed only when it comes back through add().
+    void shrink() noexcept;
+
 private:
-    /// Puts more buffers into use, until there are `count` of them.
-    void grow(std::uint32_t count) noexcept;
+    /// Gives the kernel all spare buffers.
+    void grow() noexcept;
+    void retire(std::uint32_t id) noexcept;
 
     ring& owner_;
     const std::uint32_t count_;
     const std::uint32_t bytes_each_;
     std::byte* memory_ = nullptr;
     io_uring_buf_ring* entries_ = nullptr;
-    /// The buffers with an id below this number are in use.
-    std::uint32_t used_ = 0;
-    /// Number of buffers that the kernel may fill; at most used_.
+    /// The ids of the buffers that neither the kernel nor a reader has. Its capacity suffices for all ids.
+    std::vector<std::uint32_t> spare_;
+    /// True from shrink() until the kernel runs out of buffers.
+    bool is_shrinking_ = false;
+    /// Number of buffers that the kernel may fill.
     std::uint32_t free_ = 0;
     /// Number of buffers that were added since the last publish().
     std::uint16_t added_ = 0;

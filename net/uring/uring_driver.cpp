@@ -96,6 +96,8 @@ public:
 
     [[nodiscard]] bool can_lend() const noexcept override { return buffers_.has_free(); }
 
+    void release_memory() noexcept override { buffers_.shrink(); }
+
     void turn(monotonic_time deadline) override;
 
     void arm(monotonic_time) override {}

@@ -59,6 +59,7 @@ std::uint64_t own_batches::close(net::monotonic_time now) {
     writer_.clear();
     try {
         for (std::size_t place = 0; place < run.all.size(); ++place) {
+            prefetch_ahead(run.all, place);
             add(now, run, place);
         }
         if (!writer_.empty()) {

@@ -1,10 +1,13 @@
 // The order of objects in batches: by type, then by key.
 #pragma once
 
+#include <phoenix/crdt/core/prefetch.hpp>
 #include <phoenix/replication/store/stored_object.hpp>
 
+#include <algorithm>
 #include <cstddef>
 #include <cstdint>
+#include <span>
 #include <string_view>
 
 namespace phoenix::replication {
@@ -23,5 +26,14 @@ struct object_order {
         return a.bytes != b.bytes ? a.bytes < b.bytes : a.object->key() < b.object->key();
     }
 };
+
+/// Prefetches the key of an object that a loop over `all` will reach soon; `at` is the loop's index. The objects of a
+/// large batch have left the CPU cache by the time that it is closed.
+inline void prefetch_ahead(std::span<stored_object* const> all, std::size_t at) noexcept {
+    constexpr std::size_t distance = 12;
+    const stored_object* const later = all[std::min(at + distance, all.size() - 1)];
+    crdt::detail::prefetch(later);
+    crdt::detail::prefetch(later + 1);
+}
 
 } // namespace phoenix::replication

@@ -1,7 +1,6 @@
 #include <phoenix/replication/store/object_store.hpp>
 
 #include <phoenix/config.hpp>
-#include <phoenix/crdt/core/prefetch.hpp>
 #include <phoenix/crdt/core/sorted_keys.hpp>
 #include <phoenix/replication/core/error.hpp>
 
@@ -347,13 +346,14 @@ std::span<stored_object* const> object_store::sorted_pending() {
     const std::string_view first = pending_.front()->key();
     std::size_t common = first.size();
     for (std::size_t at = 0; at < pending_.size(); ++at) {
-        // Prefetch ahead, since the objects may have left the CPU cache after they changed.
-        crdt::detail::prefetch(pending_[std::min(at + 8, pending_.size() - 1)]);
+        prefetch_ahead(pending_, at);
         const std::string_view key = pending_[at]->key().substr(0, common);
         common = static_cast<std::size_t>(std::ranges::mismatch(key, first).in1 - key.begin());
     }
     order_.clear();
-    for (stored_object* const each : pending_) {
+    for (std::size_t at = 0; at < pending_.size(); ++at) {
+        prefetch_ahead(pending_, at);
+        stored_object* const each = pending_[at];
         order_.push_back(
             {versions_.id_of(each->type()), crdt::detail::rank_bytes(each->key(), common), each});
     }

@@ -69,18 +69,9 @@ std::vector<std::uint64_t> type_registry::ids() const {
     return all;
 }
 
-const object_type* type_registry::find_tag(const void* tag) const noexcept {
-    const auto found = std::ranges::find(types_, tag, [](const auto& each) { return each->traits_.tag; });
-    return found != types_.end() ? found->get() : nullptr;
-}
-
-const object_type& type_registry::at_tag(const void* tag) const {
-    const object_type* const found = find_tag(tag);
-    if (found == nullptr) {
-        throw_error(errc::unknown_type,
-                    "opening an object: its C++ type is not registered: call type_registry::add first");
-    }
-    return *found;
+void type_registry::throw_unregistered() {
+    throw_error(errc::unknown_type,
+                "opening an object: its C++ type is not registered: call type_registry::add first");
 }
 
 } // namespace phoenix::replication

@@ -127,7 +127,11 @@ public:
     /// Throws errc::unknown_type if T is not registered.
     template <class T>
     [[nodiscard]] const object_type& at() const {
-        return at_tag(&tag<T>);
+        const object_type* const found = find<T>();
+        if (found == nullptr) {
+            throw_unregistered();
+        }
+        return *found;
     }
 
     /// Returns null if no type has this id or previous id.
@@ -192,8 +196,16 @@ private:
     }
 
     void insert(std::unique_ptr<const object_type> added);
-    [[nodiscard]] const object_type* find_tag(const void* tag) const noexcept;
-    [[nodiscard]] const object_type& at_tag(const void* tag) const;
+    [[noreturn]] static void throw_unregistered();
+
+    [[nodiscard]] const object_type* find_tag(const void* tag) const noexcept {
+        for (const auto& each : types_) {
+            if (each->traits_.tag == tag) {
+                return each.get();
+            }
+        }
+        return nullptr;
+    }
 
     std::vector<std::shared_ptr<const object_type>> types_;
 };

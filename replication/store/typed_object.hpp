@@ -294,6 +294,8 @@ private:
 
     /// Pooled, since each batch frees the pending states of its objects, and later writes allocate new ones.
     struct pending_state : net::detail::pooled {
+        pending_state() : state() {}
+
         T state;
     };
 

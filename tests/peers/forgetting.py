@@ -160,7 +160,7 @@ def judge_limit(given):
             # The peer measures its memory only from time to time.
             time.sleep(0.005)
         used = peers[0].status()["memory"]["used"]
-        expect(error.startswith("OOM") and 0.9 * limit < used < 2 * limit, f"expected -OOM at the limit, found {error} at {used}")
+        expect(error.startswith("OOM") and 0.9 * limit < used < 1.25 * limit, f"expected -OOM at the limit, found {error} at {used}")
         client("FLUSHALL")
         within(20, lambda: not refusal(client, [("SET", "one more", "v")]), "writes are accepted again")
         say(f"-OOM after {written:,} values of 1,000 bytes, at {used:,} of {limit:,} bytes")

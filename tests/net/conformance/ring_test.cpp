@@ -156,6 +156,21 @@ task<> run_out_of_buffers(scope& readers, std::size_t count) {
     }
 }
 
+task<> release_buffers() {
+    loop& here = co_await this_loop();
+    listener door(here, endpoint::loopback_v4(0));
+    connection pair = co_await connect_pair(door);
+    here.release_memory();
+    const std::size_t before = resident_bytes();
+    for (std::size_t left = 2 * std::size_t{here.options().receive_buffers}; left > 0; --left) {
+        send_behind(pair.client, "light");
+        const std::string found = co_await read_text(pair.server, 5);
+        BOOST_TEST(found == "light");
+    }
+    constexpr std::size_t freed_min = 2UL * 1024 * 1024;
+    BOOST_TEST((resident_bytes() + freed_min < before || !is_fast_build));
+}
+
 // --- A ring inherited through fork() --------------------------------------------------------------------
 
 task<> open_door(std::unique_ptr<listener>& door, std::unique_ptr<connection>& pair) {
@@ -256,6 +271,14 @@ CONFORMANCE_CASE(trap_multishot_enobufs, needs_kernel) {
         few.receive_buffers = buffers;
         few.receive_buffer_bytes = 1024;
         row.open(few)->run(with_scope(run_out_of_buffers, std::size_t{64}));
+    }
+}
+
+CONFORMANCE_CASE(receive_buffers_are_freed_on_request_and_return_under_load, needs_kernel | needs_ring) {
+    const auto world = row.open(loop_options());
+    for (int round = 0; round < 2; ++round) {
+        world->run(with_scope(run_out_of_buffers, std::size_t{300}));
+        world->run(release_buffers());
     }
 }
 
