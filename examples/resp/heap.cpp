@@ -2,17 +2,19 @@
 
 #include <phoenix/net/sleep.hpp>
 
+#include "command.hpp"
 #include "redis_value.hpp"
 
 #include <algorithm>
+#include <array>
 #include <chrono>
 #include <cstdint>
 #include <ctime>
 #include <fstream>
 #include <memory>
+#include <new>
 #include <string_view>
 #include <utility>
-#include <vector>
 
 #include <malloc.h>
 #include <unistd.h>
@@ -50,6 +52,8 @@ using namespace std::chrono_literals;
 [[nodiscard]] bool is_small(const redis_value& value) {
     constexpr std::size_t elements_max = 64;
     constexpr std::size_t bytes_max = 4096;
+    static_assert(elements_max < elements_a_step,
+                  "a command must not pause while it refers to a value that can move");
     if (value.set().size() > elements_max || value.field_count() > elements_max) {
         return false;
     }
@@ -64,31 +68,39 @@ using namespace std::chrono_literals;
     return bytes <= bytes_max;
 }
 
-/// Moves each small key to new memory, and returns the number of moved keys. Takes a tenth of the loop's time.
-net::task<std::uint64_t> relocate_keys(replication::object_store* objects) {
-    // The old copies of a step are freed together, and glibc's lists of small free blocks (fastbins) are switched off.
-    // Otherwise, each key would get the blocks of the previous key, and the gaps would stay.
-    constexpr int keys_a_step = 512;
+/// Moves some small keys to new memory, from the place `from` on. Returns the next place, or replication::no_place.
+[[nodiscard]] std::size_t relocate_some(replication::object_store& objects, std::size_t from) noexcept {
+    // The old copies are freed together, and glibc's lists of small free blocks (fastbins) are switched off. Otherwise,
+    // each key would get the blocks of the previous key, and the gaps would stay.
+    constexpr std::size_t keys_max = 512;
     constexpr int default_fastbin_bytes = 128;
-    const replication::object_table& all = objects->table();
-    std::vector<std::unique_ptr<replication::stored_object>> old;
-    std::uint64_t moved = 0;
-    for (std::size_t place = all.find_present(0); place != replication::no_place;
-         place = all.find_present(place)) {
-        const net::nanoseconds began = thread_time();
-        ::mallopt(M_MXFAST, 0);
-        for (int left = keys_a_step; left > 0 && place != replication::no_place; --left) {
-            const redis_value* const value = objects->find<redis_value>(all.at(place).key());
+    const replication::object_table& all = objects.table();
+    std::array<std::unique_ptr<replication::stored_object>, keys_max> old;
+    ::mallopt(M_MXFAST, 0);
+    std::size_t place = all.find_present(from);
+    try {
+        for (std::size_t count = 0; count < keys_max && place != replication::no_place; ++count) {
+            const redis_value* const value = objects.find<redis_value>(all.at(place).key());
             if (value != nullptr && is_small(*value)) {
-                moved += old.emplace_back(objects->relocate(place)) != nullptr ? 1U : 0U;
+                old[count] = objects.relocate(place);
             }
             place = all.find_present(place + 1);
         }
-        old.clear();
-        ::mallopt(M_MXFAST, default_fastbin_bytes);
+    } catch (const std::bad_alloc&) {
+        place = replication::no_place;
+    }
+    old = {};
+    ::mallopt(M_MXFAST, default_fastbin_bytes);
+    return place;
+}
+
+/// Moves all small keys. Takes a tenth of the loop's time while it runs.
+net::task<> relocate_keys(replication::object_store* objects) {
+    for (std::size_t place = 0; place != replication::no_place;) {
+        const net::nanoseconds began = thread_time();
+        place = relocate_some(*objects, place);
         co_await net::sleep_for(9 * (thread_time() - began));
     }
-    co_return moved;
 }
 
 } // namespace
@@ -129,8 +141,7 @@ net::task<> release_free_memory(net::loop* here, replication::object_store* obje
         if (here->now() >= rest_until && std::exchange(may_have_gaps, false) &&
             wasted_bytes() > allocated_bytes() / 16) {
             const net::monotonic_time began = here->now();
-            const std::uint64_t moved = co_await relocate_keys(objects);
-            released_at += moved;
+            co_await relocate_keys(objects);
             ::malloc_trim(0);
             // On average, relocation then takes at most 1 % of the loop's time.
             rest_until = here->now() + 9 * (here->now() - began);

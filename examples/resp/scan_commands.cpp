@@ -59,8 +59,8 @@ steps scan_elements(call c, std::string_view pattern, std::size_t width, Collect
 } // namespace
 
 void run_scan(call& c) {
-    // The cursor is an index into the store. Keys never move, so a scan returns every key that exists during the whole
-    // scan.
+    // The cursor is an index into the store. A key keeps its index, so a scan returns every key that exists during
+    // the whole scan.
     std::size_t place = c.keys().next_place(cursor_argument(c[1]));
     const scan_options options(c.arguments, 2);
     std::vector<std::string_view> found;

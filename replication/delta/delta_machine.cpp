@@ -149,7 +149,7 @@ void delta_machine::receive_report_request(link_state& from) {
 void delta_machine::tick(net::monotonic_time now, protocol_output& out) {
     next_tick_ = net::no_deadline;
     apply_members();
-    if (removals_.is_due() && own_in_flight() != in_flight::backlog && removals_.repeat_some()) {
+    if (removals_.is_due() && removals_.serve(own_in_flight() == in_flight::backlog)) {
         wake_at(now);
     }
     wake_at(uncovered_.serve(now, incoming_.is_active(), is_under_way(uncovered_.last_batch())));

@@ -3,7 +3,6 @@
 #include <phoenix/crdt/bytes.hpp>
 #include <phoenix/replication/delta/part_assembly.hpp>
 
-#include <algorithm>
 #include <memory>
 #include <utility>
 
@@ -21,49 +20,55 @@ void repeated_removals::members_changed() noexcept {
     }
 }
 
-std::optional<std::uint64_t> repeated_removals::last_shared_change() const {
-    std::optional<std::uint64_t> last;
+bool repeated_removals::note_peers() {
+    bool have_all_reported = true;
     for (const auto& [id, link] : with_.reports.links()) {
-        if (!link.has_reported) {
-            return std::nullopt;
+        have_all_reported = have_all_reported && link.has_reported;
+        // A peer without batches has forgotten nothing.
+        if (!link.has_reported || link.has.empty()) {
+            continue;
         }
-        if (link.phase == codec::node_phase::open) {
-            const std::uint64_t found = with_.reports.history().find(link.has);
-            last = std::min(last.value_or(found), found);
+        if (const std::uint64_t shared = with_.reports.history().find(link.has);
+            !since_ || shared < *since_) {
+            since_ = shared;
+            next_ = 0;
         }
     }
-    return last;
+    return have_all_reported;
 }
 
-bool repeated_removals::repeat_some() {
-    if (is_due() && !since_) {
-        since_ = last_shared_change();
-    }
-    if (!is_due() || !since_) {
+bool repeated_removals::serve(bool must_wait) {
+    if (!note_peers() || !since_ || must_wait) {
         return false;
     }
-    object_store& objects = with_.objects;
-    const codec::limits accepted = with_.options.filled(with_.lowest);
-    crdt::byte_writer state;
     std::size_t bytes = 0;
     for (std::size_t left = with_.options.batch_changes_max; left > 0 && bytes < with_.options.window_bytes;
          --left, ++next_) {
-        next_ = objects.table().find_changed(next_, *since_);
+        next_ = with_.objects.table().find_changed(next_, *since_);
         if (next_ == no_place) {
             return false;
         }
-        const std::unique_ptr<stored_object> removals = objects.at(next_).part_of({});
-        if (removals == nullptr || !removals->has_garbage()) {
-            continue;
-        }
-        state.clear();
-        objects.write_state(*removals, state);
-        bytes += state.size();
-        if (is_accepted(removals->key().size(), state.size(), accepted)) {
-            objects.publish(next_, *removals);
-        }
+        bytes += repeat(next_);
     }
     return true;
+}
+
+std::size_t repeated_removals::repeat(std::size_t place) {
+    const std::unique_ptr<stored_object> removals = with_.objects.at(place).part_of({});
+    if (removals == nullptr || !removals->has_garbage()) {
+        return 0;
+    }
+    crdt::byte_writer state;
+    with_.objects.write_state(*removals, state);
+    const codec::limits accepted = with_.options.filled(with_.lowest);
+    if (is_accepted(removals->key().size(), state.size(), accepted)) {
+        with_.objects.publish(place, *removals);
+    } else {
+        with_.out.log(net::log_level::error, "too large",
+                      "the removals of an object are not sent again: " +
+                          describe_too_large(*removals, state.size(), accepted));
+    }
+    return state.size();
 }
 
 } // namespace phoenix::replication

@@ -3,7 +3,7 @@
 // A removal can reach the other nodes before the addition that it removes. If the only node with that addition is then
 // removed from the members, the others forget the removal, and the addition would come back with that node. The node
 // therefore sends all removal records of the objects that its peers may lack, in new batches of its own.
-// Not thread-safe.
+// A node with data on disk does so after each restart, too, if it was ever removed. Not thread-safe.
 #pragma once
 
 #include <phoenix/replication/delta/delta_context.hpp>
@@ -24,13 +24,15 @@ public:
     /// True if the node has peers, and has not made all removals pending yet.
     [[nodiscard]] bool is_due() const noexcept { return next_ != no_place && !with_.reports.links().empty(); }
 
-    /// Makes the removals of some more objects pending. Does nothing until all linked peers have reported their vectors,
-    /// and one of them is open. Returns true if it should be called again without waiting for an event.
-    bool repeat_some();
+    /// Must be called in each tick before batches are sent, since it notes which changes the peers lack. Makes the
+    /// removals of some more objects pending, unless `must_wait`. Returns true if it needs another tick at once.
+    bool serve(bool must_wait);
 
 private:
-    /// Returns the number of the last change that all open peers have.
-    [[nodiscard]] std::optional<std::uint64_t> last_shared_change() const;
+    /// Lowers `since_` to the last change that each peer has. Returns true if all peers have reported their vectors.
+    bool note_peers();
+    /// Returns the size of the object's removals in bytes.
+    std::size_t repeat(std::size_t place);
 
     delta_context& with_;
     /// The last seen value of codec::member::listing in the row of this node.

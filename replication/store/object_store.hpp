@@ -266,7 +266,7 @@ public:
     /// Frees memory after many objects were erased.
     void shrink();
 
-    /// Moves an object to new memory, to defragment the heap. Returns the old copy; null if the object is in use.
+    /// Moves an object to new memory, which invalidates references to it. Returns the old copy; null if it is in use.
     [[nodiscard]] std::unique_ptr<stored_object> relocate(std::size_t place);
 
     /// Resets all objects to bottom, without telling other nodes. Preconditions: nothing is pending, and the present

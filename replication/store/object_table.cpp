@@ -108,7 +108,6 @@ std::unique_ptr<stored_object> object_table::replace(std::size_t place,
     by_name_.erase(hash, original.get());
     by_name_.insert(hash, copy.get());
     recent_ = nullptr;
-    note_rebuild();
     return std::exchange(original, std::move(copy));
 }
 

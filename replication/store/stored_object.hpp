@@ -1,7 +1,7 @@
 // A replicated object in the store: its state, and its pending changes (local changes that are in no batch yet).
 //
 // This interface does not depend on the C++ type of the state. The derived class typed_object holds the state.
-// Objects never move in memory. Use them only on the store's thread.
+// Only object_store::relocate() moves an object in memory. Use them only on the store's thread.
 #pragma once
 
 #include <phoenix/crdt/bytes.hpp>

@@ -344,7 +344,6 @@ BOOST_AUTO_TEST_CASE(a_relocated_object_keeps_its_place_and_state_and_makes_no_c
     BOOST_TEST((&objects.at(place) != before && objects.at(place).place() == place));
     BOOST_TEST(objects.at(place).changed() == objects.changes());
     BOOST_TEST(objects.pending() == 0U);
-    BOOST_TEST(objects.table().rebuilds() == 1U);
     objects.join(sets().id(), "basket", set_of({"tea"}));
     BOOST_TEST(objects.read<text_set>("basket").size() == 2U);
 }
