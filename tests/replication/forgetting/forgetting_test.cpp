@@ -96,6 +96,27 @@ void with_disk(node_options& how) {
     how.durability.snapshot_after_bytes = 4096;
 }
 
+/// Lets node 3 remove two objects whose additions only node 3 has in the end. The other nodes get the removals, remove
+/// node 3 from the members, and forget the removals.
+void leave_additions_with_absent_remover(trio& here) {
+    here.all.clog(here[1].machine(), here[2].machine());
+    add(here[1], "basket");
+    count(here[1], 5);
+    here.all.run_for(5ms);
+    BOOST_TEST(here[3]->open<names>("basket").remove());
+    BOOST_TEST(here[3]->open<tally>("hits").remove());
+    here.all.run_for(5ms);
+    here.all.isolate(here[3].machine());
+    here.all.lose_power(here[1].machine());
+    here.all.run_for(10s);
+    here.all.unclog(here[1].machine(), here[2].machine());
+    here.restart(1);
+    BOOST_TEST_REQUIRE(here[2]->status().has.size() == 1U);
+    BOOST_TEST(here[2]->forget(3));
+    here.all.run_for(10s);
+    BOOST_TEST_REQUIRE(here[2]->status().objects == 0U);
+}
+
 } // namespace
 
 BOOST_AUTO_TEST_CASE(trap_gone_members_cost_nothing) {
@@ -175,30 +196,26 @@ BOOST_AUTO_TEST_CASE(trap_collected_below_vector) {
 BOOST_AUTO_TEST_CASE(a_removal_that_overtook_its_addition_holds_after_the_remover_has_returned) {
     for (const bool must_load_again : {false, true}) {
         trio here;
-        here.all.clog(here[1].machine(), here[2].machine());
-        add(here[1], "basket");
-        count(here[1], 5);
-        here.all.run_for(5ms);
-        BOOST_TEST(here[3]->open<names>("basket").remove());
-        BOOST_TEST(here[3]->open<tally>("hits").remove());
-        here.all.run_for(5ms);
-        here.all.isolate(here[3].machine());
-        here.all.lose_power(here[1].machine());
-        here.all.run_for(10s);
-        here.all.unclog(here[1].machine(), here[2].machine());
-        here.restart(1);
-        BOOST_TEST_REQUIRE(here[2]->status().has.size() == 1U);
+        leave_additions_with_absent_remover(here);
         if (must_load_again) {
             add(here[1], "other");
             here[1]->open<names>("other").remove();
         }
-        BOOST_TEST(here[2]->forget(3));
-        here.all.run_for(5s);
-        BOOST_TEST_REQUIRE(here[2]->status().objects == 0U);
         here.let_return();
         BOOST_TEST(here.all_have(0));
         BOOST_TEST(here[3]->status().forgetting.reloads == (must_load_again ? 1U : 0U));
     }
+}
+
+BOOST_AUTO_TEST_CASE(removals_are_repeated_for_a_peer_that_is_still_loading) {
+    trio here([](node_options& how) { how.life.loading.links_max_beside_open = 10s; });
+    leave_additions_with_absent_remover(here);
+    here.restart(1);
+    BOOST_TEST(here[1]->is_loading());
+    here.all.rejoin(here[3].machine());
+    here.all.cut(here[2].machine(), here[3].machine());
+    here.all.run_for(15s);
+    BOOST_TEST(here.all_have(0));
 }
 
 BOOST_AUTO_TEST_CASE(a_node_whose_batches_were_evicted_hands_over_only_its_own_data) {
