@@ -79,6 +79,13 @@ void check_differences(const range_differences& message) {
     detail::require_ascending("range_differences.overflowed", message.overflowed);
 }
 
+void check_requested(std::span<const std::uint64_t> names) {
+    if (names.empty()) [[unlikely]] {
+        refuse("object_request.names", "at least one name", "none");
+    }
+    check_names("object_request.names", names);
+}
+
 void check_offer(const object_offer& message) {
     check_names("object_offer.names", message.names);
     detail::require_ascending("object_offer.names", message.names);
@@ -236,7 +243,7 @@ frame encode(const object_request& message, const limits& bounds) {
     for (const std::vector<std::byte>& each : message.digests) {
         digests.add(each);
     }
-    check_names("object_request.names", message.names);
+    check_requested(message.names);
     digests.view().check("object_request.digest_ends", message.names.size());
     message_builder out(object_request::kind, bounds, 12 * message.names.size() + digests.bytes.size());
     const auto names = out.column(std::span(message.names));
@@ -252,7 +259,7 @@ object_request decode<object_request>(std::span<const std::byte> payload, const 
     const auto names = column("object_request.names", flat.names());
     const strings digests{column("object_request.digest_ends", flat.digest_ends()),
                           detail::bytes(flat.digests())};
-    check_names("object_request.names", names);
+    check_requested(names);
     digests.check("object_request.digest_ends", names.size());
     object_request message{
         .request = flat.request(), .names = copy_of(names), .digests = {}, .offset = flat.offset()};

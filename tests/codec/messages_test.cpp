@@ -98,6 +98,11 @@ BOOST_AUTO_TEST_CASE(a_hello_must_support_at_least_one_version) {
                     "hello.wire_max: expected wire_min (3) or more, found 2"));
 }
 
+BOOST_AUTO_TEST_CASE(a_request_for_objects_must_name_at_least_one) {
+    BOOST_TEST(says(encoding_refusal(errc::malformed_message, object_request{.request = 1, .offset = 1}),
+                    "object_request.names: expected at least one name"));
+}
+
 BOOST_AUTO_TEST_CASE(overlong_names_and_texts_are_neither_encoded_nor_decoded) {
     const hello greeting{.cluster = std::string(20, 'x')};
     const limits narrow{.name_bytes_max = 19, .text_bytes_max = 9};

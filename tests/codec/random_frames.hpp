@@ -324,6 +324,7 @@ template <>
 inline object_request some(random_frames& from) {
     object_request made{
         .request = from.number(), .names = from.some_names(), .digests = {}, .offset = from.number()};
+    made.names.push_back(1 + from.some_hash() / 2);
     for (std::size_t left = made.names.size(); left > 0; --left) {
         made.digests.push_back(from.bytes(from.below(10)));
     }

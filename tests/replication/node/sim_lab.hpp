@@ -33,6 +33,8 @@ public:
     node_options how;
     /// Registers further types at each start, unless null.
     void (*add_types)(type_registry&) = nullptr;
+    /// A further protocol for each start, unless null.
+    protocol* own_protocol = nullptr;
     /// The log lines of this machine's processes, from level info on.
     std::vector<std::string> said;
     /// Number of these lines that were warnings or worse.
@@ -84,6 +86,9 @@ private:
             peer.add_types(types);
         }
         node self(machine.here(), types, peer.how);
+        if (peer.own_protocol != nullptr) {
+            self.add(*peer.own_protocol);
+        }
         const presence here(peer, self);
         co_await self.run();
     }
