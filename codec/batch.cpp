@@ -56,7 +56,7 @@ void check_runs(const entry_columns& columns) {
     }
 }
 
-/// Checks the sizes of the keys, and their order within each type. Precondition: the ends in `columns` were checked.
+/// Checks the sizes of the keys, and their order within each type. Precondition: the end positions were checked.
 void check_keys(const entry_columns& columns, const limits& bounds) {
     std::size_t index = 0;
     std::size_t from = 0;

@@ -60,7 +60,7 @@ public:
     [[nodiscard]] bool has_room(std::size_t entries, std::size_t key_bytes,
                                 std::size_t delta_bytes) const noexcept;
 
-    /// Copies key and delta. Precondition: the entry fits, and sorts after the previous one.
+    /// Copies `key` and `delta`. Precondition: the entry fits, and sorts after the previous one.
     void add(std::uint64_t type, std::span<const std::byte> key, std::span<const std::byte> delta);
 
     [[nodiscard]] std::size_t size() const noexcept { return key_ends_.size(); }
@@ -77,7 +77,7 @@ public:
     /// Returns a batch frame and clears the writer. Throws errc::malformed_message for an invalid head.
     [[nodiscard]] frame finish(const batch_head& head);
 
-    /// Returns a transfer_objects frame and clears the writer.
+    /// Returns a `transfer_objects` frame and clears the writer.
     [[nodiscard]] frame finish(std::uint64_t transfer, std::uint64_t sequence);
 
 private:
@@ -146,7 +146,7 @@ public:
 
     [[nodiscard]] bool empty() const noexcept { return columns_.key_ends.empty(); }
 
-    /// Takes O(log(types)). Precondition: index < size().
+    /// Takes time logarithmic in the number of types. Precondition: `index < size()`.
     [[nodiscard]] entry operator[](std::size_t index) const noexcept;
 
     /// The iterator is valid until the view is moved or destroyed.
@@ -177,7 +177,7 @@ public:
     static constexpr frame_kind kind = frame_kind::batch;
 
     /// Verifies a payload, which must be aligned to 8 bytes and outlive the view. Throws std::system_error
-    /// (errc::malformed_message, limit_exceeded) that names the field.
+    /// (errc::malformed_message or errc::limit_exceeded), whose message names the invalid field.
     [[nodiscard]] static batch_view read(std::span<const std::byte> payload, const limits& bounds);
 
     [[nodiscard]] const batch_head& head() const noexcept { return head_; }
@@ -201,7 +201,7 @@ public:
 
     [[nodiscard]] std::uint64_t transfer() const noexcept { return transfer_; }
 
-    /// Position among the transfer_objects and transfer_part frames of the transfer, from 0.
+    /// Position among the `transfer_objects` and `transfer_part` frames of the transfer, from 0.
     [[nodiscard]] std::uint64_t sequence() const noexcept { return sequence_; }
 
     [[nodiscard]] const entries_view& entries() const noexcept { return entries_; }

@@ -57,7 +57,7 @@ std::uint32_t ratio_max(compression method) noexcept {
     case compression::lz4:
         return 255; // each byte extends a match by up to 255 bytes
     case compression::snappy:
-        return 32; // three bytes for a copy of 64
+        return 32; // three bytes for a match of 64 bytes
     case compression::zstd:
         return packed_bytes_max / 4; // four bytes for a block that repeats one byte
     }

@@ -11,8 +11,8 @@
 // decompressed in order, each once. Snappy has no window, and compresses each block alone. Not thread-safe.
 //
 // With a window of 64 KiB, a compressor needs 0.3 MB of memory for zlib, 0.2 MB for lz4 and 0.5 MB for zstd. A
-// decompressor needs 0.1 to 0.3 MB. Only zstd needs more for a larger window. With 256 KiB, its compressor needs 1.1 MB
-// and its decompressor 0.7 MB. With 8 MiB, each needs 9 MB.
+// decompressor needs 0.1 to 0.3 MB. Only zstd needs more for a larger window. With a 256 KiB window, its compressor
+// needs 1.1 MB and its decompressor 0.7 MB. With an 8 MiB window, each needs 9 MB.
 #pragma once
 
 #include <phoenix/codec/frame.hpp>
@@ -27,7 +27,7 @@ namespace phoenix::codec {
 /// Maximum size of a block before compression.
 inline constexpr std::uint32_t packed_bytes_max = 64 * 1024;
 
-/// Range of the window's size. zlib uses at most 32 KiB of it, and lz4 at most 64 KiB.
+/// The smallest and the largest window. zlib uses at most 32 KiB of a window, and lz4 at most 64 KiB.
 inline constexpr std::uint32_t packing_window_min = 4 * 1024;
 inline constexpr std::uint32_t packing_window_max = 8 * 1024 * 1024;
 
@@ -38,8 +38,8 @@ public:
     compressor& operator=(const compressor&) = delete;
     virtual ~compressor() = default;
 
-    /// Compresses a block into `out`, and returns the compressed size. `raw` has 1 to packed_bytes_max bytes, and `out`
-    /// has room for compressed_bytes_max(raw.size()).
+    /// Compresses a block into `out`, and returns the compressed size. `raw` must have 1 to `packed_bytes_max` bytes,
+    /// and `out` must have room for `compressed_bytes_max(raw.size())` bytes.
     [[nodiscard]] virtual std::size_t compress(std::span<const std::byte> raw, std::span<std::byte> out) = 0;
 };
 
@@ -50,10 +50,10 @@ public:
     decompressor& operator=(const decompressor&) = delete;
     virtual ~decompressor() = default;
 
-    /// Decompresses a block of exactly `raw_length` bytes, which must not exceed packed_bytes_max. The result is valid
+    /// Decompresses a block to exactly `raw_length` bytes (at most `packed_bytes_max`). The result is valid
     /// until the next call. It is aligned to 8 bytes if the lengths of all earlier blocks are multiples of 8. Throws
     /// std::system_error (errc::malformed_frame) if the block is damaged, has another length, or refers to bytes
-    /// outside the window. The decompressor cannot be used after that.
+    /// outside the window. The decompressor cannot be used after such an error.
     [[nodiscard]] virtual std::span<const std::byte> decompress(std::span<const std::byte> packed,
                                                                 std::uint32_t raw_length) = 0;
 };

@@ -20,8 +20,8 @@ constexpr std::uint32_t polynomial = 0x82f63b78;
 
 using byte_table = std::array<std::uint32_t, 256>;
 
-/// Entry [n][b] is the value of the checksum register after it has processed the byte b and then n zero bytes,
-/// starting from 0.
+/// Entry `[n][b]` is the value of a checksum register that starts at 0, and then processes the byte `b` followed by `n`
+/// zero bytes.
 consteval std::array<byte_table, 8> make_tables() {
     std::array<byte_table, 8> tables{};
     for (std::uint32_t value = 0; value < 256; ++value) {
@@ -118,7 +118,7 @@ struct crc_shift {
     }
 };
 
-/// Processes three adjacent parts of `Bytes` bytes at the same time. Repeats this until fewer than three are left.
+/// Processes three adjacent parts of `Bytes` bytes at a time, until fewer than three such parts are left.
 template <std::size_t Bytes>
 [[gnu::target("sse4.2")]] std::uint64_t in_lanes(std::uint64_t crc, const std::byte*& at,
                                                  std::size_t& left) noexcept {

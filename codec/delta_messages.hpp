@@ -1,10 +1,10 @@
-// Reports about the batches that nodes have joined into their state, and the messages that control a transfer.
+// Messages that report which batches each node has joined into its state, and messages that control a transfer.
 //
 //   report mine;
 //   mine.peers.push_back({.about = here, .has = vector});
 //   const frame sent = encode(mine, bounds);
 //
-// The entries of a version vector are sorted by origin, at most one for each. WIRE.md explains reports and transfers.
+// A version vector has at most one entry per origin, and is sorted by origin. WIRE.md explains reports and transfers.
 #pragma once
 
 #include <phoenix/codec/identity.hpp>
@@ -66,7 +66,7 @@ struct batch_ack {
     friend bool operator==(const batch_ack&, const batch_ack&) = default;
 };
 
-/// Asks for an immediate report of the batches that were sent before this message. Only for peers that support
+/// Asks for an immediate report that acknowledges all batches sent before this message. Only for peers that support
 /// feature::delayed_reports.
 struct report_request {
     static constexpr frame_kind kind = frame_kind::report_request;
@@ -106,7 +106,7 @@ struct transfer_request {
     std::uint64_t transfer = 0;
     /// The identity of the node that receives this request.
     identity since_of = {};
-    /// The token in the last transfer_end from `since_of`; 0 if there was none. An object is sent only if it has
+    /// The token in the last `transfer_end` from `since_of`; 0 if there was none. An object is sent only if it has
     /// changed since then and the requester's version vector does not cover all its changes.
     std::uint64_t since = 0;
 
@@ -130,7 +130,7 @@ struct transfer_ack {
     static constexpr frame_kind kind = frame_kind::transfer_ack;
 
     std::uint64_t transfer = 0;
-    /// Number of transfer_objects and transfer_part frames that were processed.
+    /// Number of `transfer_objects` and `transfer_part` frames that were processed.
     std::uint64_t messages = 0;
 
     friend bool operator==(const transfer_ack&, const transfer_ack&) = default;
@@ -140,10 +140,10 @@ struct transfer_end {
     static constexpr frame_kind kind = frame_kind::transfer_end;
 
     std::uint64_t transfer = 0;
-    /// Number of transfer_objects and transfer_part frames that were sent.
+    /// Number of `transfer_objects` and `transfer_part` frames that were sent.
     std::uint64_t messages = 0;
     std::uint64_t objects = 0;
-    /// Token for a later transfer_request.
+    /// Token for a later `transfer_request`.
     std::uint64_t since = 0;
     /// Ids of types, ascending. Some objects of these types were left out, entirely or in part, because they exceed the
     /// receiver's limits or need a newer version of the type than the receiver knows.
@@ -171,7 +171,7 @@ struct barrier {
     std::uint64_t version = 0;
     /// The number of the last request of `about`; 0 if it has made none.
     std::uint64_t asks = 0;
-    /// For each other replica, the last of its requests that `about` has answered. An answer means that `about` has
+    /// For each other replica, the number of its last request answered by `about`. An answer means that `about` has
     /// joined everything that the replica had when it asked.
     std::vector<vector_entry> answers = {};
     /// The number of times that `about` has folded counters, that is, merged the shares of its former incarnations into
@@ -181,7 +181,7 @@ struct barrier {
     friend bool operator==(const barrier&, const barrier&) = default;
 };
 
-/// A part of a watermark: a version vector that covers the batches whose removals the sender has forgotten.
+/// A part of a watermark. The sender has forgotten the removals in all batches that this version vector covers.
 struct watermark {
     static constexpr frame_kind kind = frame_kind::watermark;
 

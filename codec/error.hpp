@@ -7,7 +7,7 @@
 //           close(peer, e.what());
 //   }
 //
-// Input that violates WIRE.md throws std::system_error, whose message says where, what was expected and what was found.
+// Input that violates WIRE.md throws std::system_error, whose message names the place, expected value and actual value.
 #pragma once
 
 #include <string>

@@ -121,7 +121,7 @@ struct frame_header {
     /// Reads `size` bytes, which need not be aligned. Does not check the fields.
     [[nodiscard]] static frame_header read(const std::byte* from) noexcept;
 
-    /// Writes `size` bytes to `to`, which need not be aligned. Like read(), it accesses them as two words of 8 bytes.
+    /// Writes `size` bytes to `to`, which need not be aligned. Like read(), this function accesses two 8-byte words.
     /// If each field were stored separately, a read() soon afterwards would have to wait for the stores.
     void write(std::byte* to) const noexcept;
 };
@@ -136,15 +136,15 @@ class frame {
 public:
     frame() = default;
 
-    /// Copies a payload of arbitrary bytes into a new frame. Throws std::system_error (errc::limit_exceeded) if it
-    /// is larger than `bounds.frame_bytes_max`. Precondition: `lane` is lane_of(kind), unless the kind is optional.
+    /// Copies a payload of arbitrary bytes into a new frame. Throws std::system_error (errc::limit_exceeded) if the
+    /// payload exceeds `bounds.frame_bytes_max`. Precondition: the kind is optional, or `lane == lane_of(kind)`.
     [[nodiscard]] static frame of(frame_kind kind, codec::lane lane, std::span<const std::byte> payload,
                                   const limits& bounds = {});
 
     /// Copies a complete, verified frame.
     [[nodiscard]] static frame copy_of(std::span<const std::byte> whole);
 
-    /// Writes header and padding around the payload at words[2]. `words` must have room for frame_bytes(length) bytes.
+    /// Adds header and padding to the payload that starts at `words[2]`. `words` must hold `frame_bytes(length)` bytes.
     [[nodiscard]] static frame seal(std::shared_ptr<std::uint64_t[]> words, frame_kind kind, codec::lane lane,
                                     std::uint32_t length);
 

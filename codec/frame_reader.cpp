@@ -153,7 +153,7 @@ void frame_reader::gather(std::span<const std::byte>& data, std::size_t until) {
     }
 }
 
-/// Makes room for at least `wanted` bytes. The capacity doubles, up to `most`, the size that the buffer will soon need.
+/// Makes room for at least `wanted` bytes. The capacity doubles, but only up to `most`, which will soon be needed.
 void frame_reader::reserve(std::size_t wanted, std::size_t most) {
     if (wanted <= capacity_ || PHOENIX_PLANTED(violates_buffer_size)) {
         return;

@@ -14,8 +14,8 @@
 // a buffer, which grows only with the bytes that arrive. A header alone does not allocate memory for its payload.
 // Frames of kind `packed` are delivered as they are: packing.hpp decompresses them.
 //
-// Invalid bytes throw std::system_error (errc::malformed_frame, bad_checksum, unsupported_compression, limit_exceeded)
-// with their position in the stream. After that, feed() and next() throw errc::stream_lost.
+// Invalid bytes cause std::system_error (errc::malformed_frame, bad_checksum, unsupported_compression, limit_exceeded),
+// whose message gives their position in the stream. After that, feed() and next() throw errc::stream_lost.
 #pragma once
 
 #include <phoenix/codec/error.hpp>
@@ -70,8 +70,8 @@ class frame_reader {
 public:
     explicit frame_reader(const limits& bounds);
 
-    /// Calls on_frame(const received_frame&) for each frame that ends in `data`, and buffers the rest. The frame is
-    /// valid until on_frame returns. If on_frame throws, the reader cannot be used again.
+    /// Calls `on_frame(const received_frame&)` for each frame that ends within `data`, and buffers the remaining bytes.
+    /// The frame is valid until `on_frame` returns. If `on_frame` throws, the reader cannot be used again.
     template <class Handler>
     void feed(std::span<const std::byte> data, Handler&& on_frame) {
         while (const auto received = next(data)) {
@@ -85,7 +85,7 @@ public:
     /// `data` and returns nothing. The result is valid until the next call, and only while the bytes of `data` exist.
     [[nodiscard]] std::optional<received_frame> next(std::span<const std::byte>& data);
 
-    /// Sets the limits for the frames that follow. Only frame_bytes_max is used.
+    /// Sets the limits for the frames that follow. Only `frame_bytes_max` is used.
     void set_limits(const limits& bounds);
 
     /// Number of buffered bytes of an incomplete frame.

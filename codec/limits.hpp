@@ -5,8 +5,8 @@
 //   mine.validate();
 //   frame_reader reader(mine);
 //
-// Encoding checks the limits too, so a peer with the same limits accepts every frame. If nodes have different limits
-// for frames, entries, keys or objects, each node sends only changes that all nodes accept (WIRE.md, members).
+// Encoding checks the limits too, so a peer with the same limits accepts every encoded frame. If nodes have different
+// limits for frames, entries, keys or objects, each node sends only changes that all nodes accept (WIRE.md, members).
 #pragma once
 
 #include <cstdint>

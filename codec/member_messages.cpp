@@ -33,7 +33,7 @@ struct flat_member {
 
 constexpr std::uint32_t dismissed_flag = 1;
 
-/// A list of numbers for each member. `numbers` contains all lists, one after the other, and `ends` the end of each.
+/// A list of numbers for each member. `numbers` contains all lists, one after the other, and `ends` their ends.
 struct lists {
     std::span<const std::uint32_t> ends;
     std::span<const std::uint64_t> numbers;

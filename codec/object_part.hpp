@@ -1,4 +1,4 @@
-// Parts of a delta or an object that is too large for one frame, and the messages that carry them.
+// Parts of a delta or an object that is too large for one frame, and the messages that carry these parts.
 //
 //   const std::uint64_t most = part_bytes_max(key.size(), bounds);
 //   for (std::uint64_t at = 0; at < all.size(); at += most) {
@@ -6,8 +6,8 @@
 //       send(encode(batch_part{head, {type, key, at, all.size(), piece}}, bounds));
 //   }
 //
-// Parts must be sent in order. No other batch may come between the parts of a batch, and no other object of
-// the same transfer between the parts of an object.
+// Parts must be sent in order. No other batch may come between the parts of a batch. Likewise, no other object of the
+// same transfer may come between the parts of an object.
 #pragma once
 
 #include <phoenix/codec/batch.hpp>
@@ -44,11 +44,11 @@ struct transfer_part {
 
     std::uint64_t transfer = 0;
     object_part part = {};
-    /// Position among the transfer_objects and transfer_part frames of the transfer, from 0.
+    /// Position among the `transfer_objects` and `transfer_part` frames of the transfer, from 0.
     std::uint64_t sequence = 0;
 };
 
-/// Returns the maximum size of a part in a frame with a key of this size; 0 if the key leaves no room for one.
+/// Returns the size of the largest part that fits into a frame beside a key of `key_bytes` bytes; 0 if none fits.
 [[nodiscard]] std::size_t part_bytes_max(std::size_t key_bytes, const limits& bounds) noexcept;
 
 [[nodiscard]] frame encode(const batch_part& message, const limits& bounds = {});

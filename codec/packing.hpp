@@ -24,15 +24,15 @@
 
 namespace phoenix::codec {
 
-/// Returns the form of a frame that compresses best, which has the same size. Use it only inside packed frames. On the
-/// receiving side, unpacker::next() restores the original.
+/// Converts a frame to the form that compresses best, without changing its size. Use the result only inside packed
+/// frames. On the receiving side, unpacker::next() restores the original.
 [[nodiscard]] frame compressible(frame original);
 
-/// Compresses the next bytes of a stream of frames into one frame. `raw` has 8 to packed_bytes_max bytes, a multiple of
-/// 8. `method` must be the one that `with` was made for.
+/// Compresses the next bytes of a stream of frames into one frame. The size of `raw` must be a multiple of 8, from 8 to
+/// `packed_bytes_max`. `method` must be the method of the compressor `with`.
 [[nodiscard]] frame pack(compressor& with, compression method, std::span<const std::byte> raw);
 
-/// Returns how many bytes fit into one packed frame, if the peer accepts payloads of up to `frame_bytes_max`.
+/// Returns how many uncompressed bytes fit into one packed frame, given the peer's payload limit `frame_bytes_max`.
 [[nodiscard]] constexpr std::size_t packable_bytes(std::uint32_t frame_bytes_max) noexcept {
     const std::size_t fitting = (std::size_t{frame_bytes_max} - 128) / 7 * 6;
     return (fitting < packed_bytes_max ? fitting : packed_bytes_max) & ~std::size_t{7};
@@ -46,7 +46,7 @@ public:
         : window_bytes_(window_bytes), reader_(bounds) {}
 
     /// Decompresses a frame of kind `packed`. Throws std::system_error (errc::malformed_frame) if that fails.
-    /// Precondition: next() has returned all frames of the previous call.
+    /// Precondition: next() has returned all frames from the previous call of unpack().
     void unpack(const received_frame& packed);
 
     /// Returns the next complete frame, which is valid until the next call of next() or unpack(). Throws like

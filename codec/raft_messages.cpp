@@ -21,7 +21,7 @@ using detail::verified;
 struct flat_entry {
     std::uint64_t term;
     std::uint64_t time;
-    /// The position in raft_steps.data at which the bytes of this entry end.
+    /// The position in `raft_steps.data` at which the bytes of this entry end.
     std::uint32_t end;
     std::uint32_t kind;
 };

@@ -4,7 +4,7 @@
 //   all.steps.push_back({.group = group, .to_disk = disk, .term = 3, .kind = raft_kind::vote_request});
 //   const frame sent = encode(all, bounds);
 //
-// One frame carries the messages of any number of groups. WIRE.md describes how the algorithm uses them.
+// One frame carries the messages of any number of groups. WIRE.md describes how Raft uses these messages.
 #pragma once
 
 #include <phoenix/codec/message.hpp>
@@ -59,7 +59,7 @@ struct raft_step {
     std::uint64_t committed = 0;
     /// Chosen at random when the group was founded; 0 if the sender does not know it yet.
     std::uint64_t founding = 0;
-    /// The number of raft_steps::entries that belong to this message.
+    /// The number of elements of `raft_steps::entries` that belong to this message.
     std::uint32_t entries = 0;
     raft_kind kind = raft_kind::append_request;
     std::uint8_t flags = 0;
@@ -93,7 +93,7 @@ struct raft_snapshot {
     std::uint64_t from_disk = 0;
     std::uint64_t to_disk = 0;
     std::uint64_t session = 0;
-    /// The last entry that the snapshot contains. Snapshots of the same entry have equal bytes on all members.
+    /// The last entry that the snapshot contains. Snapshots taken at the same entry are identical on all members.
     std::uint64_t index = 0;
     /// The position of `data` in the snapshot, in bytes.
     std::uint64_t offset = 0;

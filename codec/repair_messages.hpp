@@ -3,7 +3,7 @@
 //   const state_digest mine{.round = round, .scope = scope, .objects = 1000, .states = sum, .products = other_sum};
 //   const frame sent = encode(mine, bounds);
 //
-// An object's name is a hash of its type and key, and its state a hash of its content. Sums are modulo 2^61 - 1.
+// An object's `name` is a hash of its type and key. Its `state` is a hash of its content. Sums are modulo 2^61 - 1.
 // WIRE.md defines these hashes and sums, and explains the comparison. The peer must support codec::feature::repair.
 #pragma once
 
@@ -36,7 +36,7 @@ struct state_digest {
     std::uint64_t scope = 0;
     /// Number of objects with content.
     std::uint64_t objects = 0;
-    /// The sum of all states, and the sum of all products of a name and its state.
+    /// The sum of `state` over all objects, and the sum of `name * state`.
     std::uint64_t states = 0;
     std::uint64_t products = 0;
     /// The batches that the sender has joined. Only in digests for visitors (feature::visitor).
@@ -45,7 +45,7 @@ struct state_digest {
     bool is_thorough = false;
     /// True if only the sender and the receiver take part in the round.
     bool is_pairwise = false;
-    /// True if each node rehashes even its unchanged objects, to detect damaged memory, before it sends its digest.
+    /// True if each node rehashes even its unchanged objects before it sends its digest. This detects damaged memory.
     bool checks_memory = false;
 
     friend bool operator==(const state_digest&, const state_digest&) = default;
@@ -67,7 +67,7 @@ struct range_sketches {
     /// `sketch_sums_max`. If `power_sums` is empty, `names` and `states` list the sender's objects in the ranges.
     std::vector<std::uint64_t> power_sums = {};
     /// Requests the sums of `sum_count` consecutive ranges. Their prefixes have `sum_bits` bits, and the first one is
-    /// `sum_first`. The receiver sends the sums only if `prefixes` is empty, or if it cannot find all differences.
+    /// `sum_first`. The answer has these sums only if `prefixes` is empty, or if a range has too many differences.
     std::uint8_t sum_bits = 0;
     std::uint64_t sum_first = 0;
     std::uint32_t sum_count = 0;
@@ -86,7 +86,7 @@ struct range_sketches {
     friend bool operator==(const range_sketches&, const range_sketches&) = default;
 };
 
-/// The answer to range_sketches.
+/// The answer to `range_sketches`.
 struct range_differences {
     static constexpr frame_kind kind = frame_kind::range_differences;
 
@@ -97,7 +97,7 @@ struct range_differences {
     std::vector<std::uint64_t> overflowed = {};
     /// The last 16 bits of the sum of the states in each requested range.
     std::vector<std::uint16_t> sums = {};
-    /// Number of differing objects that are not in `names`, because changes to them are still in flight.
+    /// Number of differing objects that were left out of `names` because changes to them are still in flight.
     std::uint32_t left_out = 0;
 
     friend bool operator==(const range_differences&, const range_differences&) = default;
@@ -110,9 +110,9 @@ struct object_request {
     std::uint64_t request = 0;
     /// At least one.
     std::vector<std::uint64_t> names = {};
-    /// For each name, a digest of the sender's copy, to get only the difference. An empty digest requests everything.
+    /// For each name, a digest of the sender's copy, so that only a delta comes back. Empty for the whole object.
     std::vector<std::vector<std::byte>> digests = {};
-    /// Where to continue if the first object is larger than a frame.
+    /// The position from which to continue sending the first object, if that object is larger than a frame.
     std::uint64_t offset = 0;
 
     friend bool operator==(const object_request&, const object_request&) = default;
@@ -129,7 +129,7 @@ struct object_copy {
     std::uint64_t hash = 0;
 };
 
-/// The answer to object_request.
+/// The answer to `object_request`.
 struct object_copies {
     static constexpr frame_kind kind = frame_kind::object_copies;
 
@@ -138,7 +138,7 @@ struct object_copies {
     /// receiver requests the remaining names again.
     std::vector<object_copy> copies = {};
     /// An object that does not fit into a frame is sent in parts. A message with a part contains no other copy.
-    /// `offset` is the position of the part, and `total` is the size of the whole object. Otherwise, both are 0.
+    /// `offset` is the position of the part, and `total` is the size of the whole object. Both are 0 without parts.
     std::uint64_t offset = 0;
     std::uint64_t total = 0;
 };

@@ -49,7 +49,7 @@ struct type_entry {
     friend bool operator==(const type_entry&, const type_entry&) = default;
 };
 
-/// The node id of all visitors: programs that only inspect objects, and have no id of their own (feature::visitor).
+/// The node id that all visitors use. A visitor is a program that only inspects objects (feature::visitor).
 inline constexpr std::uint64_t visitor_node = ~std::uint64_t{0};
 
 /// Bits of welcome::features: optional parts of the protocol that the sender supports.
@@ -83,7 +83,7 @@ struct welcome {
     std::uint32_t entries_max = limits{}.entries_max;
     std::uint32_t key_bytes_max = limits{}.key_bytes_max;
     std::uint64_t object_bytes_max = limits{}.object_bytes_max;
-    /// Ids of all types that the sender reads, ascending. Each type version has its own id. Earlier releases send none.
+    /// Ids of all type versions that the sender can read, ascending. Earlier releases leave this list empty.
     std::vector<std::uint64_t> type_ids = {};
     /// A bit set of the compression methods that the sender accepts. Bit n stands for value n of codec::compression.
     std::uint32_t compressions = 0;

@@ -7,7 +7,7 @@
 //   other.decrement(there, 3);                // more than 4 throws errc::insufficient_rights
 //   stock.value();
 //
-// The counter starts at its bound. Each step away from the bound gives the replica the right to one step back, and each
+// The counter starts at its bound. Each step away from the bound earns the replica the right to one step back, and each
 // step back spends such a right. A step back without enough rights is refused, even if other replicas still have
 // rights. So each replica checks only its own rights, and the bound holds during any network partition. A replica that
 // lacks updates may refuse a valid step, but never accepts one that would cross the bound.
@@ -16,14 +16,14 @@
 // If the known steps then lead beyond the bound, value() returns the bound until the missing step arrives. This cannot
 // happen if replicas join only full states.
 //
-// Rights belong to one run of a node, its incarnation. A restarted node can take over the rights of its former
-// incarnation with transfer(former, here, rights(former)). This is safe only if the restarted node has all writes of
+// Rights belong to one run of a node, called an incarnation. A restarted node can take over the rights of its former
+// incarnation with `transfer(former, here, rights(former))`. This is safe only if the restarted node has all writes of
 // that incarnation.
 //
 // Amounts must not be negative (errc::negative_amount). A step beyond the range of std::int64_t is refused
 // (errc::counter_overflow). If concurrent steps together exceed this range, value() saturates. The state has two totals
-// for each replica, and one for each pair of replicas with a transfer. A change takes O(replicas + pairs). Source:
-// V. Balegas et al., Extending Eventually Consistent Cloud Databases for Enforcing Numeric Invariants (2015).
+// for each replica, and one for each pair of replicas that transferred rights. A change takes O(replicas + pairs).
+// Source: V. Balegas et al., Extending Eventually Consistent Cloud Databases for Enforcing Numeric Invariants (2015).
 #pragma once
 
 #include <phoenix/crdt/core/counter_operations.hpp>
@@ -89,7 +89,7 @@ public:
                                          : recede("decrement", here, amount);
     }
 
-    /// Transfers rights of `here` to the replica `to`.
+    /// Moves `amount` rights from the replica `here` to the replica `to`.
     bounded_counter transfer(const replica_id& here, const replica_id& to, std::int64_t amount) {
         return bounded_counter(
             rights_.give("transfer", here, to, detail::unsigned_amount("transfer", amount)));

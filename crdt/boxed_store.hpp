@@ -1,4 +1,4 @@
-// A store for the rarely used fields of a `composite`. Until it is used, it takes only the memory of a pointer.
+// A store for the rarely used fields of a `composite`. An unused store takes only the memory of a pointer.
 //
 //   struct page {
 //       causal_register_store<std::string> title;

@@ -7,10 +7,10 @@
 //   in.expect_end();
 //
 // Each value has exactly one encoding. The reader refuses all other bytes, such as overlong numbers and unsorted or
-// repeated keys. expect_end() refuses trailing bytes. Integers are LEB128 varints (signed ones zigzag). Floating-point
-// numbers are their IEEE bits in eight bytes, little-endian; -0.0 is written as 0.0, and all NaNs are written alike.
-// Strings, vectors, sets and maps are written as their size, followed by their elements. Sets and maps are written in
-// sorted order. Your own classes need:
+// repeated keys. expect_end() refuses trailing bytes. Integers are LEB128 varints (zigzag-encoded if signed).
+// Floating-point numbers are their IEEE bits in eight bytes, little-endian; -0.0 is written as 0.0, and all NaNs are
+// written alike. Strings, vectors, sets and maps are written as their size, followed by their elements. Sets and maps
+// are written in sorted order. Your own classes need:
 //
 //   void write(byte_writer&) const;
 //   static T read(byte_reader&);
@@ -283,7 +283,7 @@ struct value_bytes<std::array<T, N>> {
 
 namespace detail {
 
-/// True for std::set and std::map in ascending order. Checks their members, to avoid including <set> and <map>.
+/// True for std::set and std::map in ascending order. Tests for member types, to avoid including <set> and <map>.
 template <class T>
 concept ordered_container = requires { typename T::insert_return_type; } &&
                             std::same_as<typename T::key_compare, std::less<typename T::key_type>> &&

@@ -1,13 +1,13 @@
 // The common base of types whose state is a dot store (core/dot_store.hpp) and its causal context.
 //
-// Types derive from causal<Type, Store> and add mutators. They then satisfy delta_crdt, decomposable and removable:
+// A type derives from `causal<Type, Store>` and adds mutators. It is then `delta_crdt`, `decomposable` and `removable`:
 //
 //   mine.join(theirs);                                // least upper bound
 //   const auto fresh = mine.delta_and_merge(theirs);  // join() that returns the part that was new
 //   theirs.join(mine.delta_since(theirs.digest()));   // synchronization by digest
 //
 // A join or a mutator throws if memory runs out, or if a key or value cannot be copied. The state stays valid, with the
-// changes made so far. Repeating the join completes it. If a mutator throws, the delta may lack changes that the state
+// changes made so far. A failed join can be repeated. If a mutator throws, the delta may lack changes that the state
 // contains, but not vice versa. Synchronization by digest delivers the missing changes. However, the state may become
 // invalid if a move throws, or if memory runs out again during the cleanup after a failed join.
 //
@@ -60,9 +60,9 @@ public:
                a.store_.equals(b.store_, detail::slot_map(a.context_, b.context_));
     }
 
-    /// Calls edit(editor) and joins all changes into `delta`, so that many changes form a single delta. The editor has
-    /// the mutators of the type, without their argument `here`. `delta` may already contain changes that `here` made to
-    /// this object. If `edit` throws, `delta` contains the changes of all mutators that returned.
+    /// Calls `edit(editor)` and joins all changes into `delta`, so that many changes form a single delta. The editor
+    /// has the mutators of the type, without their argument `here`. `delta` may already contain changes that `here`
+    /// made to this object. If `edit` throws, `delta` contains the changes of all mutators that returned.
     template <class Edit>
     void edit(const replica_id& here, Derived& delta, Edit&& edit) {
         detail::causal_edit changes(context_, here, delta.context_);
@@ -89,7 +89,7 @@ public:
         store_.compact(detail::stable_dots(stable, context_), changes);
     }
 
-    // --- The requirements of removable and retiring (forgetting.hpp).
+    // --- The requirements of the concepts `removable` and `retiring` (forgetting.hpp).
 
     Derived remove_all(const replica_id& here);
 
@@ -101,7 +101,7 @@ public:
 
     [[nodiscard]] bool has_garbage() const;
 
-    /// Drops a replica from the context if none of its dots is live in `stable`, and it has not written since.
+    /// Drops a replica from the context if the replica has no live dots in `stable` and has not written since then.
     void forget(const Derived& stable, const replica_id& here);
 
     /// Removes the same dots as compact(), and returns this change as a delta.
@@ -120,7 +120,7 @@ public:
 
     // --- Other functions.
 
-    /// Writes the live dots and their data, but not the dots that were removed. See write_content() in lattice.hpp.
+    /// Serializes the live dots and their data, but not the removed dots. See write_content() in lattice.hpp.
     void write_content(byte_writer& out) const;
 
     Derived apply(const replica_id& here, const typename Store::operation& what) {
@@ -161,7 +161,7 @@ private:
         return counts;
     }
 
-    /// Replaces the context by `part`, a subset of it, and drops the data of all dots outside `part`.
+    /// Shrinks the context to its subset `part`, and drops the data of all dots outside `part`.
     void restrict_to(causal_context part) {
         part.start_above(context_.start());
         store_ = store_.restricted(detail::slot_map(context_, part), part);
@@ -198,7 +198,7 @@ private:
     }
 
     /// Joins the most common kind of delta: a single unseen dot. Such a delta removes nothing, so it needs no
-    /// join_scope. Returns false, and adds no dot, if `theirs` is any other state.
+    /// `join_scope`. Returns false, and adds no dot, if `theirs` is any other state.
     [[nodiscard]] bool take_new_dot(const causal& theirs) {
         if (theirs.context_.slot_count() != 1 || theirs.context_.known(0).count() != 1) {
             return false;
@@ -337,7 +337,7 @@ void causal<Derived, Store>::forget(const Derived& stable, const replica_id& her
     for (const std::size_t each : count_live()) {
         live += each;
     }
-    // Rebuilding the store frees the empty slots, but would take too long for a large one.
+    // Rebuilding the store frees the empty slots, but would take too long for a large store.
     constexpr std::size_t rebuilt_max = 1024;
     if (context_.drop_unused(stable.context_, stable.count_live(), here) && live <= rebuilt_max) {
         restrict_to(context_.without({}));

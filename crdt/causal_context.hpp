@@ -6,9 +6,9 @@
 //   seen.contains({here, 2});          // false
 //   seen.join(theirs);
 //
-// A dot identifies a write by its replica and a counter. For each replica, the context stores intervals of counters,
-// and only one interval if there are no gaps. It also gives each replica a slot, a small number that dot stores use in
-// place of the full replica id. Slots affect neither == nor the serialized form. A context holds at most 65,535
+// A dot identifies a write by its replica and a counter. For each replica, the context stores intervals of counters
+// (only one if there are no gaps). The context also gives each replica a slot, a small number that dot stores use in
+// place of the full replica id. Slots affect neither `==` nor the serialized form. A context holds at most 65,535
 // replicas and 2^47 - 1 dots per replica; beyond that, insert() and join() throw errc::limit_exceeded and add no dots.
 // Source: P. S. Almeida, A. Shoker, C. Baquero, Delta State Replicated Data Types (2018), section 7.
 #pragma once
@@ -43,7 +43,7 @@ public:
         return slot != detail::no_slot && entries_[slot].known.contains(d.counter);
     }
 
-    /// The highest counter seen of `replica`; 0 if there is none.
+    /// The highest counter among the seen dots of `replica`; 0 if there is none.
     [[nodiscard]] std::uint64_t max(const replica_id& replica) const noexcept;
 
     /// The highest counter up to which all dots of `replica` have been seen.
@@ -102,7 +102,7 @@ public:
         return entries_[slot].replica;
     }
 
-    /// Returns the replica's slot, or no_slot if it has none.
+    /// Returns the replica's slot, or `no_slot` if it has none.
     [[nodiscard]] detail::replica_slot find_slot(const replica_id& replica) const noexcept {
         if (entries_.size() <= most_scanned) [[likely]] {
             for (std::size_t slot = 0; slot < entries_.size(); ++slot) {
@@ -122,7 +122,7 @@ public:
         }
     }
 
-    /// Returns the replica's slot, and assigns one if it has none.
+    /// Returns the replica's slot. Assigns a slot first if the replica has none.
     [[gnu::always_inline]] detail::replica_slot slot_of(const replica_id& replica) {
         const entry* const only = entries_.only();
         if (only != nullptr && only->replica == replica) [[likely]] {
@@ -155,9 +155,9 @@ public:
     /// True if a replica has dots, but no live ones. `live` has the number of live dots in each slot.
     [[nodiscard]] bool has_unused(std::span<const std::size_t> live) const noexcept;
 
-    /// Removes the dots of each replica that has no live dots in `stable` and has not written since. The replica keeps
-    /// its slot. `live` has the number of live dots in each slot of `stable`. If the dots of `here` are removed, raises
-    /// start() to the highest of them. Returns true if any dots were removed.
+    /// Removes the dots of each replica that has no live dots in `stable` and has not written since that state. The
+    /// replica keeps its slot. `live` has the number of live dots in each slot of `stable`. If the dots of `here` are
+    /// removed, raises start() to the highest of them. Returns true if any dots were removed.
     bool drop_unused(const causal_context& stable, std::span<const std::size_t> live,
                      const replica_id& here) noexcept;
 
@@ -205,7 +205,7 @@ private:
     detail::replica_slot find_or_add_slot(const replica_id& replica);
 
     detail::one_or_many<entry> entries_;
-    /// All slots sorted by replica. Used only if there are more than most_scanned slots.
+    /// All slots sorted by replica. Used only if there are more than `most_scanned` slots.
     std::vector<detail::replica_slot> by_replica_;
     std::uint64_t start_ = 0;
 };

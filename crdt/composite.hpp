@@ -1,5 +1,5 @@
-// A struct of named causal types that is itself a CRDT. Its fields change independently, and a delta contains only the
-// fields that changed.
+// A CRDT made of a struct whose named fields are causal types. The fields change independently, and a delta contains
+// only the fields that changed.
 //
 //   struct page {
 //       or_set_store<std::string> tags;
@@ -12,13 +12,13 @@
 //   auto delta = home.update(here, &page::visits, [](auto&& visits) { visits.increment(); });
 //   home.at(&page::tags).contains("news");
 //
-// The fields are the stores of causal types, such as or_set_store for or_set, and share one context. record.hpp
-// supports fields of other types. A composite_store can be the value of an or_map: removing the key resets all fields.
+// The fields are the stores of causal types, such as `or_set_store`, and share one context. record.hpp supports fields
+// of other types. A `composite_store` can be the value of an `or_map`: removing the key resets all fields.
 //
 // Only non-empty fields are serialized, identified by their position in fields(). So an unused field takes no bytes,
-// and appending a field does not change the bytes of states that do not use it. A program that does not know the new
-// field refuses states that use it. If it forwarded such a state without the field instead, other replicas would
-// conclude that the field's values were removed.
+// and appending a field does not change the bytes of states that leave it empty. A program that does not know the new
+// field refuses states that use the field. If the program instead dropped the field and forwarded the state, other
+// replicas would conclude that the field's values were removed.
 #pragma once
 
 #include <phoenix/crdt/causal.hpp>
@@ -37,7 +37,7 @@
 
 namespace phoenix::crdt {
 
-/// The form of `composite` that can be the value of an or_map, or a field of another composite.
+/// The form of `composite` that can be the value of an `or_map`, or a field of another composite.
 template <class Fields>
 class composite_store : public detail::store_members<composite_store<Fields>> {
     template <class Tuple>
@@ -138,7 +138,7 @@ public:
     view(const composite_store& store, const causal_context& context) noexcept
         : store_(&store), context_(&context) {}
 
-    /// Returns a field's store, or a view of the store if its type has one. Example: at(&page::tags).
+    /// Returns a field's store, or a view of it if the store has a `view` class. Example: `at(&page::tags)`.
     template <class Store>
     [[nodiscard]] typename detail::seen<Store>::type at(Store Fields::* member) const noexcept {
         return detail::seen<Store>::show(store_->fields_.*member, *context_);
@@ -197,7 +197,7 @@ class composite : public causal<composite<Fields>, composite_store<Fields>> {
 public:
     using operations = typename composite_store<Fields>::operations;
 
-    /// Returns a field's store, or a view of the store if its type has one. Valid until the composite changes.
+    /// Returns a field's store, or a view of it if the store has a `view` class. Valid until the composite changes.
     template <class Store>
     [[nodiscard]] typename detail::seen<Store>::type at(Store Fields::* member) const& noexcept {
         return typename composite_store<Fields>::view(this->store(), this->context()).at(member);
@@ -206,7 +206,7 @@ public:
     template <class Store>
     void at(Store Fields::* member) && = delete;
 
-    /// Calls change(editor) for one field and returns the delta. If `change` throws, the changes made so far stay in
+    /// Calls `change(editor)` for one field and returns the delta. If `change` throws, the changes made so far stay in
     /// this state, but their delta is lost. If `change` may throw, use causal::edit instead.
     template <class Store, class Change>
     composite update(const replica_id& here, Store Fields::* member, Change&& change) {

@@ -12,8 +12,8 @@ entry_hashes::buckets entry_hashes::add(const keyed_hash& hash, std::span<const 
                                         std::size_t key_size) {
     const hash128 of_key = hash(entry.first(key_size));
     const hash128 of_all = hash(entry);
-    // The two hashes are equal if the entry is only a key. To keep buckets and sums independent, the buckets use the
-    // upper 96 bits, and the sums the lowest 32.
+    // If the entry consists only of a key, the two hashes are equal. To keep the choice of buckets independent of the
+    // sums, the upper 96 bits of `of_key` choose the buckets, and the lowest 32 bits of `of_all` go into the sums.
     const std::array<std::uint64_t, rows> words{of_key.high >> 32, of_key.high & 0xffff'ffff,
                                                 of_key.low >> 32};
     buckets places;

@@ -1,4 +1,4 @@
-// Hashes of the entries of a large table, from which another replica can tell which entries differ.
+// Hashes of the entries of a large table. They show another replica which of its own entries differ.
 //
 //   // Writes the key, then the rest of the entry. Returns the size of the key in bytes.
 //   const auto write = [](byte_writer& out, const entry& each) { ... };
@@ -7,12 +7,12 @@
 //
 // Used in the digests of types without dots (replica.hpp), such as lww_map. There are three rows of buckets. The hash
 // of an entry's key assigns the entry to one bucket in each row. Each bucket stores the sum of the hashes of its
-// entries. An entry counts as different if the sums differ in all three of its buckets. For n entries, a row has
+// entries. An entry counts as different if all three of its buckets differ between the tables. For n entries, a row has
 // sqrt(2n) buckets, so the hashes of 100,000 entries take 5 kB. Some equal entries also count as different. Among
 // 100,000 entries, there is about 1 such false positive if 10 entries differ, and there are about 800 if 100 differ.
 //
-// A difference goes unnoticed if the sums of a bucket are equal by chance. The probability is below 2^-30. A later
-// comparison with another seed then finds it.
+// A difference goes unnoticed if the two tables' sums for a bucket are equal by chance. The probability is below 2^-30.
+// A later comparison with another seed then finds the difference.
 #pragma once
 
 #include <phoenix/crdt/bytes.hpp>
@@ -93,7 +93,7 @@ private:
     [[nodiscard]] bool differs(const entry_hashes& other, const buckets& of) const noexcept;
 
     std::uint64_t seed_ = 0;
-    /// sums_[i][r] is the sum of the hashes in bucket i of row r, modulo 2^32.
+    /// `sums_[i][r]` is the sum of the hashes in bucket `i` of row `r`, modulo 2^32.
     std::vector<sums> sums_;
 };
 

@@ -1,7 +1,7 @@
 // The error category `phoenix.crdt`.
 //
-// Reading invalid bytes throws decode_error, which names their position. Calls that a type refuses, such as an
-// increment by a negative amount, throw std::system_error with a code of this category and change nothing.
+// Reading invalid bytes throws decode_error, which gives their position. If a type refuses a call, such as an increment
+// by a negative amount, the call changes nothing and throws std::system_error with a code of this category.
 #pragma once
 
 #include <cstddef>

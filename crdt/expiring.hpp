@@ -5,9 +5,9 @@
 //   delta.join(basket.expire_at(here, now + hour));
 //   basket.at(now + hour).contains("tea");  // false
 //
-// The deadline covers the whole state. A new deadline replaces those that its writer has seen. Among concurrent
-// deadlines, the latest wins; `never` is later than all others. Changing a new, removed or expired state first clears
-// it and sets the deadline to `never`. Data that arrives after such a change is visible, even if another replica made
+// The deadline covers the whole state. A new deadline replaces all deadlines that its writer has seen. Among concurrent
+// deadlines, the latest wins; `never` is later than all others. Before a new, removed or expired state is changed, it
+// is cleared and its deadline is set to `never`. Data that arrives afterwards is visible, even if another replica wrote
 // it before the expiry. The type reads no clock; times may have any unit.
 #pragma once
 
@@ -54,8 +54,8 @@ public:
         return delta;
     }
 
-    /// Calls update(state, state_delta), which must change `state` and join the change into `state_delta`. These
-    /// arguments are the states wrapped by this object and by `delta`.
+    /// Calls update(state, state_delta), which must change `state` and join the change into `state_delta`. `state` is
+    /// the value that this object wraps, and `state_delta` is the value that `delta` wraps.
     template <class Update>
     void update(const replica_id& here, std::uint64_t now, expiring& delta, Update&& update) {
         if (!exists(now)) {
@@ -65,7 +65,7 @@ public:
         std::forward<Update>(update)(value_, delta.value_);
     }
 
-    /// Sets the deadline; `never` removes it. Precondition: exists(). Otherwise, expired data would reappear.
+    /// Sets the deadline; `never` removes it. Requires that exists() is true, or expired data would reappear.
     expiring expire_at(const replica_id& here, std::uint64_t time) {
         expiring delta;
         delta.deadline_ = deadline_.set(here, time);

@@ -115,7 +115,7 @@ std::string quoted_text(std::string_view value) {
 }
 
 bool detail::is_utf8(std::string_view text) noexcept {
-    // Unicode 15, table 3-7: the first byte determines the limits of the second; each later byte is from 0x80 to 0xbf.
+    // Unicode 15, table 3-7: the valid range of the second byte depends on the first; later bytes are 0x80 to 0xbf.
     for (std::size_t at = 0; at < text.size();) {
         const auto byte = [&](std::size_t ahead) {
             return at + ahead < text.size() ? static_cast<unsigned char>(text[at + ahead]) : 0U;

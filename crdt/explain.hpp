@@ -31,9 +31,9 @@ struct explanation {
         verdict outcome = verdict::stands;
         /// The value as text, if there is one.
         std::string value;
-        /// The reason, such as the rule that decided or the timestamp.
+        /// The reason for the outcome, such as the deciding rule or a timestamp.
         std::string why;
-        /// The dots of the writes. For consecutive dots of one replica, only the first and last may be listed.
+        /// The dots of the writes. A run of consecutive dots of one replica may be abbreviated to its first and last.
         std::vector<dot> dots;
     };
 
@@ -64,7 +64,7 @@ template <explainable T>
 [[nodiscard]] std::string quoted_text(std::string_view text);
 [[nodiscard]] std::string hex_text(std::span<const std::byte> bytes);
 
-/// The shortest text that reads back as the same number, always recognizable as floating-point.
+/// Returns the shortest text that parses to the same number. Appends `.0` if the text would look like an integer.
 [[nodiscard]] std::string real_text(double number);
 [[nodiscard]] std::string real_text(float number);
 

@@ -5,7 +5,7 @@
 //   other.join(delta);
 //   high_water.value().value_or(0);
 //
-// Setting a value that would not replace the current one changes nothing and returns an empty delta. NaN cannot be
+// If the new value does not beat the current one, set() changes nothing and returns an empty delta. NaN cannot be
 // ordered, so setting it throws errc::invalid_operation. digest() copies the register. Source: C. Baquero, P. S.
 // Almeida, A. Cunha, C. Ferreira, Composition in State-based Replicated Data Types (2017), on total orders (chains).
 #pragma once

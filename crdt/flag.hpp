@@ -8,14 +8,14 @@
 //   disable_wins_flag allowed;          // starts enabled
 //   peer.join(allowed.disable(here));
 //
-// An enable_wins_flag is enabled while it holds dots, the ids of enable() calls. enable() replaces all dots with a new
-// one, and disable() removes the dots that it has seen, so a concurrent enable() survives. A disable_wins_flag works
-// the other way round: disable() creates dots, enable() removes them, and the flag is enabled while there are none.
+// An enable_wins_flag is enabled while it holds dots (ids of enable() calls). enable() replaces all dots with a new
+// one. disable() removes only the dots its replica has seen, so a concurrent enable() survives. A disable_wins_flag is
+// the reverse: disable() creates dots, enable() removes them, and the flag is enabled while there are none.
 //
-// A reset, for example by removing the flag's key from an or_map, restores the initial value. It does not undo a
-// concurrent enable() of an enable_wins_flag or disable() of a disable_wins_flag. An or_map contains the key of a flag
-// only while the flag differs from its initial value. Source: P. S. Almeida, A. Shoker, C. Baquero, Delta State
-// Replicated Data Types (2018), section 7.
+// A reset, for example by removing the flag's key from an or_map, restores the initial value. A reset loses to a
+// concurrent enable() of an enable_wins_flag, and to a concurrent disable() of a disable_wins_flag. An or_map contains
+// the key of a flag only while the flag differs from its initial value. Source: P. S. Almeida, A. Shoker, C. Baquero,
+// Delta State Replicated Data Types (2018), section 7.
 #pragma once
 
 #include <phoenix/crdt/causal.hpp>

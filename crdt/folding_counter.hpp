@@ -1,4 +1,4 @@
-// A counter whose size does not grow with restarts, and that can be removed and forgotten.
+// A counter that does not use more memory with each restart of a node. It can also be removed and forgotten.
 //
 //   folding_counter hits;
 //   auto delta = hits.increment(here, 3);
@@ -6,8 +6,8 @@
 //   other.remove_all(there);                // removes these 3, but no concurrent increment
 //
 // Like a pn_counter, it has a share (two totals) for each writing replica. However, a node folds (merges) the shares of
-// its earlier runs into one, and forgets shares that were reset (forgetting.hpp). Prefer it to pn_counter for counters
-// that live through many restarts, or that are removed. A share takes 64 bytes in memory, and about 12 when serialized.
+// its earlier runs into one, and forgets shares that were reset (forgetting.hpp). Prefer this type to pn_counter if a
+// counter outlives many restarts or may be removed. A share takes 64 bytes in memory, and about 12 when serialized.
 //
 // Negative amounts throw errc::negative_amount. A total above 2^64 - 1 throws errc::counter_overflow. value() saturates.
 // Incarnations must be below 2^63. core/share_table.hpp describes the representation.

@@ -23,8 +23,8 @@
 
 namespace phoenix::crdt {
 
-/// Upper bounds for the dot counters and counter totals that a replica has used in forgotten data. Other replicas may
-/// still remember these numbers as removed, so new writes must get higher ones.
+/// Upper bounds for the numbers that a replica has used in forgotten data: dot counters and the totals of shares. Other
+/// replicas may still remember these numbers as removed, so new writes must get higher ones.
 struct used_numbers {
     std::uint64_t dots = 0;
     std::uint64_t totals = 0;
@@ -37,7 +37,7 @@ struct used_numbers {
     friend bool operator==(const used_numbers&, const used_numbers&) = default;
 };
 
-/// `forget(stable, here)` drops the records of the removals that `stable` contains. Readers see no difference, and each
+/// `forget(stable, here)` drops the record of each removal that `stable` contains. Readers see no difference, and each
 /// replica can forget independently. `has_garbage()` is false if neither forget() nor retire() would drop anything.
 template <class T>
 concept forgetful = delta_crdt<T> && requires(T& mine, const T& stable, const replica_id& here) {
@@ -46,7 +46,7 @@ concept forgetful = delta_crdt<T> && requires(T& mine, const T& stable, const re
 };
 
 /// Some data is invisible, but still affects later writes: the deadline of a removed object, for example. All replicas
-/// must agree to drop it, so `retire(here, stable)` removes it with an ordinary write and returns the delta.
+/// must drop such data, so `retire(here, stable)` removes it with an ordinary write and returns the delta.
 template <class T>
 concept retiring = forgetful<T> && requires(T& mine, const replica_id& here, const T& stable) {
     { mine.retire(here, stable) } -> std::same_as<T>;
@@ -56,10 +56,10 @@ concept retiring = forgetful<T> && requires(T& mine, const replica_id& here, con
 ///
 /// - `remove_all(here)` removes everything that this replica has seen, and returns the delta. Concurrent writes survive.
 /// - `is_removed()` is true if readers see nothing. It must take constant time.
-/// - `start_above(numbers)` makes the first dot and the first total of this replica exceed `numbers`. `start()` returns
-///   these bounds. forget() raises them to the highest numbers that this replica used in the dropped data. The bounds
-///   are local: they are neither compared nor encoded.
-/// - `keep_only(writers)` drops the live data of replicas that are not in `writers`, as if it had never arrived.
+/// - `start_above(numbers)` sets lower bounds: this replica's first dot and first total will exceed them. `start()`
+///   returns these bounds. forget() raises them to the highest numbers that this replica used in the dropped data. The
+///   bounds are local: they are neither compared nor encoded.
+/// - `keep_only(writers)` drops the live data of replicas that are not in `writers`, as if that data had never arrived.
 ///   Removals are kept. `writers` must be sorted.
 template <class T>
 concept removable =
@@ -74,11 +74,11 @@ concept removable =
 
 /// A type whose counters can be folded: the shares (totals) of a node's earlier runs are merged into one new share.
 ///
-/// A concurrent reset would miss the new share, so folding takes two writes. Each returns its delta.
-/// `prepare_fold(here)` creates the share, which does not affect the value yet. Once a replica has joined the new
-/// share, its resets cover that share too. `complete_fold(here)` makes the new share count in place of the former
-/// shares, unless they have changed in the meantime. Call it only after all replicas have joined the first delta, and
-/// this replica has joined all their earlier writes.
+/// Folding takes two writes, and each returns its delta. With a single write, a concurrent reset would miss the new
+/// share. `prepare_fold(here)` creates the share, which does not affect the value yet. Once a replica has joined this
+/// delta, any reset by that replica covers the new share too. `complete_fold(here)` replaces the former shares by the
+/// new share, unless they have changed in the meantime. Call complete_fold() only after all replicas have joined the
+/// first delta, and after this replica has joined everything that they wrote before that.
 template <class T>
 concept foldable = removable<T> && requires(T& mine, const replica_id& here) {
     { mine.prepare_fold(here) } -> std::same_as<T>;

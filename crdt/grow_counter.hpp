@@ -8,11 +8,11 @@
 // The counter stores the total of each replica's increments, and its value is the sum of these totals. A delta contains
 // the writer's new total. A join keeps the higher total of each replica. Amounts must not be negative
 // (errc::negative_amount). An increment that would take the value beyond 2^64 - 1 throws errc::counter_overflow. If
-// concurrent increments exceed this limit, value() returns 2^64 - 1.
+// concurrent increments together exceed this limit, value() returns 2^64 - 1.
 //
-// Each replica that ever counted takes 24 bytes in memory and about 7 when serialized. An increment takes O(replicas).
-// digest() returns a copy of the whole counter. Source: M. Shapiro et al., A Comprehensive Study of Convergent and
-// Commutative Replicated Data Types (2011), specification 6.
+// The counter takes 24 bytes of memory per writing replica, and about 7 when serialized. An increment takes
+// O(replicas). digest() returns a copy of the whole counter. Source: M. Shapiro et al., A Comprehensive Study of
+// Convergent and Commutative Replicated Data Types (2011), specification 6.
 #pragma once
 
 #include <phoenix/crdt/core/counter_operations.hpp>

@@ -5,8 +5,8 @@
 //   other.join(delta);
 //   for (const std::string& each : seen) { ... }
 //
-// The join is the union. The set stores no metadata, so an element takes as much memory as in a flat hash set. Lookups,
-// additions and joining a delta take time independent of the set's size. NaN is refused (errc::invalid_operation).
+// The join is the union. The set stores no metadata, so an element takes as much memory as in a flat hash set. The cost
+// of a lookup, an addition or a delta join is independent of the set's size. NaN is refused (errc::invalid_operation).
 //
 // Source: M. Shapiro et al., A Comprehensive Study of Convergent and Commutative Replicated Data Types (2011),
 // specification 11.
@@ -45,7 +45,7 @@ public:
     /// Returns an empty delta if the element was present.
     grow_set add(const replica_id& /*here*/, const Element& element) {
         detail::expect_ordered("add", element);
-        // Make the delta first: if a copy throws, this set must not keep an element that others never receive.
+        // Make the delta first: if a copy throws, this set must not keep an element that other replicas never get.
         grow_set delta;
         delta.elements_.insert(element);
         return elements_.insert(element).second ? delta : grow_set();

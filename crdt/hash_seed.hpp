@@ -5,8 +5,8 @@
 //   phoenix::crdt::seed_hashes(seed);
 //
 // Sets, maps and object stores look up strings by hash. A client that can predict the hashes can send thousands of
-// colliding strings, which must then all be compared with each other. With 20,000 such keys, this kept a node busy for
-// half a minute. Without a seed, as in the simulator, hashes are the same in every run.
+// colliding strings, which must then all be compared with each other. In one measurement, 20,000 such keys kept a node
+// busy for half a minute. Without a seed, as in the simulator, hashes are the same in every run.
 #pragma once
 
 #include <cstdint>

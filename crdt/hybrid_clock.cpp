@@ -47,7 +47,7 @@ timestamp hybrid_clock::advance(const timestamp& latest, std::uint64_t wall_us) 
 }
 
 bool hybrid_clock::accepts(const timestamp& remote, std::uint64_t wall_us) const noexcept {
-    // A timestamp up to last_ is always accepted, because it cannot pull the clock ahead.
+    // A timestamp no later than `last_` is always accepted, because it cannot pull the clock ahead.
     return remote <= last_ || remote.wall_us <= wall_us ||
            remote.wall_us - wall_us <= static_cast<std::uint64_t>(options_.future_max.count());
 }
@@ -59,7 +59,7 @@ timestamp hybrid_clock::after(const timestamp& latest, std::uint64_t wall_us) {
     if (latest.logical < std::numeric_limits<std::uint32_t>::max()) {
         return {latest.wall_us, latest.logical + 1};
     }
-    // The counter is full, so use the next microsecond.
+    // The logical counter is at its maximum, so use the next microsecond.
     if (latest.wall_us == std::numeric_limits<std::uint64_t>::max()) {
         throw_error(
             errc::limit_exceeded,

@@ -1,10 +1,10 @@
-// A 128-bit hash of bytes with a secret key. Without the key, nobody can search for inputs with equal hashes.
+// A 128-bit hash function that takes a secret key. The key makes it harder to find inputs with equal hashes.
 //
 //   const keyed_hash hash(secret);
 //   hash128 sum = hash(one_state);
 //   sum += hash(another_state);          // does not depend on the order
 //
-// Uses XXH3. With the same key, the hash is the same on all machines and in all releases.
+// Uses XXH3, which is not cryptographic. With the same key, the hash is the same on all machines and in all releases.
 #pragma once
 
 #include <array>

@@ -4,7 +4,7 @@
 //   auto delta = mine.add(here, "tea");     // changes `mine`, returns the change
 //   theirs.join(delta);                     // any number of times, in any order, alone or in groups
 //
-// If a type is `decomposable`, replicas need not store deltas. Instead, they send a digest and receive what they lack:
+// If a type is `decomposable`, replicas need not store deltas. Each sends a digest and receives the changes it lacks:
 //
 //   theirs.join(mine.delta_since(theirs.digest(seed)));
 //
@@ -26,7 +26,7 @@
 
 namespace phoenix::crdt {
 
-/// A default-constructed value is bottom, the empty state. `a.join(b)` makes `a` the least upper bound of both.
+/// A default-constructed value is bottom, the empty state. `a.join(b)` makes `a` the least upper bound of `a` and `b`.
 /// `a.leq(b)` is true if `b` contains everything that `a` contains, so that joining `a` into `b` would change nothing.
 template <class T>
 concept lattice = std::regular<T> && requires(T& mine, const T& theirs) {
@@ -44,7 +44,7 @@ concept news_crdt = lattice<T> && requires(T& mine, const T& theirs) {
     { mine.delta_and_merge(theirs) } -> std::same_as<T>;
 };
 
-/// Joins `theirs` and returns the part of it that was new, or all of it if the type is not a news_crdt.
+/// Joins `theirs` into `mine` and returns the part that was new. Returns all of `theirs` if `T` is not a news_crdt.
 template <lattice T>
 [[nodiscard]] T delta_and_merge(T& mine, const T& theirs) {
     if constexpr (news_crdt<T>) {
@@ -55,8 +55,8 @@ template <lattice T>
     }
 }
 
-/// `compact(stable)` drops data that is kept only for replicas that lag behind, such as tombstones. Readers see no
-/// difference, and compact() returns no delta.
+/// `compact(stable)` drops tombstones and other data that is needed only as long as some replicas lag behind. Readers
+/// see no difference, and compact() returns no delta.
 ///
 /// `stable` is the object's own state, now or at an earlier moment. Each replica that may write again, even one that is
 /// disconnected now, must have joined `stable`. In addition, the object must contain everything that these replicas
@@ -87,8 +87,8 @@ void write_content(byte_writer& out, const T& value) {
     }
 }
 
-/// Calls edit(editor) and joins all changes into `delta`. The editor has the type's mutators without the argument
-/// `here`: `edit(hits, here, delta, [](auto counter) { counter.increment(3); })`.
+/// Calls edit(editor) and joins all changes into `delta`. The editor offers the type's mutators, but they take no
+/// `here` argument: `edit(hits, here, delta, [](auto counter) { counter.increment(3); })`.
 template <lattice T, class Edit>
 void edit(T& state, const replica_id& here, T& delta, Edit&& edit) {
     if constexpr (requires { state.edit(here, delta, std::forward<Edit>(edit)); }) {
@@ -112,7 +112,7 @@ template <lattice T>
     }
 }
 
-/// Fails to compile unless T is a delta_crdt, and names the missing requirement.
+/// Fails to compile unless `T` is a delta_crdt. The error message names the missing requirement.
 template <class T>
 constexpr void require_delta_crdt() {
     static_assert(std::regular<T>, "a state must be default-constructible, copyable and comparable with ==");
@@ -128,13 +128,13 @@ constexpr void require_delta_crdt() {
         "a state must be serializable: void write(byte_writer&) const and static T read(byte_reader&)");
 }
 
-/// A lattice with digests, which are short descriptions of states. x.delta_since(y.digest()) returns a delta that has
-/// the same effect on y as joining x, and contains little that y already has. decompose() splits a state into its
+/// A lattice with digests, which are short descriptions of states. `x.delta_since(y.digest())` returns a delta that has
+/// the same effect on `y` as joining `x`, and contains little that `y` already has. decompose() splits a state into its
 /// join-irreducible parts: those that cannot be split further.
 ///
-/// Most types put hashes into the digest of a large state. If these hashes collide, the delta lacks a change. The
-/// probability of a collision is below 2^-30. These types therefore also have digest(seed). Use a new random seed for
-/// each digest, so that the next delta contains what the last one lacked.
+/// Most types put hashes into the digest of a large state. If the hashes of different data collide, the delta misses a
+/// change. The probability is below 2^-30. These types also have `digest(seed)`. Use a new random seed for each digest,
+/// so that the next delta contains the missed change.
 ///
 /// Bytes needed to synchronize by digest after one replica changed 1 / 10 / 1,000 entries (`scripts/bench crdt`):
 ///
@@ -154,7 +154,7 @@ concept decomposable = delta_crdt<T> && requires(const T& value) {
     { value.decompose() } -> std::same_as<std::vector<T>>;
 } && byte_value<typename T::digest_type>;
 
-/// Returns the digest of a state. If it contains hashes, they depend on `seed`.
+/// Returns the digest of a state. Any hashes in the digest depend on `seed`.
 template <decomposable T>
 [[nodiscard]] typename T::digest_type digest(const T& value, std::uint64_t seed) {
     if constexpr (requires { value.digest(seed); }) {
@@ -170,7 +170,7 @@ void encode_digest(byte_writer& out, const T& value, std::uint64_t seed) {
     encode(out, digest(value, seed));
 }
 
-/// Writes the delta that a replica with this encoded digest lacks. Throws decode_error for an invalid digest.
+/// Decodes a replica's digest, and writes the delta that the replica lacks. Throws decode_error for invalid bytes.
 template <decomposable T>
 void encode_delta_since(byte_writer& out, const T& value, std::span<const std::byte> digest) {
     encode(out, value.delta_since(decode<typename T::digest_type>(digest)));

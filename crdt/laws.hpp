@@ -6,10 +6,10 @@
 //   const auto report = laws::check_all(mine);
 //   BOOST_TEST(report.all_hold(), laws::to_string(report));
 //
-// Each law is checked on random histories of a few replicas. For a broken law, the report contains the shortest history
-// found that breaks it, and the states involved. A law also counts as broken if a mutator throws. The `*_laws`
-// functions return the laws themselves, for use with another generator such as RapidCheck: law.judge(history, replicas,
-// seed) describes the violation, if any.
+// Each law is checked on random histories of a few replicas. For a broken law, the report contains the shortest failing
+// history that was found, and the states involved. A law also counts as broken if a mutator throws. The `*_laws`
+// functions return the laws themselves, for use with another generator such as RapidCheck.
+// `law.judge(history, replicas, seed)` describes the violation, if any.
 #pragma once
 
 #include <phoenix/crdt/lattice.hpp>
@@ -33,7 +33,7 @@ namespace detail {
 } // namespace detail
 
 /// The laws of join(): commutativity, associativity, idempotency, bottom (joining an empty state changes nothing) and
-/// order (a.leq(b) is true exactly if joining `a` into `b` changes nothing).
+/// order (`a.leq(b)` is true if and only if joining `a` into `b` changes nothing).
 template <lattice T>
 [[nodiscard]] std::vector<law> lattice_laws(const subject<T>& of) {
     return detail::lattice_laws(detail::erase(of));
@@ -44,7 +44,7 @@ template <lattice T>
 /// - delta_equals_state: joining the delta into the earlier state gives the later one.
 /// - delta_groups: the join of all deltas equals the join of all replicas.
 /// - compaction: compact() never changes the visible content, even after later changes.
-/// - delta_and_merge, if the type has it: the result contains exactly the part that was new.
+/// - delta_and_merge, if the type has it: the result contains exactly the part of the argument that was new.
 template <delta_crdt T>
 [[nodiscard]] std::vector<law> delta_laws(const subject<T>& of) {
     return detail::delta_laws(detail::erase(of));
@@ -52,10 +52,10 @@ template <delta_crdt T>
 
 /// The laws of the concept `decomposable`:
 /// - parts, parts_are_irreducible: a state is the join of its parts, and no part is the join of others.
-/// - digest: digests are equal exactly if the states are.
-/// - delta_since: the delta for a digest has the same effect as the whole state.
-/// - delta_since_is_least: this delta contains nothing that the other state has. This need not hold for states that are
-///   so large that their digests contain hashes.
+/// - digest: two digests are equal if and only if their states are equal.
+/// - delta_since: joining `a.delta_since(b.digest())` into `b` has the same effect as joining all of `a`.
+/// - delta_since_is_least: that delta contains nothing that `b` already has. The law need not hold for large states,
+///   whose digests contain hashes.
 template <decomposable T>
 [[nodiscard]] std::vector<law> decomposition_laws(const subject<T>& of) {
     return detail::decomposition_laws(detail::erase(of));

@@ -1,4 +1,4 @@
-// A map in which the last write of each key wins, by timestamp (LWW-Map).
+// A map that keeps, for each key, the write with the latest timestamp (LWW-Map).
 //
 //   lww_map<std::string, int> prices;      // lww_map<std::string, int, lww_bias::remove> prefers removals
 //   auto delta = prices.put(here, "tea", 3, clock.now(wall_us));
@@ -12,11 +12,11 @@
 // delta. Take timestamps from a hybrid_clock that receives the timestamps of all other replicas; in a Phoenix node,
 // call node::stamp(). Timestamps from the far future are accepted; lww_register.hpp explains why.
 //
-// A removal leaves a tombstone until compact(), so that it wins over older puts that arrive late. An or_map needs none.
+// A removal leaves a tombstone until compact(), to override older puts that arrive late. An or_map needs no tombstones.
 //
-// Lookups, writes and joining a delta take time independent of the map's size. Each entry takes at least 40 bytes
-// besides its key and value. Source: M. Shapiro et al., A Comprehensive Study of Convergent and Commutative Replicated
-// Data Types (2011), sections 3.2.1 and 3.3.3.
+// The time to look up or write a key, or to join a delta, does not depend on the map's size. Each entry takes at least
+// 40 bytes besides its key and value. Source: M. Shapiro et al., A Comprehensive Study of Convergent and Commutative
+// Replicated Data Types (2011), sections 3.2.1 and 3.3.3.
 #pragma once
 
 #include <phoenix/config.hpp>
@@ -126,7 +126,7 @@ public:
         return take_new({key, {time, here}, value});
     }
 
-    /// Removes the key. Wins over all puts with an earlier timestamp, even those that have not arrived yet.
+    /// Removes the key. The removal wins over all puts with an earlier timestamp, even those that arrive later.
     lww_map remove(const replica_id& here, const Key& key, const timestamp& time) {
         detail::expect_ordered("remove", key);
         return take_new({key, {time, here}, std::nullopt});
@@ -158,8 +158,8 @@ public:
     [[nodiscard]] iterator end() const noexcept { return {entries_.end(), entries_.end()}; }
 
     /// Drops the tombstones that are also in `stable`. Every replica that may write again must have joined `stable`
-    /// (lattice.hpp). Any future put of such a key must have a later timestamp than the dropped tombstone. Otherwise,
-    /// replicas that still have the tombstone hide the new value, and the others show it.
+    /// (lattice.hpp). After a tombstone is dropped, any put of its key must have a later timestamp than the tombstone.
+    /// Otherwise, replicas that still have the tombstone hide the new value, but the other replicas show it.
     void compact(const lww_map& stable) {
         entries_.erase_if([&](const entry& each) {
             if (each.value && !PHOENIX_PLANTED(violates_compaction)) {

@@ -1,4 +1,4 @@
-// A register that keeps the last write, by timestamp.
+// A register that keeps the write with the latest timestamp.
 //
 //   lww_register<std::string> title;
 //   auto delta = title.set(here, "tea", clock.now(wall_us));
@@ -12,13 +12,13 @@
 // timestamp to the clock, as in the example. Otherwise, a write can lose to the value that it was meant to replace.
 //
 // A timestamp from the far future is accepted like any other, because replicas would diverge forever if only some
-// refused it. A write with such a timestamp wins until the clocks reach that time. hybrid_clock does not jump ahead to
-// it, so writes to other registers are not affected.
+// refused it. A write with such a timestamp wins until the clocks reach that time. A hybrid_clock does not jump ahead
+// to such a timestamp, so writes to other registers are not affected.
 //
 // To find out whether their values differ, replicas can exchange digests, which contain the timestamp, the
-// replica and a 64-bit hash of the value. A digest cannot distinguish two values with equal hashes that one
-// replica wrote with the same timestamp; this never happens if each timestamp is used only once. Source: P. R.
-// Johnson, R. H. Thomas, The Maintenance of Duplicate Databases (RFC 677, 1975).
+// replica and a 64-bit hash of the value. If one replica writes two values with the same timestamp and the same hash,
+// digests cannot tell them apart. This never happens if each timestamp is used only once. Source: P. R. Johnson, R. H.
+// Thomas, The Maintenance of Duplicate Databases (RFC 677, 1975).
 #pragma once
 
 #include <phoenix/crdt/core/register_operations.hpp>

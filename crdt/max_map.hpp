@@ -1,7 +1,7 @@
 // A sorted map from keys to totals, the basis of counters and vector clocks. A join keeps the higher totals.
 //
-// Each entry holds N totals that only grow. A total of zero carries no information, so entries with only zeros are not
-// stored, and the totals of an absent key read as zeros. Lookup takes O(log n); a join moves each entry at most once.
+// Each entry holds `N` totals that only grow. A total of zero carries no information, so entries with only zeros are
+// not stored, and find() returns zeros for an absent key. Lookup takes O(log n); a join moves each entry at most once.
 #pragma once
 
 #include <phoenix/config.hpp>
@@ -66,7 +66,7 @@ public:
         return known != nullptr ? known->total : totals{};
     }
 
-    /// Returns the sum of total[index] over all entries.
+    /// Returns the sum of `total[index]` over all entries.
     [[nodiscard]] detail::wide_sum sum(std::size_t index) const noexcept {
         detail::wide_sum all = 0;
         for (const entry& each : entries_) {

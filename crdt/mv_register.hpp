@@ -6,10 +6,10 @@
 //   for (const std::string& each : title.values()) { ... }  // one value, or several after concurrent writes
 //   if (title.size() > 1) { title.set(here, merged(title.values())); }
 //
-// A write replaces the values that it has seen. The values of concurrent writes are all kept, even if they are equal.
-// clear() removes only the values that it has seen. All replicas list the values in the same order. The == of the
-// values must be an equivalence relation, so NaN is not allowed. Sources: P. S. Almeida, A. Shoker, C. Baquero, Delta
-// State Replicated Data Types (2018), figure 8; G. DeCandia et al., Dynamo (2007).
+// A write replaces the values that its replica has seen. The values of concurrent writes are all kept, even if they are
+// equal. clear() removes only the values that its replica has seen. All replicas list the values in the same order.
+// `Value`'s `==` must be an equivalence relation, so NaN is not allowed. Sources: P. S. Almeida, A. Shoker, C. Baquero,
+// Delta State Replicated Data Types (2018), figure 8; G. DeCandia et al., Dynamo (2007).
 #pragma once
 
 #include <phoenix/crdt/causal.hpp>
@@ -55,7 +55,7 @@ public:
 
         [[nodiscard]] bool empty() const noexcept { return store_->empty(); }
 
-        /// The values as a range of const Value&, sorted by replica and counter.
+        /// The values as a range of `const Value&`, sorted by replica and counter.
         [[nodiscard]] auto values() const {
             return std::views::transform(detail::siblings_by_dot(store_->inner_, *context_),
                                          [](const auto* each) -> const Value& { return each->value; });
@@ -139,7 +139,7 @@ public:
 
     [[nodiscard]] bool empty() const noexcept { return this->store().empty(); }
 
-    /// The values as a range of const Value&, sorted by replica and counter. Valid until the register changes.
+    /// The values as a range of `const Value&`, sorted by replica and counter. Valid until the register changes.
     [[nodiscard]] auto values() const& { return seen().values(); }
 
     void values() && = delete;

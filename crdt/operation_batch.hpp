@@ -1,4 +1,4 @@
-// Collects operations and applies them in groups, which gives one delta per object instead of one per operation.
+// Collects operations and applies them in groups. This gives one delta per object instead of one per operation.
 //
 //   operation_batch<std::string, or_set<std::string>, pn_counter> batch;   // at most 100 operations
 //   batch.add<or_set<std::string>>("basket", or_set<std::string>::operations::add{"tea"});
@@ -46,10 +46,10 @@ class operation_batch {
 public:
     using options = operation_batch_options;
 
-    /// An operation that its type refused. A refusal does not stop the other operations of the group.
+    /// An operation that the target object refused. A refusal does not stop the other operations of the group.
     struct refusal {
         Target target;
-        /// Index of the type in Types.
+        /// Index of the type in `Types`.
         std::size_t type = 0;
         /// Index of the operation in its group.
         std::size_t index = 0;
@@ -88,12 +88,12 @@ public:
 
     /// Applies all operations as replica `here` and empties the batch.
     ///
-    /// find.template operator()<Type>(target) must return the object. made(target, delta) is called for each group
+    /// `find.template operator()<Type>(target)` must return the object. `made(target, delta)` is called for each group
     /// whose delta is not empty. Refused operations are appended to `refused`.
     ///
-    /// If `find` or `made` throws, the remaining groups stay in the batch. If `made` throws, the current group was
-    /// applied to the object, but its delta is lost. Other replicas then get the changes only
-    /// if they ask for them with a digest of their state (lattice.hpp).
+    /// If `find` or `made` throws, the remaining groups stay in the batch. If `made` throws, the current group has
+    /// already been applied to the object, but the delta is lost. Other replicas then get these changes only by sending
+    /// a digest of their state (lattice.hpp).
     template <class Find, class Made>
     void apply(const replica_id& here, Find&& find, Made&& made, std::vector<refusal>& refused) {
         std::size_t type = 0;
@@ -115,7 +115,7 @@ public:
         std::apply([&](auto&... each) { (apply_all(each), ...); }, all_);
     }
 
-    /// True if both contain the same operations on each target, in the same order.
+    /// True if both batches contain the same operations on each target, in the same order.
     friend bool operator==(const operation_batch& a, const operation_batch& b) {
         return a.size_ == b.size_ && encode(a) == encode(b);
     }
@@ -131,7 +131,7 @@ public:
         std::apply([&](const auto&... each) { (write_one(each), ...); }, all_);
     }
 
-    /// Returns a batch with default options. It may contain more operations than the default operations_max.
+    /// Returns a batch with default options. The batch may hold more operations than `operations_max` allows.
     [[nodiscard]] static operation_batch read(byte_reader& in) {
         operation_batch made;
         const auto read_one = [&]<class Type>(groups<Type>& of) {

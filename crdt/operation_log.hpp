@@ -7,8 +7,8 @@
 //   theirs.value().contains("tea");
 //   mine.compact(seen_by_everyone);                  // drops data that only concurrent operations need
 //
-// The log stores each operation with its dot, which identifies it, and its timestamp: the dots of all
-// operations that the writer had seen. A policy (for examples, see pure_types.hpp) is a struct with these members:
+// The log stores each operation with a dot and a timestamp. The dot identifies the operation. The timestamp is the set
+// of all dots that the writer had seen. A policy (for examples, see pure_types.hpp) is a struct with these members:
 //
 //   using operation = ...;                            // a std::regular byte_value (bytes.hpp), usually a variant
 //   static bool old_is_obsolete(const operation& old, const operation& fresh);
@@ -20,20 +20,19 @@
 //   static std::string text(const operation&);        // optional, for explain()
 //
 // If no operation makes another obsolete and all of them commute, the policy can define `using folded = ...` (a regular
-// byte_value) and `static void fold(folded&, const operation&)` in place of the first two functions.
+// byte_value) and `static void fold(folded&, const operation&)` in place of the two `*_is_obsolete` functions.
 //
-// Obsolete operations. A new operation removes the operations that it has seen and that old_is_obsolete() selects. If
-// new_is_obsolete() returns true, the new operation only removes others and is not stored itself. Only the writer calls
-// these two functions. Its delta names the removed dots, so deltas may arrive in any order.
+// Obsolete operations. A new operation removes each operation in the writer's log for which old_is_obsolete() is true.
+// If new_is_obsolete() is true, the new operation only removes others and is not stored itself. Only the writer calls
+// these two functions. The delta names the removed dots, so deltas may arrive in any order.
 //
 // Stability. An operation is causally stable once no concurrent operation can arrive at this replica any more: every
-// replica that may write again has received the operation, and all operations that these replicas wrote before they
-// received it have arrived here. compact() drops the timestamps of stable operations. With a folding policy, compact()
-// instead combines each replica's operations into one `folded` value, stopping at the first missing or unstable one.
-// Stability is part of the state: compact() changes the digest and the bytes, but never the value. A dot's status only
-// advances: unknown, then logged, then stable or folded, then removed. So compacted and uncompacted replicas can be
-// joined. If an operation is compacted before it is stable, replicas still converge, but happened_before() may wrongly
-// return false.
+// replica that may write again has received the operation, and this replica has everything that those replicas wrote
+// before receiving it. compact() drops the timestamps of stable operations. With a folding policy, compact() instead
+// combines each replica's operations into one `folded` value, up to the first missing or unstable operation. Stability
+// is part of the state: compact() changes the digest and the bytes, but never the value. A dot's status only advances:
+// unknown, then logged, then stable or folded, then removed. So compacted and uncompacted replicas can be joined. If an
+// operation is compacted before it is stable, replicas still converge, but happened_before() may wrongly return false.
 //
 // Timestamps are exact sets of dots, because a version vector cannot describe operations that arrived out of order.
 //
@@ -56,8 +55,8 @@
 
 namespace phoenix::crdt {
 
-/// Describes a log by its dots. `seen` contains all of them, `logged` those of operations with a timestamp, and
-/// `settled` those of stable or folded operations. All other seen dots belong to removed operations.
+/// Describes a log by its dots. `seen` has all dots. `logged` has the dots of operations with a timestamp, and
+/// `settled` has the dots of stable or folded operations. All other seen dots belong to removed operations.
 struct operation_log_digest {
     causal_context seen;
     causal_context logged;
@@ -109,7 +108,7 @@ struct folded_of<Policy> {
     using type = typename Policy::folded;
 };
 
-/// The dots of removed operations, which were seen but are neither logged nor settled.
+/// The dots of removed operations: the dots that are in `seen`, but neither in `logged` nor in `settled`.
 [[nodiscard]] causal_context gone_from(const operation_log_digest& all);
 [[nodiscard]] causal_context read_timestamp(byte_reader& in, const dot& of);
 void write_seen_dot(byte_writer& out, const dot& d, const std::vector<replica_id>& replicas);

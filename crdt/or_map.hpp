@@ -9,15 +9,15 @@
 //   or_map<std::string, or_map_store<std::string, causal_register_store<std::string>>> owners;
 //   owners.find("ann")->find("bag")->value();     // like causal_register::value()
 //
-// The values are stores: an or_set_store, for example, is an or_set inside a map. Every causal type
-// (causal.hpp) has a store. find() and iteration return the store under a key, or a view of it for registers,
-// structs and nested maps. Stores and views are read like the standalone type, and are valid until the map changes.
+// The values are stores: an or_set_store, for example, is an or_set inside a map. Every causal type (causal.hpp) has a
+// store. find() and iteration return a key's store. For registers, structs and nested maps, they return a view of the
+// store instead. Stores and views are read like the standalone type, and are valid until the map changes.
 //
-// Removing a key resets everything in its store that the writer has seen: elements, values and nested keys are removed,
-// and counters return to zero. Concurrent updates survive and keep the key, but never bring old content back. A key is
-// present if its store has visible content. A removed counter leaves a hidden entry that remembers the reset.
+// Removing a key resets all content that the writer has seen under that key: elements, values and nested keys are
+// removed, and counters return to zero. Concurrent updates survive and keep the key, but never bring old content back.
+// A key is present if its store has visible content. A removed counter leaves a hidden entry that remembers the reset.
 //
-// Lookups, updates, removals and joining a delta take time independent of the number of keys. Source: P. S.
+// The time to look up, update or remove a key, or to join a delta, does not depend on the number of keys. Source: P. S.
 // Almeida, A. Shoker, C. Baquero, Delta State Replicated Data Types (2018), figure 12.
 #pragma once
 
@@ -98,7 +98,7 @@ public:
 
     [[nodiscard]] bool contains(detail::sought<Key> key) const { return find_present(key) != nullptr; }
 
-    /// Prefetches the entries of up to 16 keys (the first ones), to speed up the lookups and changes that follow.
+    /// Prefetches the entries of the first 16 keys, to speed up the lookups and changes that follow.
     void prefetch(std::span<const std::string_view> keys) const
         requires std::same_as<detail::sought<Key>, std::string_view>
     {
@@ -149,7 +149,7 @@ public:
     view(const or_map_store& store, const causal_context& context) noexcept
         : store_(&store), context_(&context) {}
 
-    /// Returns a pointer to the key's store, or to its view if it has one; null if the key is absent.
+    /// Returns a pointer to the key's store, or to the store's view if it has one. Returns null if the key is absent.
     [[nodiscard]] typename detail::seen<Child>::pointer find(detail::sought<Key> key) const {
         return detail::seen<Child>::point(store_->find_present(key), *context_);
     }
@@ -184,7 +184,7 @@ public:
     editor(or_map_store& mine, or_map_store& delta, detail::causal_edit& edit) noexcept
         : mine_(mine), delta_(delta), edit_(edit) {}
 
-    /// Calls change(editor) with the editor of the key's store, which is empty if the key is new. `change` must change
+    /// Calls change(editor) with an editor for the key's store. The store of a new key is empty. `change` must modify
     /// this map only through that editor.
     template <class Change>
     void update(detail::sought<Key> key, Change&& change) {

@@ -6,10 +6,10 @@
 //   delta.join(basket.remove(here, "tea"));
 //   for (const std::string& each : basket) { ... }
 //
-// A removal removes only the additions that it has seen, so a concurrent addition wins. An element stores the id of its
-// last addition (a dot, see replica.hpp), or several ids after concurrent additions. Lookups, additions, removals and
-// joining a delta take time independent of the set's size. Sources: A. Bieniusa et al., An Optimized Conflict-free
-// Replicated Set (2012); P. S. Almeida et al., Delta State Replicated Data Types (2018), figure 9.
+// A removal undoes only the additions its replica has seen, so a concurrent addition wins. An element stores the id of
+// its last addition (a dot, see replica.hpp), or several ids after concurrent additions. The cost of a lookup,
+// addition, removal or delta join is independent of the set's size. Sources: A. Bieniusa et al., An Optimized
+// Conflict-free Replicated Set (2012); P. S. Almeida et al., Delta State Replicated Data Types (2018), figure 9.
 #pragma once
 
 #include <phoenix/config.hpp>

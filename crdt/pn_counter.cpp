@@ -41,7 +41,7 @@ pn_counter pn_counter::change(const char* call, const replica_id& here, std::siz
     const std::uint64_t raised = detail::raised_total(call, total, detail::unsigned_amount(call, amount));
     const detail::wide_sum now = totals_.sum(plus) - totals_.sum(minus);
     const detail::wide_sum then = index == plus ? now + amount : now - amount;
-    // If concurrent changes have taken the value out of range, changes towards the range are still accepted.
+    // If concurrent changes have taken the value out of range, a change back towards the range is still accepted.
     if (amount > 0 && then != detail::saturated(then) && (then > 0) == (index == plus)) {
         throw_error(errc::counter_overflow, std::string(call) + ": expected a value within 64 bits, found " +
                                                 std::to_string(value()) + " and a change by " +

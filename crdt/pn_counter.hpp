@@ -8,13 +8,13 @@
 //
 // The counter stores the totals of each replica's increments and decrements. A delta contains the writer's new total; a
 // join keeps the higher total. The value may be negative. For a bound or a reset, use bounded_counter or
-// resettable_counter. Amounts must not be negative (errc::negative_amount). A change that would take a total beyond
-// 2^64 - 1 or the value out of the range of std::int64_t throws errc::counter_overflow. If concurrent changes together
+// resettable_counter. Amounts must not be negative (errc::negative_amount). A change throws errc::counter_overflow if a
+// total would exceed 2^64 - 1, or if the value would leave the range of std::int64_t. If concurrent changes together
 // take the value out of this range, value() returns the nearest limit.
 //
-// Each replica that ever counted takes 32 bytes in memory and about 8 when serialized. A change takes O(replicas). To
-// ask for missing changes, a replica sends its digest(), which is the whole state. Source: M. Shapiro et al.,
-// A Comprehensive Study of Convergent and Commutative Replicated Data Types (2011), specification 7.
+// The counter takes 32 bytes of memory per writing replica, and about 8 when serialized. A change takes O(replicas). To
+// ask for missing changes, a replica sends its digest(), which is the whole state. Source: M. Shapiro et al., A
+// Comprehensive Study of Convergent and Commutative Replicated Data Types (2011), specification 7.
 #pragma once
 
 #include <phoenix/crdt/core/counter_operations.hpp>

@@ -44,7 +44,7 @@ void pure_counter_policy::check(const log& state, const replica_id& here, const 
 }
 
 void pure_counter_policy::fold(folded& sum, const operation& what) {
-    // check() prevents overflow when an operation is written. Only a forged one can overflow here; it is ignored.
+    // check() prevents overflow when an operation is written. Only a forged operation can overflow; it is ignored.
     (void)add_to(sum, what);
 }
 

@@ -7,9 +7,9 @@
 //   pure_counter visits;
 //   visits.apply(here, counter_operations::increment{3});
 //
-// Set: additions win over concurrent removals. Register: a write replaces the values that it has seen, but not
-// concurrent ones. Counter: every operation counts; compact() turns operations that all replicas have received into one
-// sum per writer. Source: C. Baquero, P. S. Almeida, A. Shoker, Pure Operation-Based Replicated Data Types (2017).
+// Set: additions win over concurrent removals. Register: a write replaces the values that its replica has seen;
+// concurrent values stay. Counter: every operation counts; compact() replaces stable operations (operation_log.hpp) by
+// one sum per writer. Source: C. Baquero, P. S. Almeida, A. Shoker, Pure Operation-Based Replicated Data Types (2017).
 #pragma once
 
 #include <phoenix/crdt/core/counter_operations.hpp>
@@ -103,7 +103,7 @@ struct pure_counter_policy {
     using folded = std::int64_t;
     using log = operation_log<pure_counter_policy>;
 
-    /// Throws errc::negative_amount, or errc::counter_overflow if the total of `here` would exceed 64 bits.
+    /// Throws errc::counter_overflow if the total of `here` would exceed 64 bits. May also throw errc::negative_amount.
     static void check(const log& state, const replica_id& here, const operation& what);
 
     static void fold(folded& sum, const operation& what);

@@ -1,4 +1,4 @@
-// A struct of named CRDTs that is itself a CRDT. In a delta, all fields that did not change are empty.
+// A CRDT made of a struct whose fields are CRDTs. In a delta, all fields that did not change are empty.
 //
 //   struct account {
 //       pn_counter balance;
@@ -16,7 +16,7 @@
 //
 // The fields are independent and behave as they do outside a record. They must be `decomposable` and `operable`
 // (lattice.hpp). If all fields are causal types (causal.hpp), composite.hpp is an alternative: a composite can also be
-// the value of an or_map, and removing its key resets all fields. Fields are serialized in the order of fields().
+// the value of an or_map, and removing that key resets all fields. Fields are serialized in the order of fields().
 #pragma once
 
 #include <phoenix/crdt/bytes.hpp>

@@ -7,15 +7,15 @@
 //   for (const auto& [by, time, name] : owner.siblings()) { ... }   // more than one after concurrent writes
 //
 // A write replaces all values that its replica has seen, even if a slow clock gives it an earlier timestamp. Concurrent
-// writes are all kept as siblings. value() returns the one with the highest (timestamp, replica, hash of the value), so
-// replicas with the same siblings return the same value.
+// writes are all kept as siblings. value() returns the sibling with the highest
+// `(timestamp, replica, hash of the value)`, so replicas with the same siblings return the same value.
 //
-// resolve() writes the result of a conflict strategy or a manual decision. Callers can pass the dots (ids of writes,
-// see replica.hpp) of the siblings on which the decision is based. resolve() then replaces only these siblings, and
-// writes nothing if none of them is left. clear() removes only the values that its replica has seen. In an or_map,
-// removing the register's key has the same effect.
+// resolve() writes the result of a conflict strategy or a manual decision. Callers can name the siblings on which the
+// decision is based by passing their dots (ids of writes, see replica.hpp). resolve() then replaces only these
+// siblings, and writes nothing if none of them is left. clear() removes only the values that its replica has seen. In
+// an or_map, removing the register's key has the same effect.
 //
-// Timestamps should come from a hybrid_clock; the register accepts any. The == of the values must be an equivalence
+// Timestamps should come from a hybrid_clock; other timestamps are accepted too. `Value`'s `==` must be an equivalence
 // relation, which excludes NaN. Sources: P. S. Almeida, A. Shoker, C. Baquero, Delta State Replicated Data Types
 // (2018), section 7; M. Shapiro et al., Conflict-free Replicated Data Types (2011), for the order of concurrent writes.
 #pragma once
@@ -240,7 +240,7 @@ public:
     }
 
 private:
-    /// Writes a value under a new dot, after take_away() has removed the values that it replaces.
+    /// Calls take_away() to remove the values that are being replaced, then stores `written` under a new dot.
     template <class TakeAway>
     void put(detail::stamped<Value> written, TakeAway&& take_away) {
         detail::stamped<Value> copy = written;

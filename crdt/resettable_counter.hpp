@@ -6,13 +6,13 @@
 //   visits.value();
 //
 // Each replica has a share: the totals of its increments and decrements. A reset records the totals that it has seen.
-// These recorded totals are called floors, and are subtracted from the current totals. So a reset does not affect
-// changes that it has not seen, and the changes that it has seen never come back, even if their deltas arrive late. If
-// all changes of a replica have been reset, its next change starts a new share, to which the old floors do not apply.
-// Removing a key from an or_map resets the key's counter.
+// These recorded totals are called floors, and are subtracted from the current totals. So a reset cancels only the
+// changes that it has seen. These changes never come back, even if their deltas arrive late. If all changes of a
+// replica have been reset, its next change starts a new share, to which the old floors do not apply. Removing a key
+// from an or_map resets the key's counter.
 //
 // Deltas contain totals instead of single changes, so they may arrive repeatedly and in any order. The state usually
-// has one share for each replica that ever counted, and the floors of the latest reset, or of several concurrent ones.
+// holds one share per writer, plus the floors of the latest reset (or of several resets, if they were concurrent).
 //
 // Negative amounts throw errc::negative_amount. Totals above 2^63 - 1 throw errc::counter_overflow. value() saturates.
 // Source: C. Baquero, P. S. Almeida, C. Lerche, The Problem with Embedded CRDT Counters and a Solution (2016).
@@ -32,8 +32,8 @@ namespace phoenix::crdt {
 
 namespace detail {
 
-/// The totals of a replica since the write that started this share. `birth` is the dot::counter of that write. A floor
-/// has the same type: it is the copy of a share that a reset has recorded.
+/// The totals of a replica since the write that started this share. `birth` is the dot::counter of that write. This
+/// type also represents a floor, which is a snapshot of a share at the time of a reset.
 struct counter_share {
     replica_id replica;
     std::uint64_t birth = 0;
@@ -72,7 +72,7 @@ public:
     /// True if there are changes that no reset has seen.
     [[nodiscard]] bool is_present() const noexcept;
 
-    /// Drops shares that were reset completely, and the floors of resets that no longer apply to any share.
+    /// Drops completely reset shares. Then drops each reset whose floors no longer apply to any share.
     void compact(const detail::stable_dots& stable, detail::dot_changes& changes);
 
     void explain(explanation& facts, const causal_context& context) const;
@@ -97,7 +97,7 @@ private:
     [[nodiscard]] detail::counter_share unreset(const detail::counter_share& share) const noexcept;
     [[nodiscard]] bool is_reset(const detail::counter_share& share) const noexcept;
 
-    /// The floors of a new reset: all totals seen, and earlier floors whose shares have not arrived yet.
+    /// The floors of a new reset: all current totals, plus earlier floors whose shares have not arrived yet.
     [[nodiscard]] detail::counter_floors floors_of_reset() const;
 
     detail::dot_fun<detail::counter_share> shares_;
@@ -114,7 +114,7 @@ public:
 
     void decrement(std::int64_t amount = 1) { count("decrement", amount, &detail::counter_share::minus); }
 
-    /// Does nothing if all changes that this replica has seen were already reset.
+    /// Does nothing if all changes known to this replica were already reset.
     void reset();
 
     void apply(const operation& what);

@@ -6,14 +6,14 @@
 //   delta.join(admitted.remove(here, "bob"));   // effective even if "bob" has not been added yet
 //   for (const std::string& each : admitted) { ... }
 //
-// A removal wins over concurrent additions, even if its writer never saw the element. It stays in effect until a
-// replica that has seen the removal adds the element again. clear() is a reset rather than a removal of each element:
-// it drops all additions and removals that its writer has seen, and concurrent ones survive. If the set is a value in
-// an or_map, removing its key has the same effect. But if the set has no visible elements, the map treats the key as
-// absent, and removing the key does nothing. In this case, call clear() on the set itself to drop the stored removals.
+// A removal wins over concurrent additions, even if the remover never saw the element. The element stays removed until
+// a replica that has seen the removal adds it again. clear() is a reset rather than a removal of each element: it drops
+// only the additions and removals that the calling replica has seen. If the set is a value in an or_map, removing its
+// key acts like clear(). But if the set has no visible elements, the map treats the key as absent, and removing the key
+// does nothing. In this case, call clear() on the set itself to drop the stored removals.
 //
-// An element stores the id of its last addition or removal (a dot, see replica.hpp), or several ids if the last ones
-// were concurrent. A removal is kept until the element is added again, or until clear() or compact() drops the removal.
+// An element stores the id (a dot, see replica.hpp) of its last addition or removal, or several ids after concurrent
+// writes. A removal is kept until the element is added again, or until clear() or compact() drops the removal.
 // compact() does so once every replica has received all writes of the element. Lookups, additions, removals and joining
 // a delta take time independent of the set's size; compact() takes linear time. Sources: C. Baquero's reference
 // implementation of delta CRDTs; P. S. Almeida et al., Delta State Replicated Data Types (2018); for compact(),
@@ -45,7 +45,7 @@ namespace phoenix::crdt {
 
 namespace detail {
 
-/// The dots of one element: those of additions, and those of removals, which hide the element.
+/// The dots of one element's additions and removals. Any removal hides the element.
 class rw_element : public store_members<rw_element> {
 public:
     [[nodiscard]] static constexpr auto members() noexcept {
@@ -54,7 +54,7 @@ public:
 
     [[nodiscard]] bool is_present() const noexcept { return !adds.empty() && removes.empty(); }
 
-    /// Drops the element if removals hide it and all of its dots are stable: each replica has seen them.
+    /// Drops the element if it is hidden by a removal and all of its dots are stable (seen by every replica).
     void compact(const stable_dots& stable, dot_changes& changes) {
         if (!removes.empty() && stable.contain_all(*this)) {
             clear(changes);
@@ -97,7 +97,7 @@ public:
         return found != nullptr && found->is_present();
     }
 
-    /// Number of visible elements. It can be 0 although empty() returns false, since removals are stored, too.
+    /// Number of visible elements. Removals are stored too, so empty() can be false even if this number is 0.
     [[nodiscard]] std::size_t size() const noexcept { return this->inner_.present(); }
 
     [[nodiscard]] bool is_present() const noexcept { return size() > 0; }

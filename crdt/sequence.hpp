@@ -11,23 +11,23 @@
 // Order. All replicas have the elements in the same order, which never changes. An inserted element stays between its
 // original neighbours. If several replicas type at the same place concurrently, their texts follow one another and do
 // not mix. This also holds for text typed backwards (each character before the previous one), except in rare cases when
-// another replica concurrently inserts into the middle of that text. Erasing affects only elements that were seen, so
-// concurrent insertions survive. There is no move operation. If two replicas concurrently move an element by erasing
-// and inserting it, the list contains it twice.
+// another replica concurrently inserts into the middle of that text. Only elements known to the erasing replica are
+// erased, so concurrent insertions survive. There is no move operation. If two replicas concurrently move an element by
+// erasing and inserting it, the element appears twice.
 //
 // Deltas may arrive in any order. If an element arrives before the neighbour to which it is attached, it is hidden
 // until that neighbour arrives. Forged elements with circular dependencies stay hidden forever.
 //
 // Tombstones. Erased elements lose their values but keep their ids, because other replicas may still insert next to
 // them. Consecutive ids are stored together, so a passage that was typed and erased as a whole costs as much as one
-// erased element. Tombstones are never removed: each erased passage takes 90 to 150 bytes in memory and about 6 when
-// serialized.
+// erased element. Tombstones are never removed: each erased passage takes 90 to 150 bytes in memory and about 6 bytes
+// when serialized.
 //
 // Costs. A run consists of elements that one replica inserted in a row, each directly behind the previous one.
 // Inserting into a run later, or erasing a part of it, splits the run into passages. With n passages, at(), index_of(),
 // and inserting, erasing or joining one passage take O(log n). Memory is one value per element and 90 to 150 bytes per
 // passage; the serialized form is one value per element and about 5 bytes per run. If many replicas insert at exactly
-// the same place, each of these insertions takes time in proportion to their number.
+// the same place, each insertion takes time linear in the number of these replicas.
 //
 // Source: M. Weidner, M. Kleppmann, The Art of the Fugue: Minimizing Interleaving in Collaborative Text Editing (2023).
 #pragma once
@@ -51,14 +51,14 @@
 
 namespace phoenix::crdt {
 
-/// A position between two elements. When the sequence changes, the position stays next to one of the two.
+/// A position between two elements. When the sequence changes, the position stays next to one of these elements.
 struct sequence_position {
     enum class neighbour : std::uint8_t {
         next,     ///< before the next element, or at the end if there is none
         previous, ///< after the previous element, or at the beginning if there is none
     };
 
-    /// The neighbour; its counter is 0 if there is none.
+    /// The id of the neighbour. If there is no such neighbour, `element.counter` is 0.
     dot element;
     neighbour stays_with = neighbour::next;
 
@@ -164,7 +164,7 @@ public:
         return insert_values(here, index, std::basic_string_view<Value>(text));
     }
 
-    /// Erases `count` elements from `index` on. Throws errc::invalid_operation if there are fewer.
+    /// Erases `count` elements from `index` on. Throws errc::invalid_operation if the range extends past the end.
     sequence erase(const replica_id& here, std::uint64_t index, std::uint64_t count = 1);
 
     sequence apply(const replica_id& here, const operation& what) {
@@ -175,12 +175,12 @@ public:
         return erase(here, erased.index, erased.count);
     }
 
-    /// Number of visible elements, which are neither erased nor waiting for a neighbour.
+    /// Number of visible elements. Elements that were erased or are waiting for a neighbour do not count.
     [[nodiscard]] std::uint64_t size() const noexcept { return tree_.size(); }
 
     [[nodiscard]] bool empty() const noexcept { return size() == 0; }
 
-    /// The reference is valid until the sequence changes. Precondition: index < size().
+    /// The reference is valid until the sequence changes. Precondition: `index < size()`.
     [[nodiscard]] const Value& operator[](std::uint64_t index) const {
         PHOENIX_ASSERT(index < size(), "an index is less than size()", index, size());
         const auto place = tree_.at(index);
@@ -210,7 +210,7 @@ public:
         return made;
     }
 
-    /// The position before the element at `index`. `stays_with` selects the neighbour next to which the position stays.
+    /// The position before the element at `index`. `stays_with` selects the neighbour to which it is attached.
     /// Throws errc::invalid_operation if the index is beyond the end.
     [[nodiscard]] position position_at(std::uint64_t index,
                                        position::neighbour stays_with = position::neighbour::next) const;
@@ -225,7 +225,7 @@ private:
     sequence insert_values(const replica_id& here, std::uint64_t index, std::span<const Value> values);
     void check_range(std::uint64_t index, std::uint64_t count) const;
 
-    /// Calls visit(span, values) for each contiguous part of the visible elements, in order.
+    /// Calls `visit(span, values)` for each contiguous part of the visible elements, in order.
     template <class Visitor>
     void for_each_live(Visitor&& visit) const {
         for (auto node = tree_.first(); node != detail::sequence_tree::none; node = tree_.next(node)) {
@@ -328,7 +328,7 @@ sequence<Value> sequence<Value>::insert_values(const replica_id& here, std::uint
         throw_error(errc::limit_exceeded,
                     "expected at most 2^47 - 1 writes of one incarnation to one object: restart the node");
     }
-    // Copy the values into the delta first, because they may refer to elements of this sequence.
+    // Copy the values into the delta first, because `values` may point into this sequence.
     const detail::compact_dot in_delta(delta.seen_.slot_of(here), first);
     delta.values_.insert(in_delta, values);
     delta.seen_.insert(in_delta.slot(), detail::interval{first, first + values.size() - 1});

@@ -5,7 +5,7 @@
 //   members.contains("element:000000012345");
 //
 // A short_string takes 24 bytes; libstdc++'s std::string takes 32 and stores only 15 inline. So fewer keys need heap
-// memory, and lookups cause fewer cache misses. The order and the serialized form are those of std::string.
+// memory, and lookups cause fewer cache misses. A short_string sorts and serializes like a std::string.
 #pragma once
 
 #include <phoenix/crdt/bytes.hpp>
@@ -105,7 +105,7 @@ private:
     void allocate(std::string_view text);
     void release() noexcept;
 
-    /// A short text itself, or a std::string_view of a long text on the heap. The last byte is the size or on_heap.
+    /// The characters of a short text, or a std::string_view of a long one. The last byte is the size or `on_heap`.
     alignas(std::string_view) std::array<char, 24> bytes_{};
 };
 

@@ -52,7 +52,7 @@ public:
     two_phase_set add(const replica_id& /*here*/, const Element& element) {
         detail::expect_ordered("add", element);
         two_phase_set delta;
-        // Make the delta first: if a copy throws, this set must not keep an element that others never receive.
+        // Make the delta first. If copying throws, this set must not keep an element that other replicas never get.
         delta.live_.insert(element);
         return take_live(element) ? delta : two_phase_set();
     }
@@ -184,7 +184,7 @@ private:
         return !removed_.contains(element) && live_.insert(element).second;
     }
 
-    /// Joins `theirs`. Calls added(element) for each new element, and removed(element) for each new tombstone.
+    /// Joins `theirs`. Calls `added(element)` for each new element, and `removed(element)` for each new tombstone.
     template <class Added, class Removed>
     void join_and_tell(const two_phase_set& theirs, Added&& added, Removed&& removed) {
         if (this == &theirs) {

@@ -1,4 +1,4 @@
-// A vector clock: the number of known events of each replica. It shows whether one state happened before another.
+// A vector clock: a count of known events per replica. Two vectors show whether one state happened before another.
 //
 //   version_vector mine;
 //   mine.tick(here);                        // counts a local event; send `mine` with the message
@@ -24,7 +24,7 @@
 
 namespace phoenix::crdt {
 
-/// The result of a.compare(b).
+/// The result of `a.compare(b)`.
 enum class clock_order : std::uint8_t {
     equal,
     less,       ///< a happened before b
@@ -90,7 +90,7 @@ public:
     ///     detect the gap.
     ///  3. Its entry is dropped from all vectors, including stored ones and those in transit. Otherwise, ordered
     ///     vectors can become concurrent, and merging brings the entry back.
-    /// A replica that has been silent for long may still be running. Rely on a member list on which all nodes agree.
+    /// A replica may still be running after a long silence, so take `keep` from a member list on which all nodes agree.
     std::size_t prune(std::span<const replica_id> keep);
 
     [[nodiscard]] std::size_t size() const noexcept { return totals_.size(); }

@@ -3,7 +3,7 @@
 // Try it with `chat 127.0.0.1:7000`, and `nc 127.0.0.1 7000` in two other terminals. Without nc, use bash:
 //     exec 3<>/dev/tcp/127.0.0.1/7000; cat <&3 & cat >&3
 //
-// The room has at most 100 members, and a line at most 1,000 bytes. A member who is silent for five minutes
+// The room has at most 100 members, and a line has at most 1,000 bytes. A member who is silent for five minutes
 // is disconnected. A member who reads too slowly misses lines, so that the other members need not wait.
 #include <phoenix/net/channel.hpp>
 #include <phoenix/net/deadline.hpp>

@@ -1,5 +1,5 @@
-// Two event loops in one process, one on io_uring (if available) and one on Asio, exchange messages over loopback.
-// The server runs first on io_uring, then on Asio. Prints the round-trip times.
+// Two event loops in one process exchange messages over loopback. One uses io_uring (if available), the other Asio.
+// The server runs first on io_uring, then on Asio. The program prints the round-trip times.
 #include <phoenix/net/connect.hpp>
 #include <phoenix/net/listener.hpp>
 #include <phoenix/net/loop.hpp>

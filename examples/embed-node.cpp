@@ -1,8 +1,8 @@
 // A node inside a program that already runs on Asio: embed-node ID PORT PEER_PORT. In two terminals:
 //   embed-node 1 7901 7902
 //   embed-node 2 7902 7901
-// Each process adds one visit per second to a shared counter, and writes the new count into a shared map. It prints
-// both objects when its peer changes them. After Ctrl-C, it waits up to 8 s for the peer to receive its changes.
+// Each process adds one visit per second to a shared counter, and writes the new count into a shared map. When the peer
+// changes these objects, the process prints them. After Ctrl-C, it waits up to 8 s until the peer has all changes.
 #include <phoenix/crdt/lww_map.hpp>
 #include <phoenix/crdt/pn_counter.hpp>
 #include <phoenix/net/asio/asio_driver.hpp>

@@ -2,7 +2,7 @@
 //   hello-peer 1 7901 7902
 //   hello-peer 2 7902 7901
 // Each line that you type adds a name to the set and increments the counter. After Ctrl-D, a process waits up to 8 s
-// for its peer to receive its changes, and exits. Type more names into the remaining process, then restart the stopped
+// until its peer has all changes, and then exits. Type more names into the remaining process, then restart the stopped
 // one: it receives the new names.
 #include <phoenix/crdt/or_set.hpp>
 #include <phoenix/crdt/pn_counter.hpp>

@@ -1,8 +1,8 @@
 // A lock on which three nodes agree. In three terminals:
 //   `lock-service 2 bob`, `lock-service 3 carol`, and then `lock-service 1 alice found`, which creates the group.
 // Each process asks for the lock twice per second. The winner holds it for three seconds. If you kill one process, the
-// others continue. Each new holder gets a higher number (a fencing token), so a resource that the lock protects can
-// refuse requests from former holders.
+// others continue. Each new holder gets a higher number (a fencing token), so the protected resource can refuse
+// requests from former holders.
 #include <phoenix/net/loop.hpp>
 #include <phoenix/net/signals.hpp>
 #include <phoenix/net/sleep.hpp>
@@ -17,7 +17,7 @@ using namespace phoenix;
 using namespace std::chrono_literals;
 namespace raft = replication::raft;
 
-/// The state on which the nodes agree. Each command asks for the lock; its result is 1 if the lock was free.
+/// The state on which the nodes agree. Each command asks for the lock, and returns 1 if the lock was free.
 class lock_state final : public raft::state_machine {
     std::vector<std::byte> apply(const raft::command& next) override {
         const bool is_free = !leases_.holder("lock");

@@ -25,8 +25,8 @@ struct bid {
     static bid read(crdt::byte_reader& in) { return {crdt::read_value<std::uint64_t>(in)}; }
 };
 
-/// The service that each machine runs, also after a restart. It places a bid, and sets `shown` to the highest bid that
-/// it knows. Time and random numbers must come from the loop, so that two runs with the same seed are identical.
+/// The service that a machine runs each time it starts. It places a bid, and sets `shown` to the highest bid that it
+/// has seen. Time and random numbers must come from the loop, so that two runs with the same seed are identical.
 net::task<> auction(net::sim::node& self, std::uint64_t& shown) {
     replication::type_registry types;
     types.add<bid>("bid");

@@ -2,9 +2,9 @@
 # Boost.JSON 1.81 (Debian 12) does not always read back exactly the double that it has written.
 #
 # Expected: a library writes a double as the shortest number that identifies it, and reads this number back as the same
-# double. strtod and the JSON libraries of most languages do so. In fact, the parser is fast, but not exact. One in ten
-# doubles comes back as one of its neighbours. So parsing and rewriting a document changes it, and tests for equality
-# fail. Later versions have an exact mode (parse_options::numbers), but it is not the default.
+# double. strtod and the JSON libraries of most languages do so. In fact, Boost.JSON's parser is fast but not exact. One
+# in ten doubles comes back as one of its neighbours. So parsing and rewriting a document changes it, and tests for
+# equality fail. Later versions have an exact mode (parse_options::numbers), but it is not the default.
 #
 # Seen:   written 5.0470696181502804E4, read and written again 5.04706961815028E4
 #         of 100,000 random doubles, 10176 are read back as another number; with strtod, 0

@@ -2,7 +2,7 @@
 # An etcd 3.4 member with an emptied data directory rejoins its cluster, and acknowledged writes are lost.
 #
 # Expected: a member that has lost its data is refused, or takes no part in elections until it has the data of the others.
-# In fact, restarting it with the same flags gives it its old member id, and it votes at once. Here, members 1 and 2
+# In fact, if the member restarts with the same flags, it gets its old id and votes at once. Here, members 1 and 2
 # acknowledge a write while member 3 is down. Then member 1 stops, and member 2 loses its data. Members 2 and 3 form a
 # majority, elect a leader, and answer that the key does not exist.
 #

@@ -1,10 +1,10 @@
 #!/usr/bin/env bash
 # In libstdc++ 12.2 (Debian 12), std::ranges::copy copies constant bytes one by one, while std::copy calls memmove.
 #
-# Expected: the two algorithms do the same work, and a pointer to const is the usual source of a copy. In fact,
+# Expected: the two algorithms do the same work, especially for the usual source, a pointer to const. In fact,
 # ranges::copy swaps source and destination when it checks whether it may use memmove. A constant source then looks like
-# a destination that cannot be written, so it falls back to a loop. At -O2, g++ 12 neither vectorizes this loop nor
-# replaces it with a call. Without the const, the same line calls memmove.
+# a destination that cannot be written, so ranges::copy falls back to a loop. At -O2, g++ 12 neither vectorizes this
+# loop nor replaces it with a call. Without the const, the same line calls memmove.
 #
 # Seen:   std::copy from const bytes: memmove
 #         ranges::copy from mutable bytes: memmove
@@ -21,7 +21,7 @@ cd "$folder"
 apt-get -qq -o APT::Sandbox::User=root download libstdc++-12-dev=12.2.0-14+deb12u1 >/dev/null
 dpkg-deb --extract libstdc++-12-dev*.deb root
 
-# copied_by TYPE STATEMENT: how the statement copies the range from first to last, whose elements have this type.
+# copied_by TYPE STATEMENT: prints how STATEMENT copies the elements of type TYPE from `first` to `last`.
 copied_by() {
     cat >copy.cpp <<END_OF_PROGRAM
 #include <algorithm>

@@ -1,8 +1,8 @@
 #!/usr/bin/env bash
-# A dry run of ninja 1.11 (Debian 12) makes a build that runs at the same time lose its header dependencies.
+# A dry run of ninja 1.11 (Debian 12) causes a concurrent build to lose its header dependencies.
 #
 # Expected: `ninja -n` only prints the commands that a build would run. In fact, it also treats each of them as finished:
-# it reads the list of headers that the compiler writes (depfile with deps = gcc, as CMake and Meson generate it), and
+# it reads the list of headers that the compiler writes (a depfile with `deps = gcc`, as in CMake and Meson builds), and
 # deletes that file. A concurrent build in the same folder then finds no list when its compiler exits, and records that
 # the object depends on no header. Later builds ignore changes to the headers. Tools that count the remaining steps with
 # `ninja -n` trigger this.
@@ -22,7 +22,7 @@ apt-get -qq -o APT::Sandbox::User=root download ninja-build=1.11.1-2~deb12u1 >/d
 dpkg-deb --extract ninja-build*.deb root
 ninja=$folder/root/usr/bin/ninja
 
-# Like a compiler, the command writes the list of headers first, and the object at its end.
+# Like a compiler, the command writes the list of headers first, and the object file last.
 cat >build.ninja <<'END_OF_RULES'
 rule compile
   command = echo "$out: $in header" > $out.d && sleep 2 && cat $in header > $out

@@ -1,10 +1,10 @@
 #!/usr/bin/env bash
 # rspamd 3.4 (Debian 12) learns the same mail a second time after a restart.
 #
-# Expected: the filter remembers each mail that it has learned, and refuses to learn it again. In fact, it may detect
-# another language in the same text after a restart. The language determines the tokens, and a mail is recognized by a hash
-# of its tokens. So the mail counts as new, and its words count twice. This happens to texts without common function words,
-# such as an English list in an invoice.
+# Expected: the filter remembers each mail that it has learned, and refuses to learn it again. In fact, after a restart
+# it may detect a different language for the same text. The language determines the tokens, and a mail is recognized by
+# a hash of its tokens. So the mail counts as new, and its words count twice. This happens to texts without common
+# function words, such as an English list in an invoice.
 #
 # Seen:   start 1: detected language: de, learned
 #         start 2: detected language: de, already learned

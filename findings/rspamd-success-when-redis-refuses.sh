@@ -61,8 +61,8 @@ Here are the minutes of our meeting, and the plan for the next weeks. Please tel
 change before I send them to the others. We meet again on Monday at ten, in the room at the end of the corridor.
 END
 
-# Debian's redis-check-rdb, from redis-tools, is the server's binary: it becomes redis-server if it is called
-# by that name.
+# Debian's redis-check-rdb, from redis-tools, is the same binary as the server: it runs as the server if it is invoked
+# under the name redis-server.
 cp root/usr/bin/redis-check-rdb redis-server
 ./redis-server --port 0 --unixsocket "$folder/redis" --save '' --replicaof 127.0.0.1 1 >redis.log 2>&1 &
 servers+=($!)

@@ -73,7 +73,7 @@ public:
         return pop();
     }
 
-    /// Receivers still get the queued values, then std::nullopt. Waiting and later senders throw errc::closed.
+    /// Receivers still get the queued values, then std::nullopt. Pending and future sends throw errc::closed.
     void close() noexcept {
         assert_here();
         closed_ = true;
@@ -116,7 +116,7 @@ private:
         }
     }
 
-    /// Wakes the waiting receivers if the channel is closed and drained. While a value is reserved for a woken
+    /// Wakes the waiting receivers if the channel is closed and drained. As long as a value is reserved for a woken
     /// receiver, the other receivers must wait: if the woken one is cancelled, another receiver gets the value.
     void end_if_drained() noexcept {
         if (closed_ && promised_values_ == 0) {
@@ -136,8 +136,8 @@ private:
     std::size_t first_ = 0;
     std::size_t size_ = 0;
     // Numbers of values and free slots reserved for woken coroutines. A woken coroutine takes or adds its value when
-    // it runs, and may be cancelled before that. Invariants: promised_values_ <= size_, and
-    // size_ + promised_room_ <= capacity.
+    // it runs, and may be cancelled before that. Invariants: `promised_values_ <= size_` and
+    // `size_ + promised_room_ <= capacity()`.
     std::size_t promised_values_ = 0;
     std::size_t promised_room_ = 0;
     bool closed_ = false;
@@ -165,7 +165,7 @@ public:
     void await_resume() {
         const bool is_cancelled = was_stopped();
         bool is_sent = false;
-        // Without a reservation, do not use `target_`: the channel may have been destroyed since this sender woke.
+        // Without a reservation, do not use `target_`: the channel may have been destroyed after this sender woke.
         if (was_promised_) {
             --target_.promised_room_;
             is_sent = !is_cancelled && !target_.closed_;
@@ -213,7 +213,7 @@ public:
     std::optional<T> await_resume() {
         const bool is_cancelled = was_stopped();
         std::optional<T> taken;
-        // Without a reservation, do not use `target_`: the channel may have been destroyed since this receiver woke.
+        // Without a reservation, do not use `target_`: the channel may have been destroyed after this receiver woke.
         if (was_promised_) {
             --target_.promised_values_;
             if (is_cancelled) [[unlikely]] {

@@ -56,7 +56,7 @@ task<stream> connect(endpoint peer, stream_options options) {
 
 task<std::vector<endpoint>> resolve(std::string host, std::uint16_t port) {
     if (const std::size_t zero = host.find('\0'); zero != std::string::npos) {
-        // getaddrinfo would stop at the zero byte, and could find another host.
+        // getaddrinfo would ignore everything after the zero byte, and could resolve the wrong host.
         throw_error(errc::invalid_endpoint,
                     "resolve " + host.substr(0, zero) + ": the name contains a zero byte");
     }

@@ -26,7 +26,7 @@ namespace phoenix::net {
 /// Returns the addresses of a host name, in the resolver's order (RFC 6724). Numeric addresses need no
 /// lookup. A lookup runs on another thread. A cancelled call throws immediately, but its lookup continues.
 ///
-/// Throws errc::host_not_found or errc::resolve_failed. A name that contains a zero byte throws errc::invalid_endpoint.
+/// Throws errc::host_not_found or errc::resolve_failed. Throws errc::invalid_endpoint if `host` contains a zero byte.
 /// Retry after errc::resolve_try_again (no answer, or no thread for the lookup), EMFILE, ENFILE and ENOMEM.
 [[nodiscard]] task<std::vector<endpoint>> resolve(std::string host, std::uint16_t port);
 
@@ -48,7 +48,7 @@ struct host_and_port {
 /// Returns the addresses for `text`, which is an endpoint (see endpoint::parse) or a host name with a port.
 [[nodiscard]] task<std::vector<endpoint>> resolve_address(std::string text);
 
-/// Connects to one of the addresses of `text` (see resolve_address), like connect_to_host.
+/// Resolves `text` with resolve_address(), then tries its addresses as connect_to_host() does.
 [[nodiscard]] task<stream> connect_to(std::string text, stream_options options = {},
                                       nanoseconds per_address = std::chrono::seconds(2));
 

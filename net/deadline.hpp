@@ -5,7 +5,7 @@
 //
 // After the timeout, the task is cancelled. Once the task has ended, the await throws errc::timed_out, unless the task
 // returned a result or failed for another reason. Data that the task has written may still reach the peer seconds
-// later, even after newer data sent on another connection. If that matters, the peer must recognize stale requests.
+// later, even behind newer data from another connection. If that matters, the peer must recognize stale requests.
 //
 // An awaitable that is not a task, such as peer.read_some(), must be created and awaited in one expression, as above.
 #pragma once
@@ -89,7 +89,7 @@ private:
     bool expired_ = false;
 };
 
-/// Returns the result of `work`, or throws errc::timed_out after `duration`, counted from the await.
+/// Returns the result of `work`, or throws errc::timed_out once `duration` has passed since the start of the await.
 template <class T, class Rep, class Period>
     requires std::convertible_to<std::chrono::duration<Rep, Period>, nanoseconds>
 deadline_awaiter<T> with_deadline(task<T> work, std::chrono::duration<Rep, Period> duration) noexcept {

@@ -47,13 +47,13 @@ public:
     /// Returns false if this process is a forked child, and the driver's resources belong to the parent.
     [[nodiscard]] virtual bool is_usable() const noexcept { return true; }
 
-    /// Returns false on a thread that may not run the driver: some drivers may run only on the thread that ran them
-    /// first. Also returns false if the driver's simulated process was killed.
+    /// Returns false if the calling thread must not run the driver: some drivers are bound to the first thread that ran
+    /// them. Also returns false if the driver's simulated process was killed.
     [[nodiscard]] virtual bool runs_here() const noexcept { return true; }
 
     /// Abandons the operations in flight. Called when the loop is destroyed while runs_here() is false.
-    /// From then on, new operations end immediately, and the abandoned ones end when they are cancelled. turn() waits
-    /// only for the deadline and wake().
+    /// From then on, new operations end immediately, and the abandoned ones end when they are cancelled. turn() then
+    /// waits only for its deadline or a call of wake().
     virtual void give_up() noexcept {}
 
     /// Returns true if another thread may be inside the host's event loop.
@@ -70,7 +70,7 @@ public:
     /// Takes over a connected or listening non-blocking stream socket; the driver closes it.
     virtual handle& attach(int descriptor) = 0;
 
-    /// Opens a socket of the family of `peer`, for a connect_op. Throws std::system_error.
+    /// Opens a socket for a connect_op, with the address family of `peer`. Throws std::system_error.
     virtual handle& open_stream(const endpoint& peer, const stream_options& options) = 0;
 
     /// Opens a socket that listens at `local`. Throws std::system_error.
@@ -99,17 +99,17 @@ public:
     virtual void give_back(lent_buffer& buffer) noexcept = 0;
     [[nodiscard]] virtual bool can_lend() const noexcept = 0;
 
-    /// Begins to return the memory of receive buffers that are needed only under heavy load.
+    /// Starts freeing the memory of those receive buffers that are needed only under heavy load.
     virtual void release_memory() noexcept {}
 
     /// Passes the submitted operations to the kernel. Waits until an operation has completed, wake() is called or
     /// `deadline` has passed. Then completes operations through the loop. Does not wait if the deadline is in the past.
     virtual void turn(monotonic_time deadline) = 0;
 
-    /// Makes a hosted driver call loop::poll() at `deadline`, or never for no_deadline. Other drivers do nothing.
+    /// Makes a hosted driver call loop::poll() at `deadline`; `no_deadline` means never. Other drivers do nothing.
     virtual void arm(monotonic_time deadline) = 0;
 
-    /// While `busy`, a hosted driver keeps the host's event loop from returning for lack of work.
+    /// As long as `busy` is true, a hosted driver keeps the host's event loop from returning for lack of work.
     virtual void hold(bool busy) = 0;
 
     /// Interrupts the wait in turn(), or makes the host call loop::poll(). Thread-safe.

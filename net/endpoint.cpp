@@ -236,7 +236,7 @@ endpoint endpoint::from_native(const sockaddr* address, socklen_t size) {
     }
     if (family == AF_UNIX) {
         endpoint out;
-        // If a path fills sun_path, the kernel reports a size that is one byte larger than the structure.
+        // If a path fills `sun_path`, the kernel reports a size that is one byte larger than the structure.
         const std::size_t bytes = std::min<std::size_t>(size, sizeof(sockaddr_un));
         std::memcpy(&out.storage_.un, address, bytes);
         out.size_ = static_cast<socklen_t>(bytes);

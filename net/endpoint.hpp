@@ -51,7 +51,7 @@ public:
     [[nodiscard]] static endpoint tcp_v6(std::array<std::uint8_t, 16> address, std::uint16_t port,
                                          std::uint32_t scope = 0) noexcept;
 
-    /// `address` has no port and no brackets: tcp_v4("10.0.0.1", 80), tcp_v6("fe80::1%eth0", 80). Throws like parse.
+    /// `address` has no port and no brackets: tcp_v4("10.0.0.1", 80), tcp_v6("fe80::1%eth0", 80). Throws like parse().
     [[nodiscard]] static endpoint tcp_v4(std::string_view address, std::uint16_t port);
     [[nodiscard]] static endpoint tcp_v6(std::string_view address, std::uint16_t port);
 
@@ -60,8 +60,8 @@ public:
     [[nodiscard]] static endpoint any_v4(std::uint16_t port) noexcept;
     [[nodiscard]] static endpoint any_v6(std::uint16_t port) noexcept;
 
-    /// `path` is a path in the file system, or '@' and an abstract name. Throws errc::invalid_endpoint if it is empty,
-    /// longer than max_unix_name_bytes, or a path that contains a zero byte.
+    /// `path` is a path in the file system, or '@' followed by an abstract name. Throws errc::invalid_endpoint if the
+    /// path or name is empty or longer than `max_unix_name_bytes`, or if a path contains a zero byte.
     [[nodiscard]] static endpoint unix_path(std::string_view path);
 
     /// Converts an address from accept, getsockname, getpeername or getaddrinfo. Drops the flow label of IPv6. If a
@@ -84,7 +84,7 @@ public:
     [[nodiscard]] std::string_view unix_name() const noexcept;
     [[nodiscard]] bool is_abstract() const noexcept;
 
-    /// Uses the format of parse. Returns "none" if there is no address, and "unix:" for a Unix socket without a name.
+    /// Uses the format of parse(). Returns "none" if there is no address, and "unix:" for a Unix socket without a name.
     [[nodiscard]] std::string to_string() const;
 
     /// The native address, for system calls. Valid as long as this endpoint.
@@ -93,7 +93,7 @@ public:
     [[nodiscard]] socklen_t size() const noexcept { return size_; }
 
     friend bool operator==(const endpoint& a, const endpoint& b) noexcept;
-    /// Orders by family, address, scope and port, and Unix sockets by name. The order is the same on every machine.
+    /// Compares family, address, scope and port, or the names of Unix sockets. The order is the same on every machine.
     friend std::strong_ordering operator<=>(const endpoint& a, const endpoint& b) noexcept;
 
     [[nodiscard]] std::size_t hash() const noexcept;

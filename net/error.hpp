@@ -1,4 +1,4 @@
-// Errors of the library: one std::error_category, `phoenix.net`, for its own conditions and for errors of the
+// Error codes. One std::error_category, `phoenix.net`, covers both the library's own conditions and errors of the
 // kernel. I/O errors are thrown from the awaiting coroutine as std::system_error.
 //
 //   try {
@@ -62,7 +62,7 @@ enum class retry {
 };
 
 /// Returns the advice for an error code. For codes of other categories, such as std::system_category(), the advice
-/// depends on their std::error_condition. Returns `never` for success.
+/// depends on the code's std::error_condition. Returns `never` for success.
 [[nodiscard]] retry retry_advice(std::error_code code) noexcept;
 
 /// True for errc::canceled, ECANCELED and asio::error::operation_aborted.

@@ -6,7 +6,7 @@
 //   co_await work.wait();       // until the event is set, or until next_due
 //
 // Unlike with_deadline, the timer cancels no task, and the wait does not throw errc::timed_out. The event must outlive
-// the timer. Use both only on the loop's thread.
+// the timer. Use the timer and the event only on the loop's thread.
 #pragma once
 
 #include <phoenix/net/core/timer_queue.hpp>
@@ -22,7 +22,7 @@ public:
 
     ~event_timer() { loop_.disarm(*this); }
 
-    /// Sets the event at or after `when`, or never for no_deadline. After std::bad_alloc, the timer is disarmed.
+    /// Sets the event at or after `when`; `no_deadline` means never. After std::bad_alloc, the timer is disarmed.
     void set(monotonic_time when) {
         if (when == when_) {
             return;

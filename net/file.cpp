@@ -80,7 +80,7 @@ void expect_writable(const shared_core& file, const char* what) {
                                                   std::to_string(offset) + " of " + file->path);
 }
 
-/// Rejects ranges that the kernel would misinterpret, since its offsets are signed.
+/// Rejects ranges beyond `offset_max`. The kernel's offsets are signed, so it would misinterpret such a range.
 void expect_range(const shared_core& file, const char* what, std::uint64_t offset, std::uint64_t bytes) {
     if (offset > offset_max || bytes > offset_max - offset) {
         fail(file, -EFBIG, what, offset, bytes);
@@ -148,7 +148,7 @@ task<> synchronize(shared_core file) {
     const auto turn = co_await file->synchronizing.acquire();
     expect_writable(file, what);
     if (file->last_synced >= next) {
-        // A synchronization that began after this call has succeeded, so the writes are already durable.
+        // Another synchronization began after this call and has succeeded, so the writes are already durable.
         co_return;
     }
     const std::uint64_t own = ++file->syncs_begun;

@@ -1,4 +1,4 @@
-// Files, read and written at offsets without blocking the loop.
+// A file that can be read and written at any offset without blocking the loop.
 //
 //   file_options how;
 //   how.access = file_access::read_write;
@@ -15,8 +15,8 @@
 //
 // A file belongs to its loop, must not outlive it, and may be used only on the loop's thread. If a loop on io_uring is
 // destroyed on another thread, no file operation may be in progress. Errors are std::system_error: errc::canceled,
-// errc::closed, and those of the kernel (ENOENT, EACCES, EISDIR, ENOSPC, EIO, EFBIG), which name the path. If a write
-// would exceed RLIMIT_FSIZE, the kernel also raises SIGXFSZ, which the program should ignore.
+// errc::closed, and kernel errors (ENOENT, EACCES, EISDIR, ENOSPC, EIO, EFBIG), whose messages name the path. If a
+// write would exceed RLIMIT_FSIZE, the kernel also raises SIGXFSZ, which the program should ignore.
 #pragma once
 
 #include <phoenix/net/file_options.hpp>
@@ -37,8 +37,8 @@ struct file_core;
 
 class file {
 public:
-    /// Throws errc::invalid_options, and EINVAL if `path` is empty or contains a zero byte. Do not open a FIFO: the
-    /// call would wait for the other end, and could not be cancelled.
+    /// Throws errc::invalid_options for bad options, and EINVAL if `path` is empty or contains a zero byte. Do not open
+    /// a FIFO: the call would wait for the other end, and could not be cancelled.
     [[nodiscard]] static task<file> open(std::string path, file_options options = {});
 
     file(file&&) noexcept;
@@ -55,22 +55,22 @@ public:
     /// await.
     [[nodiscard]] task<std::size_t> read_at(std::uint64_t offset, std::span<std::byte> out) const;
 
-    /// Writes all of `data`. If this throws, any part of it may have been written. Writing beyond the end extends the
-    /// file, and a gap reads as zeros. The data is durable only after sync_data. `data` must live until the await
+    /// Writes all of `data`. If this throws, any part of `data` may have been written. Writing beyond the end extends
+    /// the file, and a gap reads as zeros. The data is durable only after sync_data. `data` must live until the await
     /// returns.
     [[nodiscard]] task<> write_at(std::uint64_t offset, std::span<const std::byte> data);
     [[nodiscard]] task<> write_at(std::uint64_t offset, std::string_view text);
 
-    /// Writes all of `data` and makes it durable, in a single system call if possible. Earlier writes may not be
-    /// durable yet. If this fails, the file can no longer be changed, as after a failed sync_data().
+    /// Writes all of `data` and makes it durable, in a single system call if possible. This does not make earlier
+    /// writes durable. If the call fails, the file can no longer be changed, as after a failed sync_data().
     [[nodiscard]] task<> write_durably_at(std::uint64_t offset, std::span<const std::byte> data);
 
-    /// Makes all writes that ended before this call durable (fdatasync). Calls that arrive during a synchronization
-    /// share the next one (group commit), so many writers can call this at little cost.
+    /// Ensures that all writes that ended before this call are durable (fdatasync). Calls that arrive during a
+    /// synchronization share the next synchronization (group commit), so many writers can call this at little cost.
     ///
     /// After a failure, the kernel may have dropped data and marked it as clean: a second attempt would succeed without
     /// making anything durable. Every later call that would change or synchronize this file therefore throws the same
-    /// error. Opening the file again does not help, since readable data may exist only in memory. To continue, write
+    /// error. Opening the file again does not help, since reads may return data that is not on disk. To continue, write
     /// the data to a new file, synchronize it, rename it over the old one, and synchronize the directory. Take these
     /// steps on every start, because a program cannot know about earlier failures (see examples/durable-log.cpp).
     [[nodiscard]] task<> sync_data();
@@ -80,15 +80,15 @@ public:
     /// Truncates the file to `bytes`, or extends it with zeros that take no disk space yet.
     [[nodiscard]] task<> resize(std::uint64_t bytes);
 
-    /// Allocates disk space for `bytes` from `offset` on, so that writes there cannot fail with ENOSPC. Extends the
-    /// file to the end of this range. Throws EOPNOTSUPP if the file system cannot do this.
+    /// Allocates `bytes` bytes of disk space, starting at `offset`, so that writes there cannot fail with ENOSPC.
+    /// Extends the file to the end of this range. Throws EOPNOTSUPP if the file system cannot do this.
     ///
-    /// After ENOSPC, the file may be longer than before and keep part of the space (as on ext4). Use resize() to free
-    /// it.
+    /// After ENOSPC, the file may be longer than before and may keep part of the space (as on ext4). Use resize() to
+    /// free that space.
     [[nodiscard]] task<> preallocate(std::uint64_t offset, std::uint64_t bytes);
 
     /// Locks the file until it is closed or the process ends (flock). Returns false if the file is already locked, by
-    /// another process or through another file object. Simulated files are never locked.
+    /// another process or through another file object. For a simulated file, does nothing and returns true.
     [[nodiscard]] bool try_lock();
 
     /// Returns a number that distinguishes this file from its copies. The result is derived from the inode number and

@@ -1,6 +1,6 @@
-// Operations on files, which file.hpp and file_system.hpp submit to drivers.
+// The file operations that file.hpp and file_system.hpp submit to drivers.
 //
-// Unlike operations on sockets (op.hpp), they cannot be cancelled once they have begun. Operations on paths,
+// Unlike operations on sockets (op.hpp), file operations cannot be cancelled once they have begun. Operations on paths,
 // such as a rename, do not use the member `target`. Paths must outlive the operation.
 #pragma once
 
@@ -35,7 +35,7 @@ public:
 };
 
 /// Reads once. `result` is the number of bytes, which may be less than the buffer's size; 0 means the end of
-/// the file. The buffer has at most file_bytes_at_once bytes.
+/// the file. The buffer has at most `file_bytes_at_once` bytes.
 class read_at_op : public file_op {
 public:
     read_at_op(function completed, std::uint64_t offset, std::span<std::byte> buffer) noexcept
@@ -100,7 +100,7 @@ public:
     const char* const to;
 };
 
-/// For the kinds remove_file, create_directory and sync_directory.
+/// An operation of kind `remove_file`, `create_directory` or `sync_directory`.
 class path_op : public file_op {
 public:
     path_op(function completed, op_kind kind, const char* path) noexcept

@@ -15,9 +15,9 @@ enum class file_creation : std::uint8_t {
 
 struct file_options {
     file_access access = file_access::read_only;
-    /// All values but `never` require read_write.
+    /// All values except `never` require file_access::read_write.
     file_creation creation = file_creation::never;
-    /// Discards the existing contents. Requires read_write.
+    /// Discards the existing contents. Requires file_access::read_write.
     bool truncate = false;
     /// Permissions of a new file, reduced by the process's umask; 0 to 0777.
     std::uint32_t permissions = 0644;

@@ -33,8 +33,8 @@ public:
     line_reader& operator=(const line_reader&) = delete;
 
     /// Returns the next line without its '\n', or std::nullopt at the end of the stream. The line is valid until the
-    /// next call. Throws like stream::read_some, and also std::errc::message_size if a line is too long, or
-    /// errc::end_of_stream if the last line has no '\n'.
+    /// next call. Throws std::errc::message_size if a line is too long, and errc::end_of_stream if the last line has no
+    /// '\n'. Also throws the errors of stream::read_some.
     [[nodiscard]] task<std::optional<std::string_view>> next();
 
 private:
@@ -42,9 +42,9 @@ private:
     const std::size_t bytes_max_;
     /// The part of the stream's last buffer that next() has not returned yet.
     std::string_view rest_;
-    /// The beginning of an incomplete line; at most bytes_max_ bytes.
+    /// The beginning of an incomplete line; at most `bytes_max_` bytes.
     std::string begun_;
-    /// The line that next() returned last, if it had arrived in several parts.
+    /// The line that next() returned last, if that line arrived in several parts.
     std::string joined_;
 };
 

@@ -37,12 +37,12 @@ public:
 
     ~listener() { close(); }
 
-    /// Waits for the next connection. Throws errc::canceled, errc::closed, and EMFILE or ENFILE if no descriptor is
-    /// free. After EMFILE and ENFILE, retry after a pause: the connection stays in the kernel's backlog.
+    /// Waits for the next connection. Can throw errc::canceled or errc::closed. Throws EMFILE or ENFILE if no
+    /// descriptor is free. In that case, pause and retry: the connection stays in the kernel's backlog.
     [[nodiscard]] accept_awaiter accept() noexcept;
 
     /// Stops listening, and closes connections that were not accepted. A coroutine in accept() gets errc::closed. A new
-    /// listener with reuse_address can use the address immediately. The path of a Unix socket is not removed.
+    /// listener with `reuse_address` can use the address immediately. The path of a Unix socket is not removed.
     void close() noexcept {
         if (core_ != nullptr) {
             std::exchange(core_, nullptr)->abandon();

@@ -53,7 +53,7 @@ bool stderr_has_room() noexcept {
     return ready != 0;
 }
 
-/// Writes to standard error, unless that would block. Suppresses a SIGPIPE that the write raises.
+/// Writes to standard error, unless that would block. If the write raises SIGPIPE, the signal is discarded.
 void write_to_stderr(const char* data, std::size_t size) noexcept {
     if (!stderr_has_room()) {
         return;

@@ -1,4 +1,4 @@
-// The log of the library. A rate limiter drops repeated messages. The others go to a replaceable sink.
+// The log of the library. A rate limiter drops repeated messages. All other messages go to a replaceable sink.
 //
 //   net::log_options options;
 //   options.level = net::log_level::warning;
@@ -8,8 +8,8 @@
 //       log.log(net::log_level::warning, "net.uring", "recv-enobufs", loop.now(), "out of buffers");
 //
 // Each message has a key, usually one per call site. In each `window` of time, the limiter passes at most
-// `messages_per_window` messages with the same key, and drops and counts the others. The next message that passes ends
-// in "(N similar suppressed)". Use a logger only on the thread of its loop. The sink runs on the same thread.
+// `messages_per_window` messages with the same key. Further messages are dropped and counted; the next one to pass gets
+// the suffix "(N similar suppressed)". Use a logger only on the thread of its loop. The sink runs on the same thread.
 #pragma once
 
 #include <phoenix/net/time.hpp>
@@ -69,7 +69,7 @@ public:
         return level >= level_ && level != log_level::off && sink_;
     }
 
-    /// Passes the message to the sink, unless its level is too low, or `component` and `key` have reached their limit.
+    /// Passes the message to the sink, unless `level` is too low or this `component` and `key` are over the rate limit.
     /// `now` is the loop's monotonic time, which the limiter uses. `told` is the wall-clock time for the record.
     void log(log_level level, std::string_view component, std::string_view key, monotonic_time now,
              std::string_view message, wall_time told = {}) noexcept;
@@ -90,7 +90,7 @@ private:
     log_sink sink_;
     std::vector<key_state> keys_;
     std::size_t max_keys_;
-    key_state overflow_; // shared by the keys that do not fit into keys_
+    key_state overflow_; // shared by the keys that do not fit into `keys_`
     std::chrono::nanoseconds window_;
     std::uint64_t suppressed_ = 0;
     std::uint32_t messages_per_window_;

@@ -68,7 +68,7 @@ loop::~loop() {
     while (!ready_.empty()) {
         ready_.pop().run();
     }
-    // The driver's threads use driver_ until its destructor has stopped them. reset() would set driver_ to null first.
+    // The driver's threads use `driver_` until the driver's destructor stops them, but reset() would clear it first.
     delete driver_.get();
     static_cast<void>(driver_.release());
     release_write_blocks();
@@ -160,7 +160,7 @@ void loop::run_main(start_function start, void* branch, strand& main) {
     now_is_fresh_ = false;
     thread_.store(nullptr, std::memory_order_relaxed);
     if (driver_->capabilities().hosted) {
-        // Spawned tasks continue when the asio::io_context or simulator around this loop runs.
+        // Spawned tasks continue whenever this loop's host (an asio::io_context or a simulator) runs.
         host_is_idle_ = true;
         driver_->wake();
     }
@@ -175,7 +175,7 @@ void loop::drive(bool (*is_over)(const void*), const void* subject) {
 }
 
 void loop::work() noexcept {
-    // Sending gathered output may finish immediately. The waiting coroutines then continue in the next round.
+    // A send of gathered output may finish immediately. Coroutines that wait for it then continue in the next round.
     for (int round = 0; round < work_rounds; ++round) {
         run_ready();
         while (!end_of_turn_.empty()) {
@@ -277,8 +277,8 @@ void loop::poll() noexcept {
 }
 
 bool loop::prepare_to_sleep() noexcept {
-    // This thread writes sleeping_ and then reads posts_. A posting thread writes posts_ and then reads sleeping_. All
-    // these accesses are sequentially consistent, so at least one of the threads sees the other's write.
+    // This thread writes `sleeping_`, then reads `posts_`. A posting thread writes `posts_`, then reads `sleeping_`.
+    // The accesses are sequentially consistent, so at least one thread sees the other's write.
     sleeping_.store(true);
     if (posts_.empty() && !stop_requested_.load()) {
         return true;
@@ -331,8 +331,8 @@ void loop::root_failed(const std::exception_ptr& error) noexcept {
 }
 
 void loop::roots_emptied() noexcept {
-    // After a stop, newly spawned tasks are cancelled, too. Now that no spawned task is left, clear that state, unless
-    // run() or the destructor is still active.
+    // After a stop, `cancelled_` also cancels newly spawned tasks. Now that no spawned task is left, clear the flag,
+    // unless run() or the destructor is still active.
     roots_.cancelled_ = destroying_ || (roots_.cancelled_ && main_strand_ != nullptr);
     driver_->hold(false);
 }

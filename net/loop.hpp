@@ -9,15 +9,15 @@
 //   l.stop();
 //
 // A loop belongs to the thread that runs it, and so do its streams, listeners, files, timers, scopes, events, channels
-// and semaphores. While the loop runs, other threads may call only its thread-safe functions, such as post and stop.
-// Most other calls fail an assertion (see assert_here). Between runs, one thread at a time may use it.
-// A loop inside an asio::io_context belongs to the thread that runs the context. After the context's run() has
-// returned, that thread keeps the loop until another thread runs the context or the context's stopped() is true.
+// and semaphores. As long as the loop runs, other threads may call only its thread-safe functions, such as post() and
+// stop(). Most other calls fail an assertion (see assert_here). Between runs, one thread at a time may use the loop. A
+// loop inside an asio::io_context belongs to the thread that runs the context. After the context's run() returns, the
+// loop stays with that thread until another thread runs the context or the context's stopped() is true.
 //
 // On io_uring, only the thread that ran the loop first may run it again (errc::wrong_thread). Another thread may
-// destroy the loop's streams and listeners, and then the loop, but output that the kernel has not accepted is lost. In
-// a forked child, a loop can only be destroyed, which does not affect the parent; for loops inside an asio::io_context,
-// see asio/asio_driver.hpp. The library raises no SIGPIPE, and installs signal handlers only in until_signal().
+// destroy the loop's streams and listeners, and then the loop, but any output not yet passed to the kernel is lost. A
+// forked child can only destroy a loop; doing so does not affect the parent. For loops inside an asio::io_context, see
+// asio/asio_driver.hpp. The library raises no SIGPIPE, and installs signal handlers only in until_signal().
 #pragma once
 
 #include <phoenix/net/core/branch.hpp>
@@ -51,7 +51,7 @@ struct loop_statistics {
 
 class loop {
 public:
-    /// Throws std::system_error if the options are invalid or their driver is not available.
+    /// Throws std::system_error if the options are invalid or the requested driver is not available.
     explicit loop(loop_options options = loop_options());
 
     /// Uses the given driver, such as one inside an asio::io_context (asio/asio_driver.hpp).
@@ -90,7 +90,7 @@ public:
         static_assert(detail::is_task<F>, "run takes a task: call the lambda, run(f())");
     }
 
-    /// Starts a task that belongs to the loop. stop() and the destructor cancel it. Its exceptions are logged.
+    /// Starts a task that belongs to the loop. The task is cancelled by stop() or ~loop(). Exceptions are logged.
     void spawn(task<> work);
 
     template <class F>
@@ -103,9 +103,9 @@ public:
     /// this stops the next run. Thread-safe. With io_uring, stop() may also be called in a signal handler.
     void stop() noexcept;
 
-    /// Calls `function()` on the loop's thread. Functions from one thread run in the order of posting. Exceptions
-    /// are logged. If the queue is full (loop_options::post_capacity), other threads wait until the loop has run some
-    /// calls: use try_post if the loop may not be running. The loop's destructor may drop queued calls. Thread-safe.
+    /// Calls `function()` on the loop's thread. Calls posted by the same thread run in order. Exceptions are logged. If
+    /// the queue is full (loop_options::post_capacity), other threads wait until the loop has run some calls: use
+    /// try_post() if the loop may not be running. The loop's destructor may drop queued calls. Thread-safe.
     template <class F>
     void post(F function) {
         if (on_own_thread()) {
@@ -119,7 +119,7 @@ public:
         wake_if_sleeping();
     }
 
-    /// Like post, but if the queue is full, drops `function` and returns false.
+    /// Like post(), but if the queue is full, drops `function` and returns false.
     template <class F>
     [[nodiscard]] bool try_post(F function) {
         if (on_own_thread()) {
@@ -133,7 +133,7 @@ public:
     }
 
     /// The current time. The clock is read once in each turn (iteration) of the loop, or on each call while the loop
-    /// does not run. In contrast, sleep_for and with_deadline count from the moment at which they are awaited.
+    /// does not run. sleep_for() and with_deadline() ignore this cached time: they count from the moment of the await.
     [[nodiscard]] monotonic_time now() noexcept {
         if (!now_is_fresh_) {
             now_ = driver_->now();
@@ -161,8 +161,8 @@ public:
 
     [[nodiscard]] logger& log_messages() noexcept { return logger_; }
 
-    /// Frees the write buffers and coroutine frames that this thread keeps for reuse, for example after a peak of load.
-    /// With io_uring, most receive buffers are freed too, each after its next use. They return when the load needs them.
+    /// Frees this thread's cached write buffers and coroutine frames. Useful after a load peak. With io_uring, most
+    /// receive buffers are freed too, each after its next use. Buffers are allocated again on demand.
     void release_memory() noexcept;
 
     [[nodiscard]] const loop_statistics& statistics() const noexcept { return statistics_; }
@@ -191,8 +191,8 @@ public:
 
     [[nodiscard]] driver& backend() noexcept { return *driver_; }
 
-    /// Submits an operation to the driver. Returns true if it is done and the caller need not suspend. Once this turn's
-    /// inline_budget is used up, even finished operations are queued, so that other coroutines run first.
+    /// Submits an operation to the driver. Returns true if the operation is done and the caller need not suspend. Once
+    /// this turn's `inline_budget` is used up, even finished operations are queued, so that other coroutines run first.
     [[nodiscard]] bool submit(op& operation) noexcept {
         PHOENIX_ASSERT(operation.is_settled(), "an operation was submitted while it is in progress",
                        operation.kind, operation.state);
@@ -236,7 +236,7 @@ public:
         }
     }
 
-    /// Runs `item` once, after the ready coroutines and before the driver's next turn. Streams send their output then.
+    /// Runs `item` once, after the ready coroutines and before the driver's next turn. Streams use this to send output.
     void at_end_of_turn(runnable& item) noexcept {
         end_of_turn_.push(item);
         if (host_is_idle_) [[unlikely]] {
@@ -268,7 +268,7 @@ public:
 
     void disarm(timer& item) noexcept { timers_.disarm(item); }
 
-    /// Runs one turn if driver_capabilities::hosted is set. The driver calls this on completions, timers and wake().
+    /// Runs one turn. A hosted driver (driver_capabilities::hosted) calls this on completions, timers and wake().
     void poll() noexcept;
 
     /// Runs `item` in this call or soon after. For use in the host's callbacks, such as Asio completion handlers.
@@ -277,7 +277,7 @@ public:
         poll();
     }
 
-    /// Counts a closed stream or listener that the driver still uses. The loop's destructor waits for all of them.
+    /// Counts a closed stream or listener that the driver still uses. ~loop() waits until the count is 0.
     void linger_begins() noexcept { ++lingering_; }
 
     void linger_ended() noexcept {
@@ -285,8 +285,8 @@ public:
         --lingering_;
     }
 
-    /// Registers a task of shielded(), which stop() does not cancel. If the driver can no longer run, the loop's
-    /// destructor cancels the task, which could otherwise wait forever.
+    /// Registers a task that runs under shielded(). stop() does not cancel such a task. But if the driver can no longer
+    /// run, the task could wait forever, so the loop's destructor cancels it.
     void shield_begins(detail::shield& added, strand& shielded) noexcept {
         added.enter(shields_, shielded);
         if (gave_up_) {
@@ -296,7 +296,7 @@ public:
 
     [[nodiscard]] bool is_at_rest() const noexcept { return roots_.empty() && lingering_ == 0; }
 
-    /// Counts a stream, listener or file of this loop until the driver has finished with it. None may outlive the loop.
+    /// Counts a stream, listener or file until the driver has finished with it. Such objects must not outlive the loop.
     void owned_begins() noexcept { ++owned_; }
 
     void owned_ended() noexcept {
@@ -383,7 +383,7 @@ private:
     bool gave_up_ = false;
     std::vector<std::byte*> write_blocks_;
 
-    // The threads that run the loop now and ran it last, identified by the address of their detail::thread_frames.
+    // The loop's current thread and its most recent thread. Each is identified by the address of its thread_frames.
     std::atomic<const void*> thread_{nullptr};
     std::atomic<const void*> last_thread_{nullptr};
     const std::shared_ptr<const loop*> lifeline_;

@@ -19,13 +19,13 @@ enum class driver_kind : std::uint8_t {
 struct loop_options {
     driver_kind driver = driver_kind::automatic;
     log_options log = {};
-    /// Called on the loop's thread if a task of loop::spawn throws. The exception is also logged. Not called
+    /// Called on the loop's thread if a task started by loop::spawn throws. The exception is also logged. Not called
     /// for errc::canceled after a stop. May run during the loop's destruction.
     std::function<void(const std::exception_ptr& error)> on_task_failure = {};
     /// Capacity of the queue of calls from other threads; 2 to 1'048'576, rounded up to a power of two.
     std::size_t post_capacity = 1024;
-    /// Maximum number of awaits per turn of the loop that continue without suspending; 1 to 1'000'000. Further awaits
-    /// let other coroutines run first.
+    /// Maximum number of awaits that may continue without suspending in one turn of the loop; 1 to 1'000'000. Further
+    /// awaits let other coroutines run first.
     std::uint32_t inline_budget = 256;
     /// Number of receive buffers, shared by all streams of the loop; 2 to 32'768, a power of two. Only for io_uring.
     std::uint32_t receive_buffers = 256;

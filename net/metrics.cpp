@@ -67,7 +67,7 @@ histogram_snapshot histogram::snapshot() const {
         return out;
     }
     out.buckets_.resize(highest + 1);
-    // The writer may have updated a bucket, but not yet min_ or max_.
+    // The writer may have updated a bucket, but not yet `min_` or `max_`.
     out.min_ = std::clamp(min_.load(std::memory_order_relaxed), bucket_min(lowest), bucket_max(lowest));
     out.max_ = std::clamp(max_.load(std::memory_order_relaxed), bucket_min(highest), bucket_max(highest));
     out.max_ = std::max(out.min_, out.max_);

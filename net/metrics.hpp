@@ -84,11 +84,11 @@ public:
     /// 0 if empty.
     [[nodiscard]] double mean() const noexcept;
 
-    /// Returns the value of rank ceil(percent / 100 * count), or a value up to 1/32 higher. Values below 64 and the
+    /// Returns the value of rank `ceil(percent / 100 * count)`, or a value up to 1/32 higher. Values below 64 and the
     /// percentiles 0 and 100 are exact. Returns 0 if empty. Precondition: `percent` lies between 0 and 100.
     [[nodiscard]] std::uint64_t percentile(double percent) const noexcept;
 
-    /// Returns the number of values in each bucket, from the lowest to the highest that is in use. See
+    /// Returns the number of values in each bucket, from bucket 0 to the highest bucket in use. See
     /// histogram::bucket_max().
     [[nodiscard]] std::span<const std::uint64_t> counts() const noexcept { return buckets_; }
 
@@ -139,8 +139,8 @@ public:
     /// Removes all values. Must be called on the writer's thread. A concurrent reader may still see some values.
     void reset() noexcept;
 
-    /// The index of the bucket for `value`. Each value below 2^(sub_bucket_bits + 1) has its own bucket. For others,
-    /// the leading bit and the next `sub_bucket_bits` bits determine the bucket.
+    /// The index of the bucket for `value`. Each value below `2^(sub_bucket_bits + 1)` has its own bucket. For larger
+    /// values, the leading bit and the next `sub_bucket_bits` bits determine the bucket.
     [[nodiscard]] static constexpr std::size_t bucket_of(std::uint64_t value) noexcept {
         constexpr std::uint64_t linear = (std::uint64_t{2} << sub_bucket_bits) - 1;
         const auto shift = static_cast<unsigned>(std::bit_width(value | linear)) - (sub_bucket_bits + 1);

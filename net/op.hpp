@@ -1,6 +1,6 @@
 // Operations, which coroutines submit to drivers.
 //
-// An operation has a fixed address: in the frame of the awaiting coroutine, or, if it must outlive that coroutine, in
+// An operation never moves. It lives in the frame of the awaiting coroutine or, if it must outlive that coroutine, in
 // the object that owns the socket. The driver completes each submitted operation exactly once, with a `result`.
 //
 // States: idle -> in_flight -> completed (in the loop's ready queue) -> done. A file operation is `queued` while it
@@ -141,7 +141,7 @@ private:
     const function completed_;
 };
 
-/// Receives once, into `buffer`. `result` 0 means the end of the stream.
+/// Receives once, into `buffer`. A `result` of 0 means the end of the stream.
 class recv_op : public op {
 public:
     explicit recv_op(function completed) noexcept : op(op_kind::recv, completed) {}
@@ -149,7 +149,7 @@ public:
     std::span<std::byte> buffer;
 };
 
-/// Received data in a buffer of the driver. It must be returned with driver::give_back.
+/// A buffer of received data, lent by the driver. The buffer must be returned with driver::give_back.
 struct lent_buffer {
     lent_buffer* next = nullptr;
     std::byte* data = nullptr;
@@ -219,8 +219,8 @@ public:
     explicit shutdown_op(function completed) noexcept : op(op_kind::shutdown, completed) {}
 };
 
-/// Resolves a host name. `result` is a code of getaddrinfo, -ECANCELED, or -EMFILE or -ENFILE if no
-/// descriptor was free. The codes of getaddrinfo differ from these three values.
+/// Resolves a host name. `result` is usually a return code of getaddrinfo(). It can also be -ECANCELED or, if no
+/// descriptor was free, -EMFILE or -ENFILE. getaddrinfo() never returns these three values.
 class resolve_op : public op {
 public:
     resolve_op(function completed, std::string_view host, std::uint16_t port) noexcept

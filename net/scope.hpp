@@ -7,12 +7,12 @@
 //   }
 //   co_await with_scope(both, std::ref(door), std::ref(admin));
 //
-// with_scope(body, args...), from with_scope.hpp, runs body(scope, args...). When the body ends, the remaining children
+// `with_scope(body, args...)` (with_scope.hpp) runs `body(scope, args...)`. When the body ends, the remaining children
 // are cancelled and awaited. To let them finish instead, end the body with `co_await children.join();`.
 //
 // If a child throws, its siblings and the body are cancelled, and with_scope throws the first exception. The scope
-// stays cancelled, even if the body catches the exception from join(). A task whose failure must not stop the others,
-// such as one for a client, must catch its exceptions, or be started by serve() or loop::spawn, which log them.
+// stays cancelled, even if the body catches the exception from join(). To keep the failure of a task, such as a client
+// handler, from stopping other tasks, catch its exceptions or start it with serve() or loop::spawn.
 //
 // If a scope is a member of an object, `co_await children.close()` before the object is destroyed.
 //
@@ -77,7 +77,7 @@ public:
     /// Returns and removes the exception of the first child that failed, or returns null.
     [[nodiscard]] std::exception_ptr take_failure() noexcept { return std::exchange(failure_, nullptr); }
 
-    /// Sets the strand to stop if a child fails, or null for none. Used only by with_scope, for its body.
+    /// Sets the strand that is stopped when a child fails; may be null. Used only by with_scope(), for its body.
     void set_body(strand* body) noexcept { body_ = body; }
 
 private:

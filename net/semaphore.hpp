@@ -92,7 +92,7 @@ private:
         waiters_.assert_here();
         PHOENIX_ASSERT(free_ < permits_, "each permit of a semaphore is returned once", free_, permits_);
         PHOENIX_ASSERT(waiters_.empty() || free_ == 0, "coroutines wait only while no permit is free", free_);
-        // The permit goes directly to the coroutine that has waited longest, so that no other can take it.
+        // The permit goes directly to the coroutine that has waited longest, so that a newcomer cannot take it.
         if (waiters_.empty()) {
             ++free_;
         } else {

@@ -36,7 +36,7 @@ namespace detail {
 
 namespace {
 
-/// True for the errors of reads and writes after the client has disconnected.
+/// True for the errors that a read or write reports once the client has disconnected.
 [[nodiscard]] bool is_departure(const std::error_code& code) noexcept {
     return code == errc::end_of_stream || code == std::errc::connection_reset ||
            code == std::errc::broken_pipe || code == std::errc::not_connected;

@@ -9,13 +9,13 @@
 //   }
 //
 // If a connection cannot be accepted because descriptors or memory have run out, serve() logs a warning, pauses, and
-// tries again. New connections wait in the kernel's backlog meanwhile. If a handler throws, serve() logs a warning, or
-// a debug message if the client only disconnected (errc::end_of_stream, a reset). So an exception from a handler never
-// ends the program. To end the program after a failure such as a disk error, see examples/durable-log.cpp.
+// tries again. New connections wait in the kernel's backlog meanwhile. An exception from a handler never ends the
+// program: serve() only logs a warning. If the client merely disconnected (errc::end_of_stream, a reset), the message
+// has the level `debug`. To end the program after a failure such as a disk error, see examples/durable-log.cpp.
 //
-// serve() ends only after all handlers have ended. If it is stopped, it cancels the handlers and throws errc::canceled.
-// If the listener fails, it cancels the handlers and throws the listener's error. If the listener is closed, serve()
-// waits for the handlers and returns. The listener must outlive the await.
+// serve() ends only after all handlers have ended. If serve() is stopped, it cancels the handlers and throws
+// errc::canceled. If the listener fails, serve() cancels the handlers and throws the listener's error. If the listener
+// is closed, serve() waits for the handlers and returns. The listener must outlive the await.
 #pragma once
 
 #include <phoenix/net/error.hpp>
@@ -44,7 +44,7 @@ struct serve_options {
     std::size_t max_connections = 1'000'000;
     /// Pause after a temporary failure of accept; 1 us to 1 min. Doubles with each consecutive failure.
     nanoseconds first_pause = std::chrono::milliseconds(5);
-    /// Maximum pause; first_pause to 1 h.
+    /// Maximum pause; `first_pause` to 1 h.
     nanoseconds longest_pause = std::chrono::seconds(1);
 
     /// Throws errc::invalid_options with the field, its value and the accepted values.
@@ -53,7 +53,7 @@ struct serve_options {
 
 namespace detail {
 
-/// The part of serve that does not depend on the type of the handler.
+/// The part of serve() that does not depend on the type of the handler.
 class server {
 public:
     server(loop& owner, listener& door, const serve_options& options);

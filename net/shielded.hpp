@@ -1,10 +1,10 @@
-// Notifies a task of a stop instead of cancelling it, so that it can finish its work.
+// Shields a task from cancellation: the task is only notified of a stop, so it can finish its work.
 //
 //   event stopping;
 //   co_await shielded(serve_and_drain(stopping), stopping);
 //
 // If the awaiting coroutine is stopped, `stopping` is set, and the shielded task continues to its end. loop::run() and
-// every enclosing scope wait for the shielded task, so it must end soon. Tasks in scopes of the shielded task are
+// every enclosing scope wait for this task, so it must end soon. Children in the shielded task's own scopes are
 // shielded, too. A shielded task is cancelled only if its operations can no longer complete, such as when a simulated
 // process is killed.
 #pragma once

@@ -4,7 +4,7 @@
 //   here.run(when_any(until_signal(), serve_all()));     // SIGINT and SIGTERM cancel serve_all()
 //
 // From the first call on, the signals no longer end the process. Start until_signal() before the other tasks, so that a
-// signal during startup is handled, too. If no coroutine waits when a signal arrives, the next call returns it;
+// signal during startup is handled, too. If a signal arrives while no coroutine is waiting, the next call returns it;
 // repeated arrivals of the same signal count as one. A signal wakes all calls that wait for it, on all loops of the
 // process. To let a second Ctrl-C end the program immediately, call std::signal(SIGINT, SIG_DFL) after the first.
 #pragma once
@@ -15,8 +15,8 @@
 
 namespace phoenix::net {
 
-/// Waits for one of `signals` and returns its number. Replaces their handlers permanently. Throws errc::canceled, and
-/// std::system_error if a signal cannot be handled. For simulated nodes, see sim::world::signal.
+/// Waits for one of `signals` and returns its number. Replaces their handlers permanently. Can throw errc::canceled.
+/// Throws std::system_error if a signal cannot be handled. For simulated nodes, see sim::world::signal.
 [[nodiscard]] task<int> until_signal(std::vector<int> signals);
 
 /// Waits for SIGINT or SIGTERM.

@@ -1,4 +1,4 @@
-// A strand: a chain of coroutines, each awaiting the next, that are stopped together.
+// A strand: a chain of coroutines, each awaiting the next. The whole chain is stopped together.
 //
 // Every spawned task has its own strand, and the tasks that it awaits run on the same strand. So a strand waits for at
 // most one thing at a time. request_stop() cancels that wait. Each later wait ends immediately with errc::canceled.
@@ -22,8 +22,8 @@ namespace phoenix::net {
 
 class loop;
 
-/// Something that a strand can wait for. The cancel function asks the wait to end. It must not resume the coroutine:
-/// the loop does that later, exactly once.
+/// Something that a strand can wait for. The cancel function asks the wait to end. That function must not resume the
+/// coroutine: the loop does that later, exactly once.
 class waitable {
 public:
     using cancel_function = void (*)(waitable&) noexcept;
@@ -51,8 +51,8 @@ public:
 
     [[nodiscard]] loop& owner() const noexcept { return *loop_; }
 
-    /// True after request_stop(). Awaiters call this at the start of each wait. The waits of a stopped task end
-    /// immediately, so a task that keeps starting them would block the loop. An assertion detects this.
+    /// True after request_stop(). Awaiters call this at the start of each wait. Once a task is stopped, each wait ends
+    /// immediately, so a task that keeps retrying would block the loop. An assertion detects this.
     [[nodiscard]] bool stop_requested() const noexcept {
         if (stop_requested_) [[unlikely]] {
             ++waits_since_;

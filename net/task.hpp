@@ -9,7 +9,7 @@
 //       }
 //   }
 //
-// A task starts only when it is awaited, or run by a loop or a scope. The awaiter gets the task's result or exception.
+// A task starts only when it is awaited or when a loop or scope runs it. The awaiter gets its result or exception.
 //
 // If a task ends without suspending, its awaiter does not suspend either. So a `for` statement that awaits many such
 // tasks uses constant stack space at any optimization level. The stack grows only with the depth of nested awaits.
@@ -32,7 +32,7 @@ class task;
 
 namespace detail {
 
-/// A callback for the end of a task that is not awaited with co_await, such as a child of a scope.
+/// A callback that runs when a task ends. Used for tasks that no coroutine awaits, such as the children of a scope.
 class completion {
 public:
     using function = void (*)(completion&) noexcept;
@@ -105,11 +105,11 @@ private:
     strand* strand_ = nullptr;
 };
 
-/// False, but dependent on T, for static_assert in templates.
+/// Always false. It depends on `T`, so a `static_assert` on it fails only when its template is instantiated.
 template <class T>
 inline constexpr bool never = false;
 
-/// The type that stores a result of type T: std::monostate for void, a pointer for a reference, otherwise T.
+/// The type that stores a result of type `T`: std::monostate for `void`, a pointer for a reference, otherwise `T`.
 template <class T>
 using stored = std::conditional_t<
     std::is_void_v<T>, std::monostate,

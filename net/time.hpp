@@ -31,7 +31,7 @@ using wall_time = std::chrono::sys_time<nanoseconds>;
 
 inline constexpr monotonic_time no_deadline = monotonic_time::max();
 
-/// Converts `duration` to nanoseconds. If it is out of range, returns the nearest value.
+/// Converts `duration` to nanoseconds. If the result would overflow, returns the nearest representable value.
 template <class Rep, class Period>
     requires std::convertible_to<std::chrono::duration<Rep, Period>, nanoseconds>
 [[nodiscard]] constexpr nanoseconds saturated(std::chrono::duration<Rep, Period> duration) noexcept {

@@ -16,7 +16,7 @@
 
 namespace phoenix::net {
 
-/// Calls `open` every 20 ms until it succeeds. Retries only on address_in_use, and for at most `patience`.
+/// Calls `open` every 20 ms until it succeeds. Retries only on `address_in_use`, and for at most `patience`.
 template <class Open>
 task<> until_free(Open open, nanoseconds patience = std::chrono::seconds(2)) {
     loop& here = co_await this_loop();

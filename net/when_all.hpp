@@ -3,9 +3,9 @@
 //   const auto [left, right] = co_await when_all(read(a), read(b));
 //   const std::vector<reply> replies = co_await when_all(std::move(asks));
 //
-// If a task throws, the others are cancelled, and the first exception is thrown after all have ended. The
-// result of a task<void> is std::monostate, and that of a task<T&> is a pointer. An argument that is not a
-// task, such as peer.read_some(), must be created in the expression that awaits when_all.
+// If a task throws, the others are cancelled, and the first exception is thrown after all have ended. A `task<void>`
+// yields std::monostate, and a `task<T&>` yields a pointer. An argument that is not a task, such as peer.read_some(),
+// must be created in the expression that awaits when_all.
 #pragma once
 
 #include <phoenix/net/core/as_task.hpp>
@@ -40,7 +40,7 @@ inline void rethrow_failure(const gathering& all) {
     }
 }
 
-/// A movable owner of a gathered_task, which cannot be moved itself.
+/// A movable owner of a gathered_task, needed because a gathered_task cannot be moved.
 template <class T>
 class gathered_slot {
 public:

@@ -3,9 +3,9 @@
 //   const auto first = co_await when_any(read(a), sleep_for(1s));
 //   if (first.index() == 0) { use(std::get<0>(first)); }
 //
-// The tasks start in order. If one ends immediately, those after it never start. The await returns the result of the
-// first task that ends, or throws its exception, but only after the others have ended. The other results are dropped,
-// together with the data that their tasks have consumed. But a cancelled read_some(), receive() or accept() has
+// The tasks start in order. If one ends immediately, the later ones never start. `co_await` waits until all started
+// tasks have ended. It then returns the result, or throws the exception, of the task that ended first. The other tasks'
+// results are dropped, along with any data that they consumed. But a cancelled read_some(), receive() or accept() has
 // consumed nothing, even if it was ready to complete (see net/CANCELLATION.md).
 //
 // Results have the same types as with when_all. An argument that is not a task, such as peer.read_some(),

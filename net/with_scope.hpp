@@ -1,4 +1,4 @@
-// Runs a coroutine with a scope for its children. See scope.hpp.
+// Runs a coroutine, and gives it a scope in which to spawn child tasks. See scope.hpp.
 #pragma once
 
 #include <phoenix/net/core/branch.hpp>

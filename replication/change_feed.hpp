@@ -2,9 +2,9 @@
 //
 //   subscription watching = changes.subscribe([](const change& seen) { ... seen.object ... });
 //
-// deliver() calls the subscribers once for each changed object, in the order of the objects' last changes. A
-// notification costs time only for the subscribers that receive it. Callbacks may read and write objects, subscribe,
-// and end subscriptions. If a callback throws, the others are still called. Not thread-safe.
+// deliver() calls the subscribers once for each changed object, in the order of the objects' last changes. Subscribers
+// to other objects add nothing to the cost of a notification. Callbacks may read and write objects, subscribe, and end
+// subscriptions. If a callback throws, the others are still called. Not thread-safe.
 #pragma once
 
 #include <phoenix/replication/store/object_store.hpp>
@@ -32,7 +32,7 @@ struct change {
     /// The join of all changes since the last notification; null unless a subscriber of this object has asked for it.
     const object_news* news = nullptr;
 
-    /// Returns the object's state; null if it is not a T.
+    /// Returns the object's state; null if the state is not a `T`.
     template <class T>
     [[nodiscard]] const T* state() const noexcept {
         const auto* const typed = dynamic_cast<const typed_object<T>*>(&object);
@@ -64,7 +64,7 @@ public:
     /// True if the last call of deliver() left some changed objects for the next call.
     [[nodiscard]] bool is_delivering() const noexcept { return !due_.empty(); }
 
-    /// Notifies the subscribers of at most `objects` changed objects. Passes exceptions from callbacks to `failed`.
+    /// Delivers notifications for at most `objects` changed objects. Passes exceptions from callbacks to `failed`.
     void deliver(const error_handler& failed, std::size_t objects = std::numeric_limits<std::size_t>::max());
 
 private:
@@ -111,7 +111,7 @@ private:
     /// The lowest change number (object_store::changes) in `seen_` and in `due_`.
     std::uint64_t seen_from_ = 0;
     std::uint64_t due_from_ = 0;
-    /// The std::bad_alloc that caused a lost notification, until deliver() reports it; otherwise null.
+    /// The std::bad_alloc that caused a notification to be lost; null if there is none, or once deliver() reports it.
     std::exception_ptr lost_;
 };
 

@@ -34,7 +34,7 @@ struct object_state {
     std::uint64_t hash = 0;
 };
 
-/// Queries to one of the two nodes. The *name* of an object is a hash of its type and key.
+/// Sends queries to one of the two nodes. The *name* of an object is a hash of its type and key.
 class source {
 public:
     using names = std::set<std::uint64_t>;
@@ -76,7 +76,7 @@ public:
                    question.prefixes.size() < ranges_a_question) {
                 question.prefixes.push_back(ranges.extract(ranges.begin()).value().prefix);
             }
-            // The question lists no objects, so the node reports all of its own as different.
+            // The question lists no objects, so the node reports every object that it has in these ranges as different.
             const codec::range_differences answer = co_await ask(std::move(question));
             found->insert(answer.names.begin(), answer.names.end());
             for (const std::uint64_t prefix : answer.overflowed) {
@@ -189,7 +189,7 @@ private:
                 }
             }
         }
-        // Query both nodes concurrently: a node closes a connection that is idle for a few seconds.
+        // Query both nodes concurrently. Otherwise, one connection could idle for seconds, and its node would close it.
         while (!small.empty()) {
             std::set<name_range> next;
             while (!small.empty() && next.size() < source::ranges_a_question) {

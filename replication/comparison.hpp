@@ -1,4 +1,4 @@
-// Finds the objects in which two running nodes differ, and which of the nodes is behind.
+// Finds the objects that differ between two running nodes, and tells for each object which node is behind.
 //
 //   visitor first(loop, options), second(loop, options);     // both connected
 //   const comparison found = co_await compare_nodes(&first, &second, &types);
@@ -55,8 +55,8 @@ struct comparison {
 };
 
 /// The arguments must outlive the returned task. For objects whose type is not in `types`, the result does not tell
-/// which node is behind. Throws the errors of visitor::ask(), errc::unsupported_type if the nodes have different types
-/// or secrets, and errc::invalid_options if both visitors are connected to the same node.
+/// which node is behind. Throws errc::unsupported_type if the nodes have different types or secrets, and
+/// errc::invalid_options if both visitors are connected to the same node. Passes on the errors of visitor::ask().
 [[nodiscard]] net::task<comparison> compare_nodes(visitor* first, visitor* second,
                                                   const type_registry* types);
 

@@ -15,9 +15,9 @@
 //   loop.run(self.run());                                // until the loop stops
 //
 // Objects are read and changed locally, without waiting. Changes are sent within milliseconds, and reach all other
-// nodes, directly or through peers. Right after a node has started, reads may miss data of other nodes until
-// `co_await self.caught_up()` returns. When a node is stopped, it waits until a peer has a copy of its data, for at
-// most 8 s by default. With node_options::directory, a node also keeps its data on disk. Without a directory, a crash
+// nodes, directly or through peers. After a node has started, its reads may miss data of other nodes until
+// `co_await self.caught_up()` returns. When a node is stopped, it waits (at most 8 s by default) until a peer has a
+// copy of its data. With node_options::directory, a node also keeps its data on disk. Without a directory, a crash
 // loses changes that have not reached another node. List all other nodes in `peers` on every node.
 //
 // If untrusted clients can choose keys, seed the hash function first (crdt/hash_seed.hpp).
@@ -78,15 +78,15 @@ public:
 struct node_options {
     /// Id of this node, unique in the cluster; 1 or more.
     std::uint64_t id = 0;
-    /// Must increase with each start of the node. 0 selects the wall-clock time, in microseconds since 1970.
+    /// Must increase with each start of the node. The value 0 selects the wall-clock time, in microseconds since 1970.
     std::uint64_t incarnation = 0;
     /// Name of the cluster, not empty. Nodes of other clusters are refused.
     std::string cluster = {};
     /// Secret that all nodes of the cluster share: at least 16 bytes, preferably 32 random ones.
     std::string secret = {};
-    /// Further secrets, at most 15. Peers may authenticate with them, and this node tries them if a peer rejects
-    /// `secret`. To change the secret without an outage, add the new one here on all nodes, then swap the two on
-    /// all nodes, then remove the old one.
+    /// Additional secrets, at most 15. Peers may authenticate with them, and this node tries them if a peer rejects
+    /// `secret`. To change the secret without an outage, add the new secret here on all nodes, then swap it with
+    /// `secret` on all nodes, then remove the old secret.
     std::vector<std::string> secret_fallbacks = {};
     /// Addresses at which other nodes can dial this one; may be empty. Port 0 lets the kernel choose.
     listen_addresses listen = {};
@@ -94,8 +94,8 @@ struct node_options {
     /// for all nodes. List all other nodes, since a starting node waits only for the peers in its list. All nodes may
     /// have the same list: a node ignores its own addresses.
     std::vector<std::string> peers = {};
-    /// Ids of all nodes of the cluster, this one included. If the list is empty, every node ever heard of is a member
-    /// until forget() removes it. New object types and higher limits are used once all members support them.
+    /// Ids of all nodes of the cluster, this one included. If the list is empty, every node that becomes known is a
+    /// member until forget() removes it. New object types and higher limits are used once all members support them.
     std::vector<std::uint64_t> members = {};
     /// Nodes that started independently of each other refuse to connect if their clocks differ by more than this.
     std::chrono::microseconds clock_skew_max = std::chrono::seconds(30);
@@ -103,8 +103,8 @@ struct node_options {
     /// keeps everything in memory, and gets its data from its peers after a restart.
     std::string directory = {};
     /// Memory limit of this node, in bytes: 0 for none, or at least 16 MiB. Each buffer gets a share of the limit, and
-    /// the objects get the rest (node_status::memory). The node cannot measure the size of objects, so your program
-    /// must stop adding data at the limit, as phoenix-peer does.
+    /// the objects get the remainder (node_status::memory). The node cannot measure the size of objects, so your
+    /// program must stop adding data at the limit, as phoenix-peer does.
     std::size_t memory_max = 0;
     /// Name and version of the program, shown in the status of peers.
     std::string software = "phoenix";
@@ -135,9 +135,9 @@ enum class copy_kind : std::uint8_t {
 
 /// Tells node::forget() whether the removed node may return. BEHAVIOUR.md explains the folding of counters.
 enum class departure : std::uint8_t {
-    /// The node may return without losing any of its changes. Counters are not folded while it is away.
+    /// If the node returns, none of its changes are lost. Counters are not folded while it is away.
     for_now,
-    /// Folding resumes. If the node returns after all, its counter resets do not affect counts folded in its absence.
+    /// Folding resumes. If the node returns after all, its counter resets miss the counts that were folded meanwhile.
     for_good,
 };
 
@@ -163,14 +163,14 @@ public:
     /// Stops dialling a peer; an existing link stays up. Returns false if `address` is not dialled.
     bool stop_dialling(std::string_view address);
 
-    /// Listens, dials and synchronizes until loop::stop() or the enclosing scope stops it. Changes to objects
-    /// then throw errc::stopping, and run() waits until a peer has taken over everything that this node has,
-    /// for at most node_options::life.handover_max. Throws std::system_error if a listener fails, or if the data in
+    /// Listens, dials and synchronizes until loop::stop() or the enclosing scope stops it. From then on, changing an
+    /// object throws errc::stopping, and run() waits at most node_options::life.handover_max for a peer to take over
+    /// everything that this node has. Throws std::system_error if a listener fails, or if the data in
     /// node_options::directory cannot be used. Call once.
     [[nodiscard]] net::task<> run();
 
     /// True until this node has caught up or is stopped. Objects can be changed during this time, too. Becomes true
-    /// again if the node has missed removals that the other nodes have forgotten (BEHAVIOUR.md). In that case, changes
+    /// again if the node has missed removals that the other nodes have forgotten (BEHAVIOUR.md). In that case, writes
     /// throw errc::reloading until a peer has all earlier changes of this node.
     [[nodiscard]] bool is_loading() const noexcept;
 
@@ -195,15 +195,15 @@ public:
 
     [[nodiscard]] const object_store& objects() const noexcept { return objects_; }
 
-    /// Returns a timestamp later than all that this node has issued or accepted, for types that order writes by time:
-    /// `prices.edit([&](auto map) { map.put("tea", 3, self.stamp()); })`. If you used a clock of your own, a write
-    /// could get an earlier timestamp than the value that it replaces, and would be lost silently.
+    /// Returns a timestamp later than any that this node has issued or accepted. Use it for types ordered by write
+    /// time: `prices.edit([&](auto map) { map.put("tea", 3, self.stamp()); })`. If you used a clock of your own, a
+    /// write could get an earlier timestamp than the value that it replaces, and would be lost silently.
     [[nodiscard]] crdt::timestamp stamp() { return objects_.stamp(); }
 
     /// Calls change(), which may change any number of objects. Other nodes see either all of these changes or none:
-    /// `self.change_together([&] { from.change(...); to.change(...); })`. Other nodes can see a part of the changes if
-    /// their total size exceeds delta_options::group_bytes_max or a member's limit for objects, or if they arrive in a
-    /// state transfer.
+    /// `self.change_together([&] { from.change(...); to.change(...); })`. However, a partial result can be visible if
+    /// the changes together exceed delta_options::group_bytes_max or a member's size limit for objects, or if they
+    /// arrive in a state transfer.
     template <class Change>
     void change_together(Change&& change) {
         struct keeper {
@@ -241,19 +241,19 @@ public:
     [[nodiscard]] write_mark mark();
 
     /// Returns how many other nodes are known to have all writes up to `mark`. Copies lost in a restart do not count. A
-    /// node still counts if a state transfer left out an object that exceeds the node's limits, or if the node's
-    /// version of a type lacks some of the written fields.
+    /// node counts even if a state transfer left out an object that exceeds the node's limits, or if the node's version
+    /// of a type lacks some of the written fields.
     [[nodiscard]] std::size_t holders(const write_mark& mark, copy_kind kind = copy_kind::joined) const;
 
-    /// Waits until `nodes` other nodes have received all writes up to `mark`, but no longer than `at_most`. Returns the
-    /// number of nodes that have received them.
+    /// Waits until `nodes` other nodes have received all writes up to `mark`, or until `at_most` has passed. Returns
+    /// the number of nodes that have received the writes.
     [[nodiscard]] net::task<std::size_t> wait_for_holders(write_mark mark, std::size_t nodes,
                                                           net::nanoseconds at_most,
                                                           copy_kind kind = copy_kind::joined);
 
     /// Waits until all changes made here so far would survive a crash of this process and a loss of power. Concurrent
-    /// callers share one disk sync. Throws errc::not_durable if the disk is full or fails, and errc::invalid_options
-    /// without node_options::directory. After either error, the changes stay in memory and are sent to the peers.
+    /// callers share one disk sync. Throws errc::not_durable if the disk is full or fails, and errc::invalid_options if
+    /// node_options::directory is empty. In both cases, the changes stay in memory and are sent to the peers.
     [[nodiscard]] net::task<> until_durable();
 
     /// True while changes are made faster than the disk can write them. Await until_durable() before making more. Once
@@ -279,8 +279,8 @@ public:
 
     void heal(std::uint64_t node);
 
-    /// True if another process with this node's id started later. Changes to objects then throw
-    /// errc::overtaken. Give each process an id of its own.
+    /// True if another process with this node's id started later. Changing an object then throws errc::overtaken. Give
+    /// each process an id of its own.
     [[nodiscard]] bool is_overtaken() const noexcept;
 
     /// Include node_status.hpp to use the result.

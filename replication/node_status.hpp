@@ -58,12 +58,12 @@ struct buffer_status {
     std::size_t used = 0;
 };
 
-/// How node_options::memory_max is divided. If it is 0, each buffer is limited only by its own option.
+/// How node_options::memory_max is divided. If that limit is 0, each buffer is limited only by its own option.
 struct memory_status {
     std::size_t limit = 0;
     /// The log of recent batches.
     buffer_status batches;
-    /// Changes that wait to be written to disk. The share is 0 without node_options::directory.
+    /// The backlog of changes not yet written to disk. The share is 0 without node_options::directory.
     buffer_status journal;
     /// Temporary copies of objects, made in order to drop their tombstones (forgetting/collector.hpp).
     buffer_status forgetting;

@@ -11,7 +11,7 @@
 //   visits.edit([](auto counter) { counter.increment(); });
 //   visits.expire_after(std::chrono::minutes(1));
 //
-// An object that was never written, was removed or has expired reads as bottom, the empty state of its type. Changes
+// If an object was never written, was removed or has expired, its value is bottom, the empty state of its type. Changes
 // are visible on this node immediately, and are sent to other nodes within milliseconds. Handles are cheap to copy, and
 // valid as long as the node exists. Use them only on the thread of the node's loop.
 #pragma once
@@ -45,8 +45,8 @@ public:
 
     [[nodiscard]] const auto* operator->() const { return &**this; }
 
-    /// Calls edit(editor). The methods of the editor change the object. Throws errc::stopping, overtaken, reloading,
-    /// storage_full, unsupported_type or limit_exceeded if the node cannot accept a change of this object.
+    /// Calls edit(editor). The methods of the editor change the object. If the node cannot accept the change, throws
+    /// errc::stopping, `overtaken`, `reloading`, `storage_full`, `unsupported_type` or `limit_exceeded`.
     template <class Edit>
     void edit(Edit&& edit) {
         if constexpr (expirable<T>) {
@@ -71,7 +71,7 @@ public:
         }
     }
 
-    /// Removes everything in the object that this node has seen. Concurrent changes on other nodes survive. The
+    /// Removes all of the object's content that has reached this node. Concurrent changes on other nodes survive. The
     /// object's memory is freed once all members know of the removal. Returns false if there was nothing to remove.
     /// Throws like edit().
     bool remove() {

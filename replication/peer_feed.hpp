@@ -19,7 +19,7 @@ namespace phoenix::replication {
 struct peer_event {
     crdt::replica_id peer;
     bool is_up = false;
-    /// Human-readable reason for the end of the link; empty if is_up is set.
+    /// Human-readable reason for the end of the link; empty if `is_up` is set.
     std::string reason;
 };
 
@@ -27,7 +27,7 @@ class peer_feed {
 public:
     using callback = callback_list<peer_event>::callback;
 
-    /// Subscribes to events from now on. The callback may subscribe and end subscriptions.
+    /// Subscribes to events from now on. The callback itself may add and end subscriptions.
     [[nodiscard]] subscription subscribe(callback told);
 
     void add(peer_event seen);

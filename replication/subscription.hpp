@@ -30,8 +30,8 @@ private:
     std::shared_ptr<void> callback_;
 };
 
-/// A list of callbacks, called in the order of addition. A callback may add callbacks and end subscriptions.
-/// Not thread-safe.
+/// A list of callbacks, called in the order in which they were added. A callback may add callbacks and end
+/// subscriptions. Not thread-safe.
 template <class Event>
 class callback_list {
 public:

@@ -39,8 +39,8 @@ public:
     visitor& operator=(visitor&&) noexcept;
     ~visitor();
 
-    /// Connects to a node. Call it again only to retry a failure. Throws std::system_error, such as session_closed if
-    /// the node refuses the visitor, or errc::refused if the node's release does not support visitors.
+    /// Connects to a node. May be called again only after a failure. Throws std::system_error, e.g. `session_closed`
+    /// if the node refuses the visitor, or `errc::refused` if the node's release does not support visitors.
     [[nodiscard]] net::task<> connect(net::endpoint where);
 
     /// The connected node.

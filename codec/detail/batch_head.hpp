@@ -1,4 +1,4 @@
-// Reads and checks the head, which the messages `batch` and `batch_part` have in common.
+// Reads and checks the fields of `batch_head`, which the messages `batch` and `batch_part` have in common.
 #pragma once
 
 #include <phoenix/codec/batch.hpp>

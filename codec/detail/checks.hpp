@@ -38,7 +38,7 @@ void require_ends(std::string_view place, std::span<const std::uint32_t> ends, s
 void require_ascending(std::string_view place, std::span<const std::uint64_t> numbers);
 void require_ascending(std::string_view place, std::span<const identity> identities);
 
-/// Requires ascending ids of at most limits::types_max types.
+/// Requires that the type ids ascend, and that there are at most `bounds.types_max` of them.
 void require_types(std::string_view place, std::span<const std::uint64_t> ids, const limits& bounds);
 
 /// Requires entries sorted by origin, each origin at most once, and numbers of at least 1.

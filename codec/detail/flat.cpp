@@ -10,7 +10,7 @@ namespace {
 
 constexpr std::size_t header_words = frame_header::size / sizeof(std::uint64_t);
 
-/// Maximum size of a message without its columns and texts, plus the size of the builder's scratch data.
+/// Room for the builder's scratch data, and for the largest message apart from its columns and texts.
 constexpr std::size_t table_bytes = 448;
 
 } // namespace
@@ -20,7 +20,7 @@ std::uint8_t* frame_memory::front() const noexcept {
 }
 
 std::uint8_t* frame_memory::allocate(std::size_t size) {
-    // The builder fills its memory from the end, which must therefore be aligned.
+    // The builder fills its memory backwards, so the end of the memory must be aligned.
     PHOENIX_ASSERT(size % sizeof(std::uint64_t) == 0, "the builder allocates whole words", size);
     words_ = std::make_shared_for_overwrite<std::uint64_t[]>(header_words + size / sizeof(std::uint64_t));
     return front();

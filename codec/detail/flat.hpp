@@ -1,4 +1,4 @@
-// Builds FlatBuffers in the memory of their frame, and verifies received ones before they are read.
+// Builds each FlatBuffer in the memory of its frame, and verifies received FlatBuffers before they are read.
 #pragma once
 
 #include <phoenix/codec/detail/checks.hpp>
@@ -33,7 +33,7 @@ private:
     std::shared_ptr<std::uint64_t[]> words_;
 };
 
-/// Builds one message. One allocation is enough if `bytes` is at least the total size of its columns and texts.
+/// Builds one message. One allocation is enough if `bytes` covers all columns and texts of the message.
 class message_builder {
 public:
     message_builder(frame_kind kind, const limits& bounds, std::size_t bytes);

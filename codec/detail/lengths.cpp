@@ -14,7 +14,7 @@ namespace phoenix::codec::detail {
 
 namespace {
 
-/// The position of a column of 32-bit numbers in its payload, in bytes, and the number of its elements.
+/// The place of a column of 32-bit numbers: its byte offset in the payload, and the number of its elements.
 struct column_place {
     std::size_t offset = 0;
     std::size_t count = 0;
@@ -49,7 +49,7 @@ template <class Table>
                     : find_ends<wire::TransferObjects>(of.kind(), of.payload());
 }
 
-/// Returns a copy of a frame with another kind, after calling change(column) for each of the columns.
+/// Copies a frame, gives the copy the new `kind`, and calls `change(column)` for each of `columns` in the copy.
 template <class Change>
 [[nodiscard]] frame changed(const received_frame& original, frame_kind kind, const end_columns& columns,
                             const Change& change) {

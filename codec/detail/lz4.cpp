@@ -1,4 +1,4 @@
-// lz4: blocks of the LZ4 block format, each of which may refer to the window before it.
+// lz4: blocks in the LZ4 block format. Each block may refer to the window, which is the data just before the block.
 #include <phoenix/codec/detail/methods.hpp>
 #include <phoenix/config.hpp>
 

@@ -12,7 +12,7 @@
 
 namespace phoenix::codec::detail {
 
-/// Spare room after a decompressed block. A block that is too long spills into it, and is then refused.
+/// Spare room after a decompressed block. A block that is too long spills into this room, and is then refused.
 inline constexpr std::size_t spare_bytes = 8;
 
 [[nodiscard]] constexpr int log2_of(std::uint32_t window_bytes) noexcept {

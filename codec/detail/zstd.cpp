@@ -55,7 +55,7 @@ public:
         if (state_ == nullptr) {
             throw std::bad_alloc();
         }
-        // zstd refuses data with a larger window before it allocates memory for the window.
+        // If the data needs a larger window, zstd refuses the data before allocating memory for that window.
         const std::size_t code =
             ZSTD_DCtx_setParameter(state_.get(), ZSTD_d_windowLogMax, log2_of(window_bytes));
         PHOENIX_ASSERT(ZSTD_isError(code) == 0, "zstd accepts the window", window_bytes);

@@ -1,10 +1,10 @@
-// Divides a whole number into whole parts that are as proportional to given weights as possible.
+// Divides an integer into integer parts, in proportion to given weights as far as rounding allows.
 //
 //   apportion(10, std::vector<std::uint64_t>{1, 1, 1});    // 4, 3, 3
 //
 // Uses the Hamilton (or Hare-Niemeyer) method. Each part first gets its exact share, rounded down. The leftover units
-// then go, one each, to the parts with the largest remainders. Ties favour earlier parts. The parts add up to the
-// whole. If the whole is at most the sum of the weights, no part exceeds its weight. Takes O(n log n) time.
+// then go, one each, to the parts with the largest remainders. Earlier parts win ties. The parts add up to `whole`. If
+// `whole` is at most the sum of the weights, no part exceeds its weight. Takes O(n log n) time.
 #pragma once
 
 #include <cstdint>

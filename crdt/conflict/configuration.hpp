@@ -8,8 +8,8 @@
 // The validator checks the siblings (the concurrent values) from the newest write to the oldest (writer_order.hpp). The
 // first valid one wins, and the outcome's why() lists the newer siblings that were rejected. If no sibling is valid,
 // the context's `current` value (the last known good configuration) stays in force without being checked again. Without
-// a current value, the conflict stays unresolved. A validator can also reject by throwing. The strategy is thread-safe
-// if the validator is.
+// a current value, the conflict stays unresolved. A validator can also reject a value by throwing. The strategy is
+// thread-safe if the validator is.
 #pragma once
 
 #include <phoenix/crdt/conflict/writer_order.hpp>

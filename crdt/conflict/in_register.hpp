@@ -1,4 +1,4 @@
-// Resolves conflicts between the siblings of a causal_register, which are the values of concurrent writes.
+// Resolves conflicts between the siblings (the values of concurrent writes) in a `causal_register`.
 //
 //   causal_register<settings> running;
 //   if (in_conflict(running)) {
@@ -7,13 +7,13 @@
 //   }
 //
 // The siblings have timestamps but no version vectors, so strategies treat all of them as concurrent. A resolution
-// replaces the siblings from which it was made. A sibling that arrived in the meantime stays, in conflict with the
-// resolution. If several replicas resolve the same conflict concurrently and get the same result, the register
-// contains this result several times. This does not count as a conflict.
+// replaces the siblings from which it was made. A sibling that arrived in the meantime stays, and conflicts with the
+// resolution. If several replicas resolve the same conflict concurrently and get the same result, the register contains
+// this result several times. Equal siblings do not count as a conflict.
 //
 // A resolution can be a sibling in a later conflict, like any other write. Strategies that combine counters, lists or
-// claims could therefore count the same change twice: use them with versioned.hpp instead. Strategies that can be used
-// here are last_writer, first_writer, configuration, legal_transition and unions of sets.
+// claims could therefore count the same change twice: use such strategies with versioned.hpp instead. The strategies
+// that work here are `last_writer`, `first_writer`, `configuration`, `legal_transition` and unions of sets.
 #pragma once
 
 #include <phoenix/crdt/causal_context.hpp>
@@ -26,7 +26,7 @@
 
 namespace phoenix::crdt::conflict {
 
-/// Returns a copy of `about` whose siblings are those of the register.
+/// Returns a copy of `about`, with its siblings replaced by those of the register.
 template <class Value>
 [[nodiscard]] context<Value> context_of(const causal_register<Value>& stored, context<Value> about = {}) {
     std::vector<sibling<Value>> all;

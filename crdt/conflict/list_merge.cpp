@@ -14,7 +14,7 @@ namespace phoenix::crdt::conflict {
 
 namespace {
 
-/// Assigns the same number to equal items, so that edit_graph compares numbers instead of nested values.
+/// Assigns the same number to equal items, so that `edit_graph` compares numbers instead of nested values.
 class numbering {
 public:
     [[nodiscard]] std::vector<std::uint32_t> operator()(const value::list& items) {
@@ -37,13 +37,13 @@ private:
 
 using numbers = std::vector<std::uint32_t>;
 
-/// The items of a longest common subsequence of two lists, each as its position in the first and in the second list.
+/// A longest common subsequence of two lists. Each pair holds an item's positions in the first and the second list.
 using matches = std::vector<std::pair<std::size_t, std::size_t>>;
 
 /// Myers' greedy search for the fewest edits that turn `a` into `b`. It finds a path through a grid with a column for
 /// each item of `a` and a row for each of `b`. Moving right removes an item of `a`, moving down inserts one of `b`, and
-/// diagonal moves along equal items cost nothing. A diagonal's number is the number of removed items minus that of
-/// inserted ones. rounds_[d][i] is the furthest position in `a` that a path with d edits reaches on diagonal 2i - d.
+/// diagonal moves along equal items cost nothing. A diagonal's number is the count of removals minus insertions.
+/// `rounds_[d][i]` is the furthest position in `a` that a path with `d` edits reaches on diagonal `2i - d`.
 class edit_graph {
 public:
     edit_graph(const numbers& a, const numbers& b) : a_(a), b_(b) {}
@@ -123,7 +123,7 @@ value::list merge_lists(const value::list& ancestor, std::span<const value::list
     numbering number;
     const numbers before = number(ancestor);
     std::vector<std::size_t> kept_by(ancestor.size(), 0);
-    // inserted[i] holds the items that were inserted before item i of the ancestor.
+    // `inserted[i]` holds the items that were inserted before item `i` of the ancestor.
     std::vector<std::vector<const value*>> inserted(ancestor.size() + 1);
     for (const value::list* const items : made) {
         matches kept = edit_graph(before, number(*items)).longest(edits_max);

@@ -7,9 +7,9 @@
 //
 // An item of the ancestor stays if all lists kept it. If several lists inserted items at the same place, those of the
 // first list come first, then those of the second, and so on. Throws errc::limit_exceeded if a list differs from the
-// ancestor by more than `edits_max` removals and insertions. Comparing a list with the ancestor takes O(n d) time and
-// 4 d^2 bytes if they have n items in total and differ by d removals and insertions. Source: E. Myers, An O(ND)
-// Difference Algorithm and Its Variations (1986).
+// ancestor by more than `edits_max` removals and insertions. If a list and the ancestor have `n` items in total and
+// differ by `d` removals and insertions, comparing them takes `O(n * d)` time and `4 * d^2` bytes. Source: E. Myers, An
+// O(ND) Difference Algorithm and Its Variations (1986).
 #pragma once
 
 #include <phoenix/crdt/conflict/value.hpp>
@@ -22,7 +22,7 @@ namespace phoenix::crdt::conflict {
 [[nodiscard]] value::list merge_lists(const value::list& ancestor, std::span<const value::list* const> made,
                                       std::size_t edits_max);
 
-/// Returns a common subsequence of all lists. If there are more than two lists, it need not be a longest one.
+/// Returns a common subsequence of all lists. With more than two lists, the result need not be a longest one.
 [[nodiscard]] value::list common_subsequence(std::span<const value::list* const> lists,
                                              std::size_t edits_max);
 

@@ -10,7 +10,7 @@
 //
 // A manual decision is stored like an ordinary write. So if two people decide differently at the same time, they cause
 // another conflict. A decision replaces the whole object, so conflicts about single keys of a map are not queued. The
-// queue must outlive the strategies that manual() returned for it. It is not thread-safe.
+// queue must outlive the strategies that manual() returned for it. The queue is not thread-safe.
 #pragma once
 
 #include <phoenix/crdt/conflict/strategy.hpp>
@@ -37,7 +37,7 @@ struct manual_options {
     /// Maximum number of conflicts in the queue; 1 to 1'000'000.
     std::size_t capacity = 10'000;
 
-    /// Throws errc::invalid_operation and names the invalid field.
+    /// Throws errc::invalid_operation if a field is invalid. The message names the field.
     void validate() const;
 };
 
@@ -51,7 +51,7 @@ public:
 
     explicit manual_queue(const manual_options& options = {}) : options_(options) { options_.validate(); }
 
-    // Not copyable, because strategies refer to it.
+    // Not copyable, because strategies hold a reference to the queue.
     manual_queue(const manual_queue&) = delete;
     manual_queue& operator=(const manual_queue&) = delete;
 

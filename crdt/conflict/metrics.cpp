@@ -28,7 +28,7 @@ std::uint64_t sum_of(std::uint64_t a, std::uint64_t b) {
 }
 
 /// Returns the distances between neighbouring edges as integers, scaled to a sum of about 2^53. With integers, all
-/// machines split a bucket in the same way, while products of floating-point numbers can be rounded differently.
+/// machines split a bucket in the same way. Floating-point products could be rounded differently on each machine.
 std::vector<std::uint64_t> widths(std::span<const double> edges) {
     // The distance between two large doubles can exceed the range of double.
     const double scale = std::isfinite(edges.back() - edges.front()) ? 1 : 0.5;
@@ -74,7 +74,7 @@ verdict sum(const std::vector<const metric_counter*>& counters, const metric_cou
                              "the total of " + std::to_string(counters.size()) + " counters");
 }
 
-/// Returns the counts that `grown` has gained since `ancestor`, or all counts of `grown` if it was reset since then.
+/// Returns the counts that `grown` has gained since `ancestor`, or all its counts if `grown` was reset since then.
 metric_histogram news(const metric_histogram& grown, const metric_histogram& ancestor) {
     metric_histogram more = grown;
     if (grown.bounds != ancestor.bounds) {

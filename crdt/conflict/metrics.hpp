@@ -5,20 +5,20 @@
 //   resolve(requests, metrics());                // 7
 //   merged(std::array{fast, slow});              // merges histograms directly
 //
-// Siblings are the writes in conflict. A sibling is dropped if the writer of another one had already seen it. The rest
-// are merged as follows, relative to their common ancestor (context::ancestor) if it is known:
+// Siblings are the writes in conflict. A sibling is dropped if the writer of another sibling had already seen it. The
+// remaining siblings are merged as follows, relative to their common ancestor (context::ancestor) if it is known:
 //
-// - Counters: the ancestor plus the sum of the siblings' differences from it. Without an ancestor, the sum of the
+// - Counters: the ancestor plus each sibling's difference from the ancestor. Without an ancestor, the sum of the
 //   siblings.
 // - Gauges: the latest write (writer_order.hpp).
 // - Histograms: the sum of the siblings, bucket by bucket. If there is an ancestor, its counts are added once, and each
 //   sibling adds only the counts that it has gained since then. A sibling is treated as reset, and added as a whole, if
 //   its bounds differ from the ancestor's, or if any of its buckets has a smaller count than the ancestor's. If the
-//   histograms have different bounds, the result has the union of their bounds. If a new bound splits a bucket, its
-//   count is divided in proportion to the widths of the parts. Counts stay whole numbers, and the total stays exact
-//   (apportion.hpp). The first and the last bucket are open on one side and cannot be split, so their counts go to the
-//   first and the last bucket of the result. These two counts can be too high unless all histograms have the same first
-//   and last bound. A histogram without bounds has a single bucket, whose count goes to the last bucket of the result.
+//   histograms have different bounds, the result has the union of their bounds. The count of a split bucket is divided
+//   in proportion to the widths of the parts. Counts stay whole numbers, and the total stays exact (apportion.hpp). The
+//   first and the last bucket are open on one side and cannot be split, so their counts go to the first and the last
+//   bucket of the result. These two counts can be too high unless all histograms have the same first and last bound. A
+//   histogram without bounds has a single bucket, whose count goes to the last bucket of the result.
 // - Sets: the union.
 //
 // If the siblings are of several kinds, the last writer wins. An ancestor of another kind is ignored.

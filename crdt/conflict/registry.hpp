@@ -1,4 +1,4 @@
-// Finds strategies by name or by data type, so that a program can select them by its configuration.
+// Finds strategies by name or by data type, so that a program's configuration can select a strategy.
 //
 //   registry<value> rules;                                                     // has the standard strategies
 //   rules.add(map_merge({.by_key = {{"visits", counter_merge()}}}), "page");
@@ -6,9 +6,9 @@
 //   rules.use("title", "first_writer");
 //   const auto found = rules.resolve(about);                                   // selects by about.data_type
 //
-// A new registry contains last_writer, first_writer, vector_clock and semantic. A registry<value> also has counter,
-// set, map and list, each used for the data type of the same name. "register" and unknown data types use last_writer.
-// Replicas reach the same decisions only if they have the same rules.
+// A new registry contains `last_writer`, `first_writer`, `vector_clock` and `semantic`. A `registry<value>` also has
+// `counter`, `set`, `map` and `list`, each used for the data type of the same name. The data type "register" and
+// unknown data types use `last_writer`. Replicas reach the same decisions only if they have the same rules.
 #pragma once
 
 #include <phoenix/crdt/conflict/semantic.hpp>
@@ -51,7 +51,7 @@ public:
         add(std::move(added), name);
     }
 
-    /// Like add(added), but under `name` instead of its own name.
+    /// Like `add(added)`, but uses `name` instead of the strategy's own name.
     void add(strategy<Value> added, const std::string& name) {
         if (!added.decide) {
             throw_error(errc::invalid_operation,
@@ -77,7 +77,7 @@ public:
         return found->second;
     }
 
-    /// Returns last_writer for an unknown data type. The reference is valid until the strategy is replaced.
+    /// Returns `last_writer` for an unknown data type. The reference is valid until the strategy is replaced.
     [[nodiscard]] const strategy<Value>& for_data_type(std::string_view data_type) const {
         const auto found = by_data_type_.find(data_type);
         return named(found != by_data_type_.end() ? std::string_view(found->second) : "last_writer");

@@ -1,4 +1,4 @@
-// Resolves conflicts between claims on a shared pool: all are granted if they fit, else all are scaled down fairly.
+// Resolves conflicts between claims on a shared pool: grants all claims if they fit, else scales them down fairly.
 //
 //   context<claims> asked{.siblings = {{.by = d1, .value = {{{"web", 6}}}},
 //                                      {.by = d2, .value = {{{"batch", 3}}}}}};
@@ -7,8 +7,8 @@
 // Claims with the same name in several concurrent writes are added up. If all claims together exceed the available
 // amount, this amount is divided in proportion to the claims, in whole units (apportion.hpp). The grants then add up to
 // exactly the available amount, and none exceeds its claim. The available amount is the entry "available" in the
-// context's metadata or, if there is none, the value in resource_options. A claim below 1 is invalid and leaves the
-// conflict unresolved.
+// context's metadata or, without such an entry, the value in `resource_options`. A claim below 1 is invalid and leaves
+// the conflict unresolved.
 #pragma once
 
 #include <phoenix/crdt/conflict/strategy.hpp>
@@ -33,8 +33,8 @@ struct claims {
 [[nodiscard]] std::string to_text(const claims& shown);
 
 struct resource_options {
-    /// Units to distribute, at least 0. The context's metadata "available" overrides this number. If neither is given,
-    /// all claims are granted.
+    /// Units to distribute, at least 0. The entry "available" in the context's metadata overrides this number. If
+    /// neither is given, all claims are granted.
     std::optional<std::int64_t> available = {};
 
     /// Throws errc::negative_amount if `available` is negative.

@@ -1,12 +1,12 @@
-// The input of a strategy that resolves conflicts (strategy.hpp): a context, which consists of the writes in conflict
-// (siblings) and facts about their object.
+// The context, which is the input of a conflict strategy (strategy.hpp). A context consists of the writes in conflict
+// (siblings), and of facts about the object that was written.
 //
 //   context<std::string> title{.object = "page/7", .siblings = {{.by = d1, .time = t1, .value = "Tea"},
 //                                                               {.by = d2, .time = t2, .value = "Teas"}}};
 //
-// Siblings are writes to one object that did not replace each other. Each has a dot as its id (replica.hpp), so equal
-// values written by two replicas are two siblings. A sibling_set is sorted by dot, so strategies do not depend on the
-// order of arrival.
+// Siblings are writes to the same object, none of which replaced another. Each has a dot as its id (replica.hpp), so
+// equal values written by two replicas are two siblings. A `sibling_set` is sorted by dot, so strategies do not depend
+// on the order of arrival.
 #pragma once
 
 #include <phoenix/crdt/bytes.hpp>
@@ -129,7 +129,7 @@ private:
     std::vector<sibling<Value>> sorted_;
 };
 
-/// Returns the siblings without the outdated ones, which the writer of another sibling had already seen.
+/// Returns the siblings that are not outdated. A sibling is outdated if the writer of another one had already seen it.
 template <byte_value Value>
 [[nodiscard]] sibling_set<Value> latest(const sibling_set<Value>& siblings) {
     return siblings.where([&](const sibling<Value>& each) {
@@ -140,12 +140,12 @@ template <byte_value Value>
 /// A conflict as a strategy sees it. Everything but the siblings is optional.
 template <byte_value Value>
 struct context {
-    /// Name of the object in conflict. A manual queue identifies conflicts by it.
+    /// Name of the object in conflict. A `manual_queue` identifies conflicts by this name.
     std::string object = {};
     /// Type of the object. The strategy `semantic` knows "counter", "set", "map", "list" and "register"; a registry can
     /// add others.
     std::string data_type = {};
-    /// Describes the operation that caused the writes, for strategies that depend on it.
+    /// The kind of operation that caused the writes. Only for strategies that depend on the operation.
     std::string operation_type = {};
     sibling_set<Value> siblings = {};
     /// The value from which all siblings were derived.
@@ -153,9 +153,9 @@ struct context {
     /// The value in force until the conflict is resolved, such as the last known good configuration.
     std::optional<Value> current = {};
     std::map<std::string, std::string, std::less<>> metadata = {};
-    /// The dots that a resolution replaces in the register; if empty, those of `siblings`. If the register contains an
-    /// earlier resolution, `replaces` has the dot of that resolution, and `siblings` has the writes from which it was
-    /// made (versioned.hpp).
+    /// The dots that a resolution replaces in the register; empty means the dots of `siblings`. If the register
+    /// contains an earlier resolution, `replaces` has the dot of that resolution, and `siblings` has the writes from
+    /// which that resolution was made (versioned.hpp).
     std::vector<dot> replaces = {};
     /// True if the conflict is about only a part of the object, such as a key of a map.
     bool is_part = false;
@@ -163,7 +163,7 @@ struct context {
 
 namespace detail {
 
-// Hides the to_text functions of outer namespaces, so that only the value's own namespace is searched. An outer
+// Hides the `to_text` functions of outer namespaces, so that only the value's own namespace is searched. An outer
 // function could accept the value through an implicit conversion.
 void to_text();
 
@@ -179,7 +179,7 @@ template <has_text Value>
 
 } // namespace detail
 
-/// Returns a value as readable text. Uses to_text(value) if the value's own namespace has one.
+/// Returns a value as readable text. Uses `to_text(value)` if the value's own namespace has such a function.
 template <byte_value Value>
 [[nodiscard]] std::string shown(const Value& value) {
     if constexpr (detail::has_text<Value>) {

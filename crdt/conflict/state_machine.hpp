@@ -4,7 +4,7 @@
 //                                         .priority = {{"locked", 1}}};
 //   resolve({.siblings = {...}, .current = "closed"}, legal_transition(door));
 //
-// A sibling, which is one of the concurrent writes, is legal if there is a transition from the current state to its
+// A sibling (one of the concurrent writes) is legal if there is a transition from the current state to the sibling's
 // state. Of the legal siblings, the one whose state has the highest priority wins. If priorities are equal, the last
 // write wins (writer_order.hpp). States without an entry in `priority` have priority 0. If no sibling is legal, the
 // machine keeps its current state. If the context has no current state, the conflict stays unresolved. A write of the
@@ -29,7 +29,7 @@ struct state_machine {
     std::set<std::pair<State, State>> transitions;
     std::map<State, int> priority = {};
 
-    /// Throws errc::invalid_operation and names the invalid field.
+    /// Throws errc::invalid_operation if a field is invalid. The message names the field.
     void validate() const {
         if (transitions.empty()) {
             throw_error(errc::invalid_operation, "state_machine: expected transitions, found none");
@@ -69,7 +69,7 @@ template <class State>
                 return outcome<State>::resolved(*about.current, "stays in " + shown(*about.current) +
                                                                     ": no sibling is a legal next state");
             }
-            // If priorities are equal, max_element returns the first sibling. In `newest`, this is the last write.
+            // Among equal priorities, `max_element` returns the first sibling, which in `newest` is the latest write.
             const auto newest = newest_first(legal);
             const sibling<State>& chosen = **std::ranges::max_element(
                 newest, {}, [&](const sibling<State>* each) { return machine.priority_of(each->value); });

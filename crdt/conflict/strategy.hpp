@@ -15,7 +15,7 @@
 //
 // A strategy is a name and a function. The function maps a context (sibling.hpp) to a value, or to the reason why there
 // is none. A context consists of the siblings, which are the writes in conflict, and of facts about their object.
-// resolve() calls the function, and wraps its value in a `resolution`. Given equal contexts, all replicas agree.
+// resolve() calls the function, and wraps the result in a `resolution`. Given equal contexts, all replicas agree.
 //
 // | header | strategies |
 // | --- | --- |
@@ -30,9 +30,9 @@
 // | `registry.hpp` | finds a strategy by name or by data type |
 //
 // The caller may set `ancestor`, `current` and `metadata` in the context. These fields must then be equal on all
-// replicas. Define your own strategy as strategy<V>{"mine", function}. The function must depend only on its argument,
-// not on clocks, random numbers or local state. If it throws, the conflict stays unresolved. Strategies are thread-safe
-// unless noted.
+// replicas. Define your own strategy as `strategy<V>{"mine", function}`. The function must depend only on its argument,
+// not on clocks, random numbers or local state. If the function throws, the conflict stays unresolved. Strategies are
+// thread-safe unless noted.
 #pragma once
 
 #include <phoenix/crdt/conflict/outcome.hpp>

@@ -4,10 +4,10 @@
 //   if (const auto* const items = cart.as<value::map>()) { ... items->at("tea") ... }
 //   to_text(cart);                               // {"notes": ["green", "loose"], "tea": 2}
 //
-// Values of different kinds are ordered by kind and never equal, not even the integer 1 and the real 1.0. To keep ==,
-// the order and the serialized form consistent, -0.0 becomes 0.0, and all NaNs are one value that is greater than all
-// other reals. Lists, sets and maps are immutable and shared, so copying one only increments a reference count. Values
-// nested deeper than depth_max can be neither constructed (errc::limit_exceeded) nor read (decode_error).
+// Values of different kinds are ordered by kind and never equal, not even the integer 1 and the real 1.0. To keep
+// equality, ordering and serialization consistent, -0.0 becomes 0.0, and all NaNs are one value that is greater than
+// all other reals. Lists, sets and maps are immutable and shared, so copying one only increments a reference count.
+// Values nested deeper than `depth_max` can be neither constructed (errc::limit_exceeded) nor read (decode_error).
 #pragma once
 
 #include <phoenix/crdt/bytes.hpp>
@@ -64,7 +64,7 @@ public:
 
     explicit value(bytes data) noexcept : held_(std::move(data)) {}
 
-    // Explicit, because list{other} would otherwise be a list that contains the list `other`, not a copy.
+    // Explicit, because `list{other}` would otherwise be a list that contains the list `other`, not a copy of `other`.
     explicit value(list items);
     explicit value(set elements);
     explicit value(map entries);

@@ -3,7 +3,7 @@
 //   resolve(about, vector_clock<value>());                         // fallback: semantic
 //   resolve(about, vector_clock(first_writer<std::string>()));     // fallback: the first writer
 //
-// Siblings are the writes in conflict. A sibling is dropped if the writer of another one had already seen it. If
+// Siblings are the writes in conflict. A sibling is dropped if the writer of another sibling had already seen it. If
 // several siblings are left, the fallback decides. A sibling without a clock counts as concurrent with all others.
 #pragma once
 

@@ -1,4 +1,4 @@
-// Stores concurrent writes, called siblings, with their clocks in a register, and writes resolutions back into it.
+// Keeps concurrent writes (siblings) and their clocks in a register, and writes resolutions back into the register.
 //
 //   mv_register<versioned<value>> stored;
 //   auto delta = set(stored, here, value("Tea"), now);            // stores the time and the clock too
@@ -16,12 +16,12 @@
 // An automatic resolution (by any strategy but `manual`) is not a new write. It contains a copy of the siblings that it
 // resolved. If a concurrent write or a resolution of other siblings arrives, the conflict is resolved again from the
 // original siblings. So replicas that resolve concurrently reach the same value, even if each saw only some of the
-// siblings. No counter increment counts twice. If replicas resolve the same siblings with different strategies, one of
+// siblings. No increment is counted twice. If replicas resolve the same siblings with different strategies, one of
 // the results wins on all replicas. Manual decisions and plain writes replace all values that the writer has seen.
 //
-// The clock of a write has one entry for each replica: the number of that replica's latest write that the register had
-// seen. The writer's own entry is the number of the new write. Earlier writes of a replica count as seen too, because
-// each write replaces all earlier ones of the same replica.
+// The clock of a write has one entry per replica: the highest write number that the register had seen from that
+// replica. The writer's own entry is the number of the new write. A replica's earlier writes are treated as seen too,
+// because each write replaces all earlier ones of the same replica.
 #pragma once
 
 #include <phoenix/crdt/causal_context.hpp>
@@ -66,7 +66,7 @@ struct versioned {
     }
 };
 
-/// A register of versioned values, such as mv_register<versioned<value>>.
+/// A register of versioned values, such as `mv_register<versioned<value>>`.
 template <class Register>
 concept versioned_register = requires(Register& stored, const replica_id& here) {
     typename Register::value_type;

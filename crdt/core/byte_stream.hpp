@@ -92,10 +92,10 @@ private:
     [[nodiscard]] std::size_t room() const noexcept { return buffer_.size() - size_; }
 
     void write_long_varint(std::uint64_t value);
-    /// Writes data for which there is no room, and makes room for later writes.
+    /// Grows the buffer and writes `data`, which did not fit. Also makes room for later writes.
     void append(std::span<const std::byte> data);
 
-    /// The first size_ bytes are data. The rest is spare room, which is much faster to fill than reserved capacity.
+    /// The first `size_` bytes are data. The others are spare: overwriting them is much faster than appending.
     std::vector<std::byte> buffer_;
     std::size_t size_ = 0;
 };
@@ -129,8 +129,8 @@ public:
         return value;
     }
 
-    /// Reads the number of elements that follow, each of which takes at least `least_bytes`. Refuses more elements than
-    /// fit into the remaining bytes, so that a forged number cannot cause a huge allocation.
+    /// Reads the count that precedes a list of elements. Each element takes at least `least_bytes`. Throws if that many
+    /// elements cannot fit into the remaining bytes, so that a forged count cannot cause a huge allocation.
     [[nodiscard]] std::size_t read_count(std::size_t least_bytes, const char* what) {
         const std::size_t at = position_;
         const std::uint64_t count = read_varint();
@@ -167,7 +167,7 @@ public:
         }
     }
 
-    /// Throws decode_error for the current position; fail_at() does so for an earlier one.
+    /// Throws decode_error for the current position; fail_at() throws it for an earlier position.
     [[noreturn]] void fail(const std::string& expected) const { fail_at(position_, expected); }
 
     [[noreturn]] static void fail_at(std::size_t offset, const std::string& expected);

@@ -3,15 +3,15 @@
 //   const causal_digest theirs = state.digest(seed);
 //   const auto lacking = mine.delta_since(theirs);
 //
-// The digest contains the state's causal context, so dots that the state has not seen are found exactly. To find dots
-// that were removed elsewhere, the digest also describes the state's live dots, as intervals of consecutive counters.
-// Up to `most_listed` intervals are listed. If there are more, the digest groups neighbouring intervals into ranges,
-// and stores a hash for each range. For n intervals, there are about sqrt(n) ranges, and each range takes about 7
-// bytes. The receiver of the digest hashes its own live dots in each range. If the hashes differ, it reports all dots
-// that it has removed in that range, which takes about 2 bytes per interval.
+// The digest contains the state's causal context, so the receiver knows exactly which dots the state has not seen. To
+// reveal missed removals, the digest also describes the state's live dots, as intervals of consecutive counters. Up to
+// `most_listed` intervals are listed. If there are more, the digest groups neighbouring intervals into ranges, and
+// stores a hash for each range. For n intervals, there are about sqrt(n) ranges, and each range takes about 7 bytes.
+// The receiver of the digest hashes its own live dots in each range. If the two hashes differ, the receiver reports all
+// dots in that range that it has removed. This report takes about 2 bytes per interval.
 //
-// The hashes of a range collide with a probability of 2^-32. The removals in that range then go unnoticed until a
-// digest with another seed is sent.
+// Different live dots in a range give the same hash with a probability of 2^-32. The removals in that range then go
+// unnoticed until a digest with another seed is sent.
 #pragma once
 
 #include <phoenix/crdt/causal_context.hpp>

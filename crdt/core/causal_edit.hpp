@@ -38,8 +38,8 @@ public:
     void finish() { tell_removed(superseded_); }
 
     /// Must be called instead of finish() if the edit threw. If `delta_store` lacks the last minted dot, removes that
-    /// dot from the delta's context, or receivers would treat the write as removed. Also adds the dots that the edit
-    /// had already removed from the state to the delta's context, so that receivers remove them too.
+    /// dot from the delta's context; otherwise, receivers would treat the write as removed. The edit may already have
+    /// removed dots from the state. These dots are added to the delta's context, so that receivers remove them too.
     template <class Store>
     void finish_broken(const Store& delta_store) {
         const compact_dot minted(delta_here_, last_minted_);

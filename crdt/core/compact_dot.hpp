@@ -1,5 +1,5 @@
-// A dot, which identifies a write (replica.hpp), in 8 bytes instead of 24: it contains the replica's slot in place of
-// the replica id.
+// An 8-byte form of a dot, the identifier of a write (replica.hpp). A full dot takes 24 bytes; the compact form stores
+// the replica's slot in place of the replica id.
 //
 // A slot is a replica's number in one state's causal context. A dot that moves to another state must be translated.
 #pragma once

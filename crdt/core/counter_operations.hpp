@@ -1,5 +1,5 @@
-// Structs for the calls that change a counter, such as increment(), so that a call can be stored, sent and
-// repeated. The `operation` type of a counter is a std::variant of the structs that it supports.
+// Structs that represent calls of a counter's mutators, such as increment(). In this form, a call can be stored, sent
+// and repeated. Each counter's `operation` type is a std::variant of the structs that the counter supports.
 #pragma once
 
 #include <phoenix/crdt/bytes.hpp>

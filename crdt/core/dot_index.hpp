@@ -1,4 +1,4 @@
-// Maps each dot of a dot_map to the position of the map entry that contains it.
+// Maps each dot of a dot_map to the position of the map entry that contains the dot.
 //
 // Dots come in runs of consecutive counters, so positions are stored in pages of 32 counters, and pages in chapters of
 // 16 pages. A dense run costs about five bytes per dot. A page can be reused once all its dots are erased.
@@ -31,7 +31,7 @@ public:
     dot_index(const dot_index&) = delete;
     dot_index& operator=(const dot_index&) = delete;
 
-    // recent_page_ and recent_used_ stay valid after a move, because pages and chapters keep their addresses.
+    // `recent_page_` and `recent_used_` stay valid after a move, because pages and chapters keep their addresses.
     dot_index(dot_index&&) noexcept = default;
     dot_index& operator=(dot_index&&) noexcept = default;
 
@@ -64,7 +64,7 @@ private:
 
     struct chapter {
         std::uint64_t number;
-        /// Indexes into pages_; no_position for a page without dots.
+        /// The index of each page in `pages_`; `no_position` for a page without dots.
         std::array<std::uint32_t, chapter_size> pages;
         /// Number of dots in each page.
         std::array<std::uint8_t, chapter_size> used;
@@ -113,7 +113,7 @@ private:
 
     void open_page(std::uint64_t number);
 
-    /// Returns a pointer to the chapter's index in chapters_, or null.
+    /// Returns a pointer to the chapter's index in `chapters_`, or null.
     [[nodiscard]] const std::uint32_t* find_chapter(std::uint64_t number) const noexcept;
 
     hash_index<std::uint32_t> directory_;

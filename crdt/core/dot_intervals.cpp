@@ -45,7 +45,7 @@ void dot_intervals::reserve(std::size_t parts) {
 }
 
 void dot_intervals::join_parts(const dot_intervals& other) {
-    // A few intervals are inserted one by one, many are merged in place. After make_room(), neither way can throw.
+    // Insert the intervals one by one if they are few; else merge in place. After make_room(), this never throws.
     if (other.parts_.size() <= parts_.size() / 8 || other.parts_.size() == 1) {
         for (const interval& each : other.parts_) {
             insert(each);

@@ -1,7 +1,7 @@
 // A dot store (dot_store.hpp) that maps keys to nested dot stores: the basis of sets and maps.
 //
 // Looking up, adding or removing a key takes constant time on average. A join is linear in the number of dots in the
-// other state, unless it must first index this map's dots. References to stores are valid until the map changes.
+// other state, unless this map's dots must be indexed first. References to stores are valid until the map changes.
 #pragma once
 
 #include <phoenix/crdt/core/dot_store.hpp>
@@ -71,7 +71,7 @@ public:
         return place == no_position ? nullptr : &entries_.at(place).store;
     }
 
-    /// Prefetches the entries of the first 16 keys, which will be looked up next.
+    /// Prefetches the entries of the first 16 keys, to speed up the lookups that follow.
     void prefetch(std::span<const std::string_view> keys) const
         requires std::same_as<sought<Key>, std::string_view>
     {
@@ -85,8 +85,8 @@ public:
         }
     }
 
-    /// Calls change(store) with the key's store, which is empty if the key is new. `change` must append to `changes`
-    /// all dots that it adds or removes. An entry whose store ends up empty is removed, even if `change` throws.
+    /// Calls change(store) with the key's store, which is empty if the key is new. `change` must record in `changes`
+    /// every dot that it adds or removes. An entry whose store ends up empty is removed, even if `change` throws.
     template <class Change>
     void update(sought<Key> key, dot_changes& changes, Change&& change) {
         expect_idle();
@@ -96,7 +96,7 @@ public:
         entries_.tidy();
     }
 
-    /// Replaces the key's store by one that holds only the dot `only`, after calling gone(dot) for each previous dot.
+    /// Calls gone(dot) for each dot of the key's store, then replaces the store by one with the single dot `only`.
     /// Precondition: `changes.added` has room for one more dot.
     template <class Gone>
     void put(sought<Key> key, compact_dot only, dot_changes& changes, Gone&& gone) {
@@ -118,8 +118,8 @@ public:
         entries_.index_dot(only, found.place);
     }
 
-    /// Adds a new dot to the key's store. If it throws, nothing changes. The dot is not reported in a dot_changes, so
-    /// this map must not be nested in another store.
+    /// Adds a new dot to the key's store. If the call throws, nothing changes. This map must not be nested in another
+    /// store: the enclosing store would need a `dot_changes` to learn of the new dot.
     void insert(sought<Key> key, compact_dot d) {
         const auto found = entries_.find_or_add(key);
         if (found.is_new) {
@@ -131,7 +131,7 @@ public:
         entries_.index_dot(d, found.place);
     }
 
-    /// Removes the key and its dots, if present, after calling gone(dot) for each dot.
+    /// If the key is present, calls gone(dot) for each of its dots, then removes the key and the dots.
     template <class Gone>
     void erase(sought<Key> key, dot_changes& changes, Gone&& gone) {
         expect_idle();
@@ -282,7 +282,7 @@ public:
     }
 
 private:
-    /// Marks the map as busy while one of its stores is changed. Meanwhile, no other key may be changed.
+    /// Marks the map as busy while one of its stores is being changed. Meanwhile, no other key may be changed.
     class busy_here {
     public:
         explicit busy_here(dot_map& map) noexcept : map_(map) { map.busy_ = true; }
@@ -345,7 +345,7 @@ private:
         }
     }
 
-    /// If `theirs` lacks the key of this entry, removes the entry's dots that `theirs` has seen.
+    /// If `theirs` lacks the key of this entry, removes from the entry all dots that `theirs` has seen.
     void drop_at(std::uint32_t place, const dot_map& theirs, const join_scope& scope, dot_changes& changes) {
         entry& each = entries_.at(place);
         if (theirs.entries_.find(each.key) == no_position) {
@@ -367,7 +367,7 @@ private:
         }
     }
 
-    /// Like drop_removed(), but uses the index of dots. Called by join() after it has joined the keys of `theirs`.
+    /// Like drop_removed(), but uses the index of dots. join() calls it after joining the keys of `theirs`.
     void drop_rest(const dot_map& theirs, const join_scope& scope, dot_changes& changes) {
         if (!entries_.prefers_index(scope.their_count())) [[unlikely]] {
             // The join has removed so many entries that a scan is cheaper, or the index was dropped for lack of memory.

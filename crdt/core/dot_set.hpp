@@ -1,4 +1,4 @@
-// A small set of dots, which identify writes. A single dot, by far the most common case, needs no heap memory.
+// A small set of dots (identifiers of writes). A single dot, by far the most common case, needs no heap memory.
 #pragma once
 
 #include <phoenix/crdt/core/dot_store.hpp>
@@ -90,7 +90,7 @@ private:
                 : dots.size() == 1 ? dot_set(dots.front()).word_
                                    : address(new list(std::move(dots)))) {}
 
-    // word_ is 0 (empty), an odd number that contains the only dot, or the address of a list of two or more dots.
+    // `word_` is 0 (empty), an odd number that contains the only dot, or the address of a list of two or more dots.
     [[nodiscard]] bool is_list() const noexcept { return word_ != 0 && (word_ & 1) == 0; }
 
     [[nodiscard]] compact_dot only() const noexcept { return compact_dot::from_word(word_ >> 1); }

@@ -17,7 +17,7 @@ bool has_duplicates(std::span<compact_dot> dots) {
     if (dots.size() < 2) {
         return false;
     }
-    // The dots of a single writer lie close together, and a bitmap of them is faster than sorting.
+    // The dots of a single writer lie close together, so marking them in a bitmap is faster than sorting them.
     const auto [lowest, highest] = std::ranges::minmax(dots);
     if (dots.size() > 32 && highest.word() - lowest.word() < 64 * dots.size()) {
         std::vector<bool> is_seen(highest.word() - lowest.word() + 1);

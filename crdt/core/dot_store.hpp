@@ -1,9 +1,9 @@
 // The interface of dot stores, and the helpers that they share.
 //
-// A dot store maps dots, which identify writes (replica.hpp), to payload. The state that contains the store also has a
-// causal context, which records all dots that the state has seen. A join keeps a dot if both stores hold it, or if one
-// holds it and the other side has never seen it. If the other side has seen a dot but no longer holds it, the dot was
-// removed there, and the join removes it here too (P. S. Almeida et al. 2018, figure 6).
+// A dot identifies a write (replica.hpp), and a dot store maps dots to payload. The state that contains the store also
+// has a causal context, which records all dots that the state has seen. A join keeps a dot if both sides hold it, or if
+// one side holds it and the other side has never seen it. If the other side has seen a dot but no longer holds it, the
+// dot was removed there, and the join removes it here too (P. S. Almeida et al. 2018, figure 6).
 #pragma once
 
 #include <phoenix/crdt/causal_context.hpp>
@@ -18,11 +18,11 @@
 
 namespace phoenix::crdt::detail {
 
-/// Each causal context numbers its replicas; these numbers are called slots. A slot_map translates the slots
-/// of one context into those of another, or into no_slot if the other context does not know the replica.
+/// Each causal context numbers its replicas; these numbers are called slots. A slot_map translates the slots of one
+/// context into those of another. A replica that the other context does not know maps to `no_slot`.
 class slot_map {
 public:
-    /// Maps `from` to `to`. For each replica that `to` does not know yet, adds a slot without dots to `to`.
+    /// Maps the slots of `from` to those of `to`. If `to` does not know a replica yet, `to` gets an empty slot for it.
     [[nodiscard, gnu::always_inline]] static slot_map into(causal_context& to, const causal_context& from) {
         to.expect_room(from);
         slot_map made(from.slot_count());
@@ -32,7 +32,7 @@ public:
         return made;
     }
 
-    /// Maps `from` to `to` without changing either.
+    /// Maps the slots of `from` to those of `to`, without changing either context.
     slot_map(const causal_context& from, const causal_context& to) : slot_map(from.slot_count()) {
         for (std::size_t slot = 0; slot < slots_.size(); ++slot) {
             slots_[slot] = to.find_slot(from.replica(static_cast<replica_slot>(slot)));
@@ -91,7 +91,7 @@ public:
         return known.slot() != no_slot && theirs_.contains(known);
     }
 
-    /// Translates the dot's slot from my context to theirs, or to no_slot if their context does not know the replica.
+    /// Translates the dot from my context to theirs. Its slot becomes `no_slot` if their context lacks the replica.
     [[nodiscard]] compact_dot to_theirs(compact_dot mine) const noexcept {
         if (theirs_.slot_count() > most_scanned) {
             return {to_theirs_[mine.slot()], mine.counter()};
@@ -173,7 +173,7 @@ private:
     std::unique_ptr<std::vector<compact_dot>> more_;
 };
 
-/// The dots that an operation added to and removed from a store. The enclosing store updates its index from them.
+/// The dots that an operation added to a store or removed from it. The enclosing store uses them to update its index.
 struct dot_changes {
     dot_list added;
     dot_list removed;
@@ -235,12 +235,12 @@ inline void write_dot(byte_writer& out, compact_dot ranked) {
     return {static_cast<replica_slot>(slot), counter};
 }
 
-/// Payload stored under dots, without the context that says which dots were seen.
+/// A container that maps dots to payload. It does not include the causal context, which records the dots seen.
 ///
-/// If a member function throws, it may have changed some dots. `changes` then lists those added and removed so far.
+/// If a member function throws, it may have changed some dots. `changes` then lists the dots added or removed so far.
 ///
 /// - `join` merges `theirs` by the rule at the start of this file, and appends the added and removed dots to `changes`.
-/// - `restricted(slots, wanted)` returns the part with dots in `wanted`; `slots` maps my slots to those of `wanted`.
+/// - `restricted(slots, wanted)` returns the part whose dots are in `wanted`; `slots` maps my slots to that context's.
 /// - `equals(theirs, slots)` compares two stores; `slots` maps my slots to theirs.
 /// - `clear(changes)` removes every dot.
 template <class S>
@@ -283,8 +283,8 @@ private:
     const causal_context& mine_;
 };
 
-/// A store that keeps some data only for replicas that lag behind. `compact(stable, changes)` removes this data if its
-/// dots are stable.
+/// A store in which some data is needed only as long as other replicas lag behind. `compact(stable, changes)` removes
+/// such data once its dots are stable.
 template <class S>
 concept compactable_store =
     requires(S& mine, const stable_dots& stable, dot_changes& changes) { mine.compact(stable, changes); };

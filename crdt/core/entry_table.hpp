@@ -1,13 +1,13 @@
 // The entries of a dot_map, with indexes by key and by dot.
 //
 // Entries are in no particular order; the place of an entry is its position in the table. Up to eight entries are kept
-// in a plain array and scanned. Larger tables use blocks (blocks.hpp), with an index from keys to places and one from
-// dots to places. The index by dot is built when a join first needs it, so purely local changes never create it.
-// Removing an entry from a larger table leaves a hole, which the next new key reuses. A table that consists mostly of
-// holes is rebuilt without them. References to entries are valid until the table changes.
+// in a plain array and scanned. Larger tables use blocks (blocks.hpp), with two indexes that give the place of a key or
+// of a dot. The index by dot is built when a join first needs it, so purely local changes never create it. Removing an
+// entry from a larger table leaves a hole, which the next new key reuses. A table that consists mostly of holes is
+// rebuilt without them. References to entries are valid until the table changes.
 //
-// Adding a key allocates all its memory before it changes anything. Removing a key never fails for lack of memory: a
-// hole that cannot be recorded is not reused, and a rebuild that does not fit into memory is skipped. If there is no
+// When a key is added, all memory is allocated before anything changes. Removing a key never fails for lack of memory:
+// a hole that cannot be recorded is not reused, and a rebuild that does not fit into memory is skipped. If there is no
 // memory for the index by dot, joins scan the entries instead.
 #pragma once
 
@@ -175,7 +175,7 @@ public:
         return tables_->find(key, hash_of(key));
     }
 
-    /// Prefetches the entries of the next few keys (key_of(*next), ...), so that their cache misses overlap.
+    /// Prefetches the entries of the next few keys, starting with `key_of(*next)`, so that their cache misses overlap.
     /// Returns the iterator at which the next call should start.
     template <class Iterator, class KeyOf>
     Iterator prefetch(Iterator next, Iterator end, KeyOf key_of) const {
@@ -254,7 +254,7 @@ public:
         return has_dot_index() && dots <= size_ / scan_ratio;
     }
 
-    /// Like prefers_index(), but first builds the index by dot if it is missing and would be faster than a scan.
+    /// Like prefers_index(), but first builds `by_dot` if that index is missing and would be faster than a scan.
     [[nodiscard]] bool prepare_index(std::uint64_t dots) noexcept {
         if (tables_ != nullptr && !tables_->has_dots && dots <= size_ / scan_ratio) [[unlikely]] {
             index_dots();
@@ -262,8 +262,8 @@ public:
         return prefers_index(dots);
     }
 
-    /// Returns the places of the entries that hold a dot in `dots` for which wanted(dot) is true. `to_mine` translates
-    /// each dot to this table's slots before `wanted` is called. Precondition: prefers_index() returned true.
+    /// Translates each dot in `dots` to this table's slots with `to_mine`, and selects the dot if `wanted(dot)` is
+    /// true. Returns the places of the entries that hold a selected dot. Precondition: prefers_index() returned true.
     template <class Wanted>
     [[nodiscard]] place_list places_of(const causal_context& dots, const slot_map& to_mine,
                                        Wanted&& wanted) const {
@@ -397,8 +397,8 @@ private:
         }
     }
 
-    /// Moves all entries into new storage without holes: a plain array if they are few, else new tables. Everything
-    /// that may throw happens before the first store is moved.
+    /// Moves all entries into new storage without holes: a plain array for a few entries, otherwise a new `tables`
+    /// object. Everything that may throw happens before the first store is moved.
     [[gnu::noinline]] void rebuild() {
         const auto for_each_entry = [this](auto&& visit) {
             std::uint32_t to = 0;

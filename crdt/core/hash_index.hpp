@@ -1,13 +1,13 @@
-// A hash table from the hashes of keys to their places in the caller's storage. The caller compares the keys.
+// A hash table that maps a key's hash to the key's place in the caller's storage. The caller compares the keys.
 //
 //   hash_index<std::uint32_t> by_key;
 //   by_key.make_room();
 //   by_key.insert(hash, place);
 //   by_key.find(hash, [&](std::uint32_t each) { return entries[each].key == key; });   // pointer to the place, or null
 //
-// Each slot holds the upper half of the hash beside the place. A lookup therefore usually reads one cache line before
-// the key itself, and growing the table does not read the keys. The table uses open addressing with linear probing, and
-// no tombstones. The upper half of each hash must be well distributed. Pointers are valid until the index changes.
+// Each slot holds the upper half of the hash beside the place. A lookup therefore usually reads only one cache line
+// besides the key, and the table can grow without reading any keys. The table uses open addressing with linear probing,
+// and no tombstones. The upper half of each hash must be well distributed. Pointers are valid until the index changes.
 #pragma once
 
 #include <phoenix/crdt/core/prefetch.hpp>
@@ -26,7 +26,7 @@ class hash_index {
 public:
     [[nodiscard]] std::size_t size() const noexcept { return size_; }
 
-    /// Calls is_sought(place) for places that may have this hash. Returns the first for which it is true, or null.
+    /// Searches the places that may have this hash. Returns the first for which `is_sought(place)` is true, or null.
     template <class IsSought>
     [[nodiscard]] const Place* find(std::uint64_t hash, IsSought&& is_sought) const {
         if (size_ == 0) {
@@ -62,8 +62,8 @@ public:
         ++size_;
     }
 
-    /// Like find(), but if no place is found, inserts the one that add() returns, without searching again. add() must
-    /// not change this index. If add() throws, nothing is inserted.
+    /// Like find(), but if no place is found, calls add() and inserts the returned place without a second search. add()
+    /// must not change this index. If add() throws, nothing is inserted.
     template <class IsSought, class Add>
     [[nodiscard, gnu::always_inline]] Place find_or_insert(std::uint64_t hash, IsSought&& is_sought,
                                                            Add&& add) {
@@ -93,7 +93,7 @@ public:
         while (slots_[hole].place != place) {
             hole = next(hole);
         }
-        // Close the hole: move later entries back if their probe sequence crosses it.
+        // Close the hole: move each later entry back if its probe sequence crosses the hole.
         for (std::size_t at = next(hole); slots_[at].tag != 0; at = next(at)) {
             if (wrapped(at - home_of(slots_[at].tag)) >= wrapped(at - hole)) {
                 slots_[hole] = std::exchange(slots_[at], {});
@@ -156,7 +156,7 @@ private:
     std::vector<slot> slots_;
     std::size_t size_ = 0;
     std::size_t room_ = 0;
-    /// The number of slots, which is a power of two, minus 1.
+    /// `slots_.size() - 1`. The number of slots is a power of two.
     std::size_t mask_ = 0;
     int shift_ = 32;
 };

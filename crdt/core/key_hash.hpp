@@ -13,7 +13,7 @@
 
 namespace phoenix::crdt::detail {
 
-/// Multiplies to 128 bits and folds the two halves, which spreads each input bit over the result.
+/// Computes a 128-bit product and XORs its two halves. This spreads each input bit over the result.
 [[nodiscard]] inline std::uint64_t mix(std::uint64_t value) noexcept {
     __extension__ using wide = unsigned __int128;
     const wide product = static_cast<wide>(value ^ 0x9e37'79b9'7f4a'7c15U) * 0xd6e8'feb8'6659'fd93U;

@@ -16,7 +16,7 @@
 
 namespace phoenix::crdt::detail {
 
-/// The key function for entries that are keys themselves.
+/// The key function for tables in which the whole entry is the key.
 struct whole_entry {
     template <class Entry>
     [[nodiscard]] const Entry& operator()(const Entry& entry) const noexcept {
@@ -183,8 +183,8 @@ public:
         return goes;
     }
 
-    /// Reserves memory. Does nothing if the table already has this many entries, because Boost's reserve() could then
-    /// shrink it.
+    /// Reserves memory. Does nothing if the table already has at least this many entries, because Boost's reserve()
+    /// could then shrink the table.
     void reserve(std::size_t entries) {
         if (entries <= 1 || (many_ && entries <= many_->size())) {
             return;

@@ -28,7 +28,7 @@ public:
     /// True if the described set certainly has this element.
     [[nodiscard]] bool lists(const key& element) const { return listed_.contains(element); }
 
-    /// Calls visit(element) for each element of `keys` that the described set lacks, and for some that it has.
+    /// Calls visit(element) for each element of `keys` that the described set lacks, and for some false positives.
     template <class Visitor>
     void for_each_missing(const Table& keys, Visitor&& visit) const {
         if (!hashes_.empty()) {

@@ -15,7 +15,7 @@
 
 namespace phoenix::crdt {
 
-/// The winner if a put and a removal have the same timestamp.
+/// Selects which write wins if a put and a removal have the same timestamp.
 enum class lww_bias : std::uint8_t { add, remove };
 
 /// Compares two writes of one key by time, bias and replica. Two puts by one replica with the same timestamp

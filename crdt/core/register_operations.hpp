@@ -1,5 +1,5 @@
-// Structs for the calls that change a register, such as set(), so that a call can be stored, sent and
-// repeated. The `operation` type of a register is a std::variant of the structs that it supports.
+// Structs that represent calls of a register's mutators, such as set(). In this form, a call can be stored, sent and
+// repeated. Each register's `operation` type is a std::variant of the structs that the register supports.
 #pragma once
 
 #include <phoenix/crdt/bytes.hpp>

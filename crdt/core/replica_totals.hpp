@@ -1,9 +1,9 @@
 // The common base of grow-only counters, PN counters and version vectors, which consist of totals per replica.
 //
-// digest() returns the whole state, because nothing smaller tells other replicas which totals this one lacks. Replicas
-// are serialized in ascending order, each as its difference from the previous one. A replica id consists of a node
-// number and an incarnation, usually the node's start time in microseconds. Each id but the first therefore takes at
-// most 6 bytes if the nodes have small numbers and were started within four hours of each other.
+// digest() returns the whole state, because other replicas need all totals to work out what this replica lacks.
+// Replicas are serialized in ascending order, each as its difference from the previous one. A replica id consists of a
+// node number and an incarnation, usually the node's start time in microseconds. If the nodes have small numbers and
+// were started within four hours of each other, each id after the first takes at most 6 bytes.
 #pragma once
 
 #include <phoenix/crdt/bytes.hpp>
@@ -29,7 +29,7 @@ void write_replica(byte_writer& out, const replica_id& replica, const replica_id
 /// Converts a counter's argument to unsigned. Throws errc::negative_amount.
 [[nodiscard]] std::uint64_t unsigned_amount(const char* call, std::int64_t amount);
 
-/// Returns `total` + `amount`. Throws errc::counter_overflow.
+/// Returns `total + amount`. Throws errc::counter_overflow.
 [[nodiscard]] std::uint64_t raised_total(const char* call, std::uint64_t total, std::uint64_t amount);
 
 [[nodiscard]] std::int64_t saturated(wide_sum value) noexcept;

@@ -1,10 +1,10 @@
 // The rights of a bounded counter: how much each replica may still spend.
 //
 // The matrix stores how many rights each replica has created (minted) and spent, and how many it has transferred to
-// each other replica. These totals only grow. A replica holds what it minted and received, less what it gave away and
-// spent. It changes only its own totals, and never spends or gives away more than it holds, so the replicas together
-// never spend more than was minted. Source: V. Balegas et al., Extending Eventually Consistent Cloud Databases for
-// Enforcing Numeric Invariants (2015). In its notation, R[i][i] is minted, R[i][j] transferred, and U[i] spent.
+// each other replica. These totals only grow. A replica's rights are `minted + received - given - spent`. Each replica
+// changes only its own totals, and never spends or gives away more than it holds. So the replicas together never spend
+// more than was minted. Source: V. Balegas et al., Extending Eventually Consistent Cloud Databases for Enforcing
+// Numeric Invariants (2015). The paper calls the totals `R[i][i]` (minted), `R[i][j]` (transferred) and `U[i]` (spent).
 #pragma once
 
 #include <phoenix/crdt/core/replica_totals.hpp>

@@ -51,9 +51,9 @@ bool sequence_tree::extend(place parent, const sequence_span& added) {
 
 sequence_span sequence_tree::insert(std::uint64_t index, compact_dot first, std::uint64_t length,
                                     const causal_context& context) {
-    // The left origin is the element before the index. The right origin is the element that follows the left origin,
-    // erased or not. If the left origin has no right child, the new element becomes its right child. Otherwise, the
-    // new element becomes a left child of the right origin. Either way, it ends up between the two origins.
+    // The left origin is the element before the index. The right origin is the left origin's successor, live or erased.
+    // If the left origin has no right child, the new element becomes its right child. Otherwise, the new element
+    // becomes a left child of the right origin. Either way, it ends up between the two origins.
     sequence_span span{first, length, compact_dot(0, 0), tree_side::right, true};
     place before;
     node_index after = none;
@@ -113,7 +113,7 @@ sequence_tree::node_index sequence_tree::split(node_index at, std::uint64_t offs
     return made;
 }
 
-/// Merges a span with the one that continues it, if the two are adjacent and both live or both erased.
+/// Merges a span with its continuation, if the two are adjacent and are either both live or both erased.
 void sequence_tree::join_next(node_index at) {
     if (at == none) {
         return;
@@ -181,7 +181,7 @@ void sequence_tree::put_right(node_index added, place parent, const causal_conte
     const std::uint64_t depth = nodes_[added].right_depth + nodes_[added].left_depth;
     // Visit the parent's right children from last to first. previous_of() skips the other nodes of the
     // parent's right subtree, because they are deeper than the new node, and finally returns the parent
-    // itself. A right child inside the parent's span has no node of its own and is handled after the loop.
+    // itself. A right child that lies inside the parent's span has no node of its own; it is handled after the loop.
     node_index from =
         parent.node == none ? none : next_of_right_depth(parent.node, nodes_[added].right_depth - 1);
     while (true) {
@@ -230,8 +230,8 @@ void sequence_tree::put_left(node_index added, place parent, const causal_contex
     insert_after(previous_of<measure::left_depth>(parent.node, nodes_[parent.node].left_depth), added);
 }
 
-/// Places all spans that were waiting for one of these elements, then the spans that were waiting for the
-/// placed ones, and so on.
+/// Inserts into the list all waiting spans whose parent is one of these elements. Then does the same for the elements
+/// of the inserted spans, and so on.
 void sequence_tree::release(replica_slot slot, interval counters, const causal_context& context) {
     if (waiting_.empty()) {
         return;

@@ -49,7 +49,7 @@ sequence_replicas::sequence_replicas(const sequence_tree& tree, const causal_con
 
 namespace {
 
-// A serialized run starts with its length minus one, shifted left, and these flags.
+// A serialized run starts with the varint `(length - 1) << flag_bits | flags`, using these flags.
 constexpr std::uint64_t on_the_left = 1;
 constexpr std::uint64_t after_a_gap = 2;
 constexpr std::uint64_t partly_erased = 4;

@@ -46,7 +46,7 @@ public:
     void write(byte_writer& out) const;
     [[nodiscard]] static Derived read(byte_reader& in);
 
-    /// The dots of all elements seen, including erased ones. live() returns those that are not erased.
+    /// The dots of all elements seen, including erased ones. live() omits the dots of erased elements.
     [[nodiscard]] const causal_context& context() const noexcept { return seen_; }
 
     [[nodiscard]] causal_context live() const {
@@ -127,7 +127,7 @@ void sequence_state<Derived, Value>::merge(const Derived& theirs, Derived* fresh
     theirs.tree_.for_each([&](const sequence_span& span) {
         const replica_slot slot = seen_.find_slot(theirs.seen_.replica(span.slot()));
         for (std::uint64_t next = span.first.counter(); next <= span.last();) {
-            // Find the longest part that starts at `next` and has only known or only unknown elements.
+            // Starting at `next`, find the longest part whose elements are either all known or all unknown.
             const dot_intervals& known = seen_.known(slot);
             const auto after = std::upper_bound(
                 known.begin(), known.end(), next,

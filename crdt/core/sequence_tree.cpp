@@ -58,7 +58,7 @@ void sequence_tree::refresh_up(node_index at) noexcept {
     }
 }
 
-/// Adds `more` to the live counts of a node and its ancestors. To subtract n, pass 0 - n: the sum wraps around.
+/// Adds `more` to the live counts of a node and its ancestors. To subtract `n`, pass `0 - n`: the sum wraps around.
 void sequence_tree::count_up(node_index at, std::uint64_t more) noexcept {
     for (; at != none; at = nodes_[at].up) {
         nodes_[at].live_below += more;

@@ -1,20 +1,20 @@
-// The order of a sequence without its values: the elements, their tree, and which of them are erased.
+// The structure of a sequence: the order of its elements, and which elements are erased. Values are stored elsewhere.
 //
 // The elements form the tree of Fugue (M. Weidner, M. Kleppmann 2023). Each is a left or right child of its parent.
 // Children on one side are sorted by dot. The list is the in-order traversal: left children, element, right children.
 //
-// A run consists of elements of one replica with consecutive dots, each a right child of the one before. Adjacent
+// In a run, the elements have consecutive dots of one replica, and each is a right child of the one before. Adjacent
 // elements of a run that are all live or all erased form one span. The spans are the nodes of a treap in list order.
 // Each node stores, for its treap subtree, the number of live elements and the smallest depths in the Fugue tree. So
 // the element at an index, the index of a dot and the end of an element's Fugue subtree are found in logarithmic time.
 //
-// The right_depth of an element is the number of right steps on the path from the root of the Fugue tree to
-// it; left_depth is the number of left steps. All elements in an element's right subtree have a greater
-// right_depth, and the first element after that subtree does not. Likewise, all elements in its left subtree
-// have a greater left_depth, and the last element before that subtree does not.
+// On the path from the root of the Fugue tree to an element `e`, `right_depth` counts the right steps and `left_depth`
+// the left steps. All elements in the right subtree of `e` have a greater `right_depth` than `e`, but the first element
+// after that subtree does not. Likewise, all elements in the left subtree of `e` have a greater `left_depth` than `e`,
+// but the last element before that subtree does not.
 //
 // A span waits outside the list until its parent is in the list. A dot contains its replica's slot (compact_dot.hpp),
-// not the replica id. Functions that compare replicas therefore get the causal_context that maps slots to ids.
+// not the replica id. Functions that compare replicas therefore take the causal_context, which maps slots to ids.
 #pragma once
 
 #include <phoenix/crdt/causal_context.hpp>
@@ -72,7 +72,7 @@ struct sequence_span {
     }
 };
 
-/// A maximal run. `stretches` alternates the lengths of live and erased parts. The first is live, and may be 0.
+/// A maximal run. `stretches` holds the lengths of its parts: live (may be 0), erased, live, and so on.
 struct sequence_run {
     sequence_span span;
     boost::container::small_vector<std::uint64_t, 4> stretches;
@@ -136,11 +136,11 @@ public:
     /// Adds new elements. They are placed once their parent is in the list, and wait until then.
     void add(const sequence_span& added, const causal_context& context);
 
-    /// Inserts new live elements at `index`, which is at most size(). Returns their span with its parent.
+    /// Inserts new live elements at `index`, which is at most size(). Returns their span, with `parent` filled in.
     sequence_span insert(std::uint64_t index, compact_dot first, std::uint64_t length,
                          const causal_context& context);
 
-    /// Erases the elements with these counters, which must be in the tree. Calls visit(interval) for each live part.
+    /// Erases these elements, which must all be in the tree. Calls visit(interval) for each part that was still live.
     template <class Visitor>
     void erase(replica_slot slot, interval counters, Visitor&& visit) {
         while (counters.first <= counters.last) {
@@ -155,7 +155,7 @@ public:
         }
     }
 
-    /// Finds an element, placed or waiting. If it is not in the tree, the `node` of the result is none.
+    /// Finds an element, placed or waiting. If it is not in the tree, the `node` of the result is `none`.
     [[nodiscard]] place find(compact_dot d) const noexcept;
 
     /// The live element at `index`, which must be less than size().
@@ -168,11 +168,11 @@ public:
 
     [[nodiscard]] bool waits(node_index at) const noexcept { return !nodes_[at].placed; }
 
-    /// Iterate over the placed spans in list order; return none at the end.
+    /// first() and next() iterate over the placed spans in list order. They return `none` at the end.
     [[nodiscard]] node_index first() const noexcept;
     [[nodiscard]] node_index next(node_index at) const noexcept;
 
-    /// Calls visit(span) for the elements with these counters that are in the tree, in ascending order.
+    /// Calls visit(span) for the elements with these counters, in ascending order. Skips elements not in the tree.
     template <class Visitor>
     void for_each_in(replica_slot slot, interval counters, Visitor&& visit) const {
         const span_index::entry* const before =
@@ -239,9 +239,9 @@ private:
     [[nodiscard]] node_index first_in(node_index at, std::uint64_t most) const noexcept;
     template <measure Measure>
     [[nodiscard]] node_index last_in(node_index at, std::uint64_t most) const noexcept;
-    /// Returns the next node whose right_depth is at most `most`, or none.
+    /// Returns the next node whose `right_depth` is at most `most`, or `none`.
     [[nodiscard]] node_index next_of_right_depth(node_index at, std::uint64_t most) const noexcept;
-    /// Returns the previous node whose `Measure` is at most `most`, or none. If `at` is none, starts at the end.
+    /// Returns the previous node whose `Measure` is at most `most`, or `none`. If `at` is `none`, starts at the end.
     template <measure Measure>
     [[nodiscard]] node_index previous_of(node_index at, std::uint64_t most) const noexcept;
 

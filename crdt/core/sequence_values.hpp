@@ -36,13 +36,13 @@ public:
         }
     }
 
-    /// Returns the value of this dot, which must exist, and all values that follow it in the same chunk.
+    /// Returns the value of this dot and all later values in the same chunk. Precondition: the dot has a value.
     [[nodiscard]] std::span<const Value> from(replica_slot slot, std::uint64_t counter) const noexcept {
         const chunk& place = *(after(replicas_[slot], counter) - 1);
         return std::span<const Value>(place.values).subspan(static_cast<std::size_t>(counter - place.first));
     }
 
-    /// Calls visit(values) for each contiguous part of these counters, which must all have values.
+    /// Calls visit(values) with the values of these counters, one chunk at a time. Each counter must have a value.
     template <class Visitor>
     void for_each_part(replica_slot slot, interval counters, Visitor&& visit) const {
         while (counters.first <= counters.last) {
@@ -96,7 +96,7 @@ private:
                                 [](std::uint64_t value, const chunk& each) { return value < each.first; });
     }
 
-    /// Returns a chunk with a place for this counter, and extends or creates one if necessary.
+    /// Returns a chunk that has a place for this counter. Extends or creates a chunk if necessary.
     [[nodiscard]] static chunk& chunk_for(chunks& all, std::uint64_t counter) {
         const auto next = all.begin() + (after(all, counter) - all.begin());
         if (next != all.begin()) {

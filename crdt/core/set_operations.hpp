@@ -1,5 +1,5 @@
-// Structs for the calls that change a set, such as add(), so that a call can be stored, sent and repeated.
-// The `operation` type of a set is a std::variant of the structs that it supports.
+// Structs that represent calls of a set's mutators, such as add(). In this form, a call can be stored, sent and
+// repeated. Each set's `operation` type is a std::variant of the structs that the set supports.
 #pragma once
 
 #include <phoenix/crdt/bytes.hpp>

@@ -1,18 +1,18 @@
 // The per-replica shares of a counter that supports resetting, forgetting and folding (forgetting.hpp).
 //
-// Each replica has a share, with one total for its increments and one for its decrements. A total is a count of units,
-// which are numbered from 1 up to the total. Two more numbers determine which units count towards the value:
+// Each replica has a share, with one total for its increments and one for its decrements. Think of a total `n` as `n`
+// units, numbered from 1 to `n`. Two more numbers determine which units count towards the value:
 //
 // - The floor: units up to it were removed by a reset. A join keeps the higher total and the higher floor.
 // - The start: units up to it have not arrived. The delta of an increment starts at the previous total, and a join keeps
-//   the lower start. So a replica that has forgotten a share counts only the new units of a late increment.
+//   the lower start. So if an increment arrives after its share was forgotten, only its own units count.
 //
-// A lane is one total with its floor. Lanes beyond the first two have no starts and do not affect the value.
+// A lane is one total with its floor. Only the first two lanes have starts and affect the value.
 //
-// Folding merges the shares of a node's former incarnations into one folded share. Its key is the id of the folding
-// replica, with the highest bit of the incarnation set. Folding takes two deltas. The first writes the totals of the
-// folded share. The second writes its starts, and resets the former shares. The second delta omits the folded totals,
-// so it adds nothing if it arrives after the counter was reset and forgotten.
+// Folding merges the shares of a node's former incarnations into one folded share. The key of that share is the folding
+// replica's id, with the highest bit of the incarnation set. Folding takes two deltas. The first writes the totals of
+// the folded share. The second writes that share's starts and resets the former shares. It omits the folded totals, so
+// it adds nothing if it arrives after the counter was reset and forgotten.
 #pragma once
 
 #include <phoenix/crdt/bytes.hpp>
@@ -37,7 +37,7 @@ public:
     static constexpr std::size_t up = 0;
     static constexpr std::size_t down = 1;
 
-    /// The sum of the units that count in the lane `up` or `down`.
+    /// The number of units that count towards the value, over all shares. `lane` is `up` or `down`.
     [[nodiscard]] wide_sum sum(std::size_t lane) const noexcept {
         wide_sum all = 0;
         for (const share& each : shares_) {
@@ -88,21 +88,21 @@ public:
 
     [[nodiscard]] bool has_garbage() const noexcept { return std::ranges::any_of(shares_, is_reset); }
 
-    /// Drops the shares that were reset in `stable`, and have not changed since. `above` is the total from which new
-    /// shares of `here` start (see add()). Returns the highest total of `here` that was dropped.
+    /// Drops each share that is reset in `stable` and has not changed since. New shares of `here` start counting from
+    /// `above` (see add()). Returns the highest total in the dropped share of `here`, or 0 if none was dropped.
     std::uint64_t forget(const share_table& stable, const replica_id& here, std::uint64_t above);
 
     void keep_only(std::span<const replica_id> writers);
 
-    /// Writes the totals of the folded share. Does nothing unless the node's former incarnations have left an
-    /// incomplete fold, or at least two shares that count.
+    /// Writes the totals of the folded share. Does nothing unless the node's former incarnations have left behind
+    /// either an incomplete fold or at least two shares with units that count.
     void prepare_fold(const replica_id& here, share_table& delta);
 
     /// The second step of a fold. Returns true if the folded share has replaced the former shares.
     bool complete_fold(const replica_id& here, share_table& delta);
 
-    /// Sets the start of every nonzero total to 0. If no units have arrived in a lane, first lowers its total to its
-    /// floor.
+    /// Sets the start of every nonzero total to 0. Before that, each lane in which no units have arrived has its total
+    /// lowered to its floor.
     void drop_starts();
 
     // --- The requirements of delta_crdt and decomposable (lattice.hpp).
@@ -124,7 +124,7 @@ public:
     void write(byte_writer& out) const;
     [[nodiscard]] static share_table read(byte_reader& in);
 
-    /// Writes both sums, since neither folding nor forgetting changes them.
+    /// Writes only the sums of `up` and `down`, because neither folding nor forgetting changes these sums.
     void write_content(byte_writer& out) const {
         for (const std::size_t lane : {up, down}) {
             const wide_sum all = sum(lane);
@@ -175,7 +175,7 @@ private:
         return {key.node, key.incarnation & ~folded_bit};
     }
 
-    /// True if `folder` would fold this share.
+    /// True if the share with this key belongs to an earlier incarnation of `folder`'s node.
     [[nodiscard]] static bool is_former(const replica_id& key, const replica_id& folder) noexcept {
         return key.node == folder.node && writer_of(key).incarnation < folder.incarnation;
     }
@@ -198,7 +198,7 @@ private:
         return start(of, lane) == 0 ? 0 : start(of, lane) + 1;
     }
 
-    /// The sum of the units that count in the shares that `folder` would fold.
+    /// Like sum(), but includes only the shares of earlier incarnations of `folder`'s node.
     [[nodiscard]] wide_sum former_sum(const replica_id& folder, std::size_t lane) const noexcept {
         wide_sum all = 0;
         for (const share& each : shares_) {
@@ -242,8 +242,8 @@ std::uint64_t share_table<Lanes>::add(const replica_id& here, std::size_t lane, 
 template <std::size_t Lanes>
 std::uint64_t share_table<Lanes>::forget(const share_table& stable, const replica_id& here,
                                          std::uint64_t above) {
-    // All new shares of this replica will start above the dropped totals. Dropping a few huge totals would therefore
-    // exhaust the 64-bit range of every counter, so such totals are kept until this incarnation has ended.
+    // In every counter, new shares of this replica start above its highest dropped total. Dropping a few huge totals
+    // would therefore exhaust the 64-bit range everywhere, so huge totals are kept until this incarnation has ended.
     constexpr std::uint64_t step_max = std::uint64_t{1} << 40;
     const std::uint64_t own_max = std::min(above + step_max, highest / 4);
     std::uint64_t used = 0;

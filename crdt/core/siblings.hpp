@@ -1,5 +1,5 @@
-// Sorts the entries of a dot_fun by replica and counter, an order that is the same on all replicas. The dot_fun itself
-// sorts them by slot. Each state numbers the replicas independently, so slots differ between states.
+// Sorts the entries of a dot_fun by replica and counter. This order is the same on all replicas. The dot_fun itself
+// sorts its entries by slot, a replica's number within one state, so its order differs between states.
 #pragma once
 
 #include <phoenix/crdt/core/dot_fun.hpp>

@@ -21,7 +21,7 @@ void span_index::insert(entry added) {
     if (place.size() <= chunk_size) {
         return;
     }
-    // Keys usually arrive in ascending order. In that case, only the added entry goes to a new chunk.
+    // Keys usually arrive in ascending order. If the added entry is the highest, move only that entry to a new chunk.
     const bool appended = at + 1 == chunks_.size() && place.back() == added;
     const auto cut = place.begin() + static_cast<std::ptrdiff_t>(appended ? chunk_size : chunk_size / 2);
     chunk rest(cut, place.end());

@@ -18,7 +18,7 @@ template <dot_store Store>
     }
 }
 
-/// Removes from a store all data that the writer has seen, for example when the store's key is removed from a map.
+/// Removes from a store all data that the writer has seen. Called, for example, when a map removes the store's key.
 template <class Editor>
 void reset(Editor&& editor) {
     if constexpr (requires { editor.reset(); }) {
@@ -28,14 +28,14 @@ void reset(Editor&& editor) {
     }
 }
 
-/// Returns true if one of the member stores can be compacted. Only the argument's type matters; its value may be null.
+/// Returns true if any member store can be compacted. Only the argument's type matters; its value may be null.
 template <class Whole, class... Store>
 [[nodiscard]] consteval bool any_compactable(const std::tuple<Store Whole::*...>* /*members*/) noexcept {
     return (... || compactable_store<Store>);
 }
 
-/// The base class of a store that consists of several stores. Derived::members() returns a tuple of member pointers to
-/// them. If the stores are members of an object inside Derived, Derived::parts() returns that object.
+/// The base class of a store that consists of several stores. `Derived::members()` returns a tuple of member pointers
+/// to these stores. If they are members of an object inside `Derived`, then `Derived::parts()` returns that object.
 template <class Derived>
 class store_members {
 public:
@@ -105,7 +105,7 @@ private:
 
     [[nodiscard]] const Derived& parts() const noexcept { return static_cast<const Derived&>(*this); }
 
-    // Calls Derived::parts() if Derived declares it, and otherwise the parts() above.
+    // Calls `Derived::parts()` if `Derived` declares it, and otherwise the parts() above.
     [[nodiscard]] auto& mine() noexcept { return static_cast<Derived&>(*this).parts(); }
 
     [[nodiscard]] const auto& mine() const noexcept { return static_cast<const Derived&>(*this).parts(); }

@@ -1,5 +1,5 @@
-// Read access to the stores of causal types, whose state consists of a store and a causal context. Some stores can only
-// be read together with the context. Such a store defines a `view`, which refers to both. Others are read directly.
+// Read access to stores. The state of a causal type consists of a store and a causal context. A store that can be read
+// only with the context defines a `view`, which refers to the store and the context. Other stores are read directly.
 #pragma once
 
 #include <phoenix/crdt/causal_context.hpp>

@@ -36,7 +36,7 @@ struct write_stamp {
 namespace detail {
 
 /// Compares values by the hash of their canonical bytes, then by the bytes themselves. The order is total and the
-/// same on all machines. It decides which value wins if both were written with the same stamp.
+/// same on all machines. It breaks the tie between two values that were written with the same stamp.
 template <byte_value Value>
 [[nodiscard]] std::strong_ordering compare_values(const Value& a, const Value& b) {
     byte_writer first;

@@ -1,7 +1,7 @@
 // A history is a list of steps that a few replicas take on one object. It can be run, printed and shortened.
 //
 // Laws are checked only on states that a history produces. Arbitrary states could contain two different writes with the
-// same identifier, which replicas never produce.
+// same identifier. Real replicas never produce such states.
 #pragma once
 
 #include <phoenix/crdt/replica.hpp>

@@ -36,7 +36,7 @@ outcome run(const any_subject& of, const history& steps, std::size_t replicas) {
             }
             break;
         case step::kind::merge: {
-            // Joins a copy, since `peer` can be the same replica. Only the idempotency law joins an object with itself.
+            // Join a copy, because `peer` may equal `here`. Only the idempotency law should join an object with itself.
             const any_state theirs = result.replicas[each.peer % replicas];
             result.replicas[here].join(theirs);
             break;

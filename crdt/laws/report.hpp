@@ -27,7 +27,7 @@ struct law_result {
     std::string law;
     std::size_t cases = 0;
     bool holds = true;
-    /// For a broken law: the shortest history found that breaks it, and the states involved.
+    /// For a broken law: the shortest failing history that was found, and the states involved.
     std::string counterexample;
 };
 
@@ -43,7 +43,7 @@ struct report {
 /// Formats one line per law, followed by the counterexample if the law is broken.
 [[nodiscard]] std::string to_string(const report& results);
 
-/// A law for a specific type. `judge` runs one history and returns what is wrong, or nothing.
+/// A law for a specific type. `judge` runs one history and describes the violation, if there is one.
 struct law {
     std::string name;
     std::function<std::optional<std::string>(const history& steps, std::size_t replicas, std::uint64_t seed)>

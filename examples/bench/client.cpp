@@ -41,7 +41,7 @@ struct measurement {
     /// Latencies since the last sample.
     net::histogram_snapshot latencies = {};
 
-    /// Samples the client before the server, so that a slow reply from the server does not lengthen the interval.
+    /// Takes the client's sample first, so that a slow reply from the server does not lengthen the interval.
     [[nodiscard]] net::task<activity> sample_both() {
         activity now;
         now.client = run.seen.take_sample(run.now());
@@ -98,8 +98,8 @@ net::task<> measure(measurement* test) {
     const double length_s = test->order.interval_s;
     for (double end_s = 0; end_s < seconds && !is_enough.is_set();) {
         const double passed_s = std::chrono::duration<double>(test->run.now() - began).count();
-        // Intervals end at multiples of their length, so delays do not add up. If a delay leaves less than half of an
-        // interval, the remainder is merged into the next one.
+        // Intervals end at multiples of `length_s`, so delays do not add up. If a delay has shortened an interval to
+        // less than half of that length, it is merged with the next interval.
         const double next_s = (std::round(passed_s / length_s) + 1) * length_s;
         // Avoids a last interval of a few milliseconds, whose figures would be misleading.
         end_s = next_s * (1 + 1e-3) >= seconds ? seconds : next_s;

@@ -40,7 +40,7 @@ struct test_order {
     net::event is_enough = {};
 };
 
-/// Runs a test. Throws if the server refuses it, or if a connection fails.
+/// Runs a test. Throws if the server refuses the test, or if a connection fails.
 [[nodiscard]] net::task<result> run_test(test_order* order, observer* seen);
 
 } // namespace bench

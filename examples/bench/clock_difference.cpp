@@ -16,7 +16,7 @@ using namespace std::chrono_literals;
 
 constexpr int first_round_trips = 50;
 constexpr auto pause = 50ms;
-/// Maximum age of an estimate. In this time, two clocks drift apart by less than 100 us, usually by less than 1 us.
+/// Maximum age of an estimate. Over this period, two clocks drift apart by under 100 us, usually under 1 us.
 constexpr auto valid_for = 1s;
 
 double in_us(net::nanoseconds duration) noexcept {

@@ -1,8 +1,8 @@
 // The difference between the steady clocks of two machines, estimated from round trips.
 //
 // The server reads its clock at some moment between the request and the reply. The estimate assumes that this moment is
-// halfway between them, so its error is at most half of the round trip. The shortest of the latest round trips is
-// therefore used (D. Mills, RFC 5905). Processes on the same machine share a clock, so their offset is exactly 0.
+// halfway between them, so its error is at most half of the round trip. The estimate therefore uses the shortest recent
+// round trip (D. Mills, RFC 5905). Processes on the same machine share a clock, so their offset is exactly 0.
 #pragma once
 
 #include <phoenix/net/task.hpp>
@@ -24,7 +24,7 @@ public:
     /// Makes the first estimate.
     [[nodiscard]] net::task<> begin();
 
-    /// Keeps renewing the estimate until the task is cancelled, since the clocks drift apart.
+    /// Renews the estimate regularly, since the clocks drift apart. Runs until it is cancelled.
     [[nodiscard]] net::task<> keep_measuring();
 
     /// Converts a time of the server's clock to this machine's clock.

@@ -27,7 +27,7 @@ void require_same_settings(const run& first, const run& other) {
     }
 }
 
-/// Returns nothing if a run lacks the metric. A zero counts as missing, too, since no ratio can be computed.
+/// Returns an empty vector if any run lacks the metric. A zero counts as missing, since no ratio can be computed.
 std::vector<double> values_of(std::span<const run> runs, std::size_t index) {
     std::vector<double> values;
     for (const run& each : runs) {

@@ -26,7 +26,7 @@ struct metric {
     std::string_view name;
     std::string_view unit;
     bool higher_is_better;
-    /// The verdict if B is worse than A, and if it is better.
+    /// The texts of the verdicts "B is worse than A" and "B is better than A".
     std::string_view worse;
     std::string_view better;
 };
@@ -38,7 +38,7 @@ inline constexpr std::array<metric, 7> metrics{{
     {"latency_us", "p99", "p99 latency", "us", false, "slower", "faster"},
     {"client", "cpu_us_per_message", "client CPU per message", "us", false, "more CPU", "less CPU"},
     {"server", "cpu_us_per_message", "server CPU per message", "us", false, "more CPU", "less CPU"},
-    // The sum of the two above, only for `stream`.
+    // The sum of the client's and the server's CPU time. Only the workload `stream` has this metric.
     {"both", "cpu_us_per_message", "total CPU per message", "us", false, "more CPU", "less CPU"},
 }};
 /// The highest number of metrics that one workload has.
@@ -48,7 +48,7 @@ inline constexpr std::size_t metrics_per_run = 5;
 using setting = std::pair<std::string, std::string>;
 
 struct run {
-    /// The file and the position in it, for error messages.
+    /// The file name and the run's position in the file, for error messages.
     std::string source;
     /// Time of the start in UTC: "2026-12-22T17:30:00Z".
     std::string started;
@@ -64,7 +64,7 @@ struct difference {
     const metric* what;
     double median_a;
     double median_b;
-    /// B divided by A. This estimate can differ from median_b / median_a, because it depends most on the fastest runs.
+    /// B divided by A. This estimate favours the fastest runs, so it can differ from `median_b / median_a`.
     double ratio;
     /// The range in which the true ratio lies. Without enough runs, it is 0 to infinity.
     double ratio_min;
@@ -75,7 +75,7 @@ struct difference {
 /// The probability that the true ratios of all metrics lie in their estimated ranges. If A and B perform equally, this
 /// is also the probability that no difference is reported.
 inline constexpr double confidence = 0.97;
-/// Runs needed on each side. If both sides have fewer, chance alone could explain any difference.
+/// The number of runs needed on each side. If both sides have fewer runs, chance alone could explain any difference.
 inline constexpr std::size_t runs_needed = 6;
 
 struct comparison {
@@ -84,7 +84,7 @@ struct comparison {
     bool is_one_after_the_other;
 };
 
-/// Compares the metrics that all runs have. Throws std::runtime_error if there are none, or if settings differ.
+/// Compares the metrics common to all runs. Throws std::runtime_error if no metric is common, or if settings differ.
 [[nodiscard]] comparison compare(std::span<const run> a, std::span<const run> b);
 
 /// Reads the JSON documents of one or more runs. `file` is the name for error messages. Throws std::runtime_error if a

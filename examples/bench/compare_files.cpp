@@ -42,8 +42,8 @@ std::optional<double> number_at(const json::object& document, const metric& what
     return value != nullptr && value->is_number() ? std::optional(value->to_number<double>()) : std::nullopt;
 }
 
-/// Adds the CPU times of both sides. The sum varies less than either time alone, since timing determines which side
-/// does some of the work for a stream.
+/// Adds the CPU times of both sides. In a stream, some work shifts between the sides depending on timing, so the sum
+/// varies less than either side's CPU time alone.
 void add_total_cpu(run& read) {
     auto& [messages, bits, p50, p99, client, server, total] = read.values;
     if (client && server) {

@@ -7,8 +7,8 @@
 //   on each further connection: {"connection": TOKEN}            server: {}, and then the bytes of the workload
 //
 // A reply {"error": TEXT} refuses the request, or reports that the workload has failed at the server. "end" announces
-// that the client will close its connections. The test ends when the control connection closes. It also ends after
-// silence_max without a request, so that a suspended client cannot occupy the server.
+// that the client will close its connections. The test ends when the control connection closes. It also ends if no
+// request arrives for `silence_max`, so that a suspended client cannot occupy the server.
 #pragma once
 
 #include <phoenix/net/line_reader.hpp>
@@ -33,8 +33,8 @@ namespace bench {
 
 inline constexpr std::chrono::seconds silence_max(10);
 
-/// Returns the options of all connections between a client and a server. The kernel closes a connection after 6 s if
-/// the other machine does not answer, for example because its cable was pulled.
+/// Returns the options of all connections between a client and a server. With them, the kernel closes a connection if
+/// the other machine does not answer for 6 s, for example because its cable was pulled.
 [[nodiscard]] net::stream_options connection_options() noexcept;
 
 /// Sends an object as one line of JSON.

@@ -1,8 +1,8 @@
 // The workload `delta`: the server's node writes values, and the client's node measures when they become visible.
 //
-// Each writer has an object of its own. In a closed loop, it writes its next value once the client reports, over a
-// separate connection, that the previous one is visible. In an open loop, values are due at a fixed rate. If the client
-// sees only the last of several values, the others count as visible at the same time.
+// Each writer has an object of its own. In a closed loop, a writer waits until its last value is visible. The client
+// reports this over a separate connection. In an open loop, values are due at a fixed rate. If the client sees only the
+// last of several values, the earlier values count as visible at that moment, too.
 #include <phoenix/net/event.hpp>
 #include <phoenix/net/sleep.hpp>
 #include <phoenix/net/with_scope.hpp>
@@ -85,7 +85,7 @@ net::task<> write_when_due(server_run* run, std::vector<writer>* writers) {
     }
 }
 
-/// Writes a writer's next value when the client reports that the last one is visible.
+/// Lets a writer write again each time the client reports that the writer's previous value is visible.
 net::task<> write_when_visible(server_run* run, net::stream* client, std::vector<writer>* writers) {
     std::uint32_t number = 0;
     for (;;) {

@@ -9,8 +9,8 @@
 
 namespace bench {
 
-/// Returns the documents in `text`, one for each run, and at least one. Each has the string fields "workload", "loop"
-/// and "started". `file` is the name for error messages. Throws std::runtime_error if a document is invalid.
+/// Returns the documents in `text`, one per run. Each has the string fields "workload", "loop" and "started". `file` is
+/// the name for error messages. Throws std::runtime_error if `text` has no document or an invalid one.
 [[nodiscard]] std::vector<boost::json::object> parse_documents(std::string_view text,
                                                                const std::string& file);
 

@@ -1,6 +1,6 @@
-// The workload `durable`: writes at the client's node. A write is complete when it is on the disks of both nodes.
+// The workload `durable`: the client's node writes values. A write is complete when it is on the disks of both nodes.
 //
-// Each side keeps its data in a folder of its own below the current directory, and deletes it at the end of the test.
+// Each side keeps its data in a new folder below the current directory, and deletes that folder when the test ends.
 #include <phoenix/net/sleep.hpp>
 #include <phoenix/net/with_scope.hpp>
 

@@ -23,7 +23,7 @@ public:
     /// Returns the next request, which is valid until the next call.
     [[nodiscard]] virtual std::span<const std::byte> next() = 0;
 
-    /// Parses the next bytes from the connection, and returns the number of replies that they complete. Throws if a
+    /// Parses the next received bytes, and returns the number of replies that end in these bytes. Throws if a
     /// reply is malformed or reports an error.
     [[nodiscard]] virtual std::uint64_t count_replies(std::span<const std::byte> received) = 0;
 };

@@ -19,8 +19,8 @@ public:
     far_side& operator=(const far_side&) = delete;
     virtual ~far_side() = default;
 
-    /// Opens a connection for messages. With a phoenix-bench server, the client must send first: any data that the
-    /// server sends before that may be lost.
+    /// Opens a connection for messages. If the server is phoenix-bench, the client must send first, because data that
+    /// the server sends earlier may be lost.
     [[nodiscard]] virtual net::task<net::stream> connect() = 0;
 
     /// Returns nothing if the server does not report its CPU time.
@@ -32,7 +32,7 @@ public:
     /// Announces the end of the test, so that the server does not report closed connections as errors.
     [[nodiscard]] virtual net::task<> end() = 0;
 
-    /// Describes the machine, with the fields of describe_machine() that are known.
+    /// Describes the machine in the format of describe_machine(). Omits fields whose values are unknown.
     [[nodiscard]] virtual boost::json::object machine() const = 0;
 };
 

@@ -1,5 +1,5 @@
-// The workloads `converge` and `repair`. In each round, the client's node lacks the current values of 1 % of all
-// objects, and receives them.
+// The workloads `converge` and `repair`. In each round, 1 % of the objects become outdated at the client's node, which
+// then receives their current values.
 //
 // In `converge`, the link is cut while the server's node changes these objects. In `repair`, the client's node loses
 // their values, as if a backup had been restored, and compares its objects with those of the server's node.
@@ -35,7 +35,7 @@ constexpr std::uint64_t server_id = 1;
     return std::max<std::uint64_t>(wanted.objects / 100, 1);
 }
 
-/// Calls use(key) for the objects of a round. Each round continues after the last object of the previous round.
+/// Calls `use(key)` for each object of a round. Each round starts after the last object of the previous round.
 template <class Use>
 void for_moved(const plan& wanted, std::uint64_t round, Use&& use) {
     const std::uint64_t count = moved_objects(wanted);
@@ -102,7 +102,7 @@ net::task<> converge_once(client_run* run, net::stream* server, replication::nod
 net::task<> repair_once(client_run* run, net::stream* /*server*/, replication::node* self,
                         std::uint64_t round) {
     // The nodes compare their objects again 1 s after each repair. Wait until that comparison is over. Otherwise, it
-    // would repair the objects that are dropped below before the measurement begins.
+    // would repair the objects dropped below too early, before the measurement has begun.
     co_await net::sleep_for(1500ms);
     const std::uint64_t before = self->status().convergence.repaired;
     const std::vector<std::byte> nothing = phoenix::crdt::encode(text_register());
@@ -110,7 +110,7 @@ net::task<> repair_once(client_run* run, net::stream* /*server*/, replication::n
     for_moved(run->wanted, round, [&](const std::string& key) {
         objects.restore(objects.types().at<text_register>().id(), key, nothing);
     });
-    // A comparison leaves out objects that have just changed, since their changes could still be in flight.
+    // Wait again: a comparison skips objects that have just changed, since their changes could still be in flight.
     co_await net::sleep_for(1500ms);
     const net::monotonic_time began = run->now();
     self->repair_now();

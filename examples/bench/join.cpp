@@ -75,7 +75,7 @@ public:
 
     [[nodiscard]] net::task<> answer(server_run* run) override {
         replication::node_options how = server_node(*run);
-        // Makes every new node need a state transfer. With a large buffer, the first would catch up from the buffer.
+        // Forces a state transfer to every new node. A large buffer would let the first node catch up without one.
         how.delta.buffer_bytes_max = how.delta.frames.frame_bytes_max;
         replication::node self(run->here, node_types(), how);
         const link_bytes counted(run->seen, self);

@@ -1,4 +1,4 @@
-// The files of examples/bench/page/, embedded by the build for report.cpp.
+// The files of examples/bench/page/ as strings. The build embeds them, and report.cpp uses them.
 #pragma once
 
 #include <string_view>

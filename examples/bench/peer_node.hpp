@@ -17,20 +17,20 @@ using text_register = phoenix::crdt::lww_register<std::string>;
 
 [[nodiscard]] replication::type_registry node_types();
 
-/// Returns the options of the server's node, which listens on the port after the server's own.
+/// Returns the options of the server's node, which listens on the server's port plus 1.
 [[nodiscard]] replication::node_options server_node(const server_run& run);
 
 /// Returns the options of the client's node, which uses the secret that the server has given to this client.
 [[nodiscard]] replication::node_options client_node(const client_run& run);
 
-/// Creates plan::objects objects at the server's node.
+/// Creates the objects at the server's node. Their number is `plan::objects`.
 [[nodiscard]] net::task<> create_objects(const server_run* run, replication::node* self);
 
-/// Waits until a client's node has all objects of the server's node. Throws std::runtime_error if it cannot reach that
-/// node.
+/// Waits until a client's node has all objects of the server's node. Throws std::runtime_error if the server's node is
+/// unreachable.
 [[nodiscard]] net::task<> catch_up_with_server(replication::node* self);
 
-/// A folder below the current directory, which is deleted with everything in it at the end of the test.
+/// A new folder below the current directory. The destructor deletes the folder and its contents.
 class data_folder {
 public:
     explicit data_folder(net::loop& here);
@@ -44,7 +44,7 @@ private:
     const std::string path_;
 };
 
-/// While this object exists, samples include the traffic on the node's links.
+/// Adds the traffic on the node's links to the recorder's samples, for as long as this object exists.
 class link_bytes {
 public:
     link_bytes(recorder& seen, const replication::node& self);

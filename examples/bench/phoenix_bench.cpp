@@ -70,8 +70,8 @@ net::task<> serve_tests(const command* wanted) {
     co_await net::serve(*door, talk);
 }
 
-/// A signal during the measurement stops it, and the results so far are shown. An earlier signal, or a second one, ends
-/// this task and thereby cancels the test.
+/// The first signal during the measurement ends the test early, and the results so far are shown. A second signal, or a
+/// signal before the measurement, ends this task and thereby cancels the test.
 net::task<> until_interrupted(test_order* order) {
     co_await net::until_signal();
     if (order->is_measuring) {
@@ -148,7 +148,7 @@ int run_program(const command& wanted) {
         convert_to_report(wanted.files.front(), wanted.files.back());
         return 0;
     }
-    // By default, the kernel delays timers by up to 50 us. The messages of an open loop would be sent late.
+    // By default, the kernel delays timers by up to 50 us. That would delay the messages of an open loop.
     ::prctl(PR_SET_TIMERSLACK, 1);
     (void)std::signal(SIGPIPE, SIG_IGN);
     net::loop_options how;

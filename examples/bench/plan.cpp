@@ -16,7 +16,7 @@ namespace bench {
 namespace {
 
 constexpr double week_seconds = 7 * 24 * 3600;
-/// Far lower rates would overflow the times at which messages are due.
+/// At much lower rates, the due times of messages would overflow.
 constexpr double rate_min = 0.001;
 constexpr double rate_max = 1e9;
 constexpr std::uint64_t parallel_max = 10'000;

@@ -11,7 +11,7 @@ namespace bench {
 
 struct plan {
     std::string workload = "ping";
-    /// Length of the measured period, in seconds; up to a week. 0 measures until the user ends the test.
+    /// Length of the measured period, in seconds; up to a week. If 0, the test runs until the user ends it.
     double seconds = 10;
     /// Warm-up time before the measured period, in seconds.
     double omit = 1;
@@ -24,9 +24,9 @@ struct plan {
     double rate = 0;
     /// Number of objects at the server's node, or of keys in a Redis-compatible server.
     std::uint64_t objects = 100'000;
-    /// Messages that a connection sends in a closed loop before it waits for their replies.
+    /// In a closed loop, the number of messages that a connection sends before it waits for their replies.
     std::uint64_t pipeline = 1;
-    /// Requests to a Redis-compatible server. Each connection sends them in turn. resp_protocol.hpp has the format.
+    /// The requests for a Redis-compatible server. Each connection cycles through them. Format: resp_protocol.hpp.
     std::vector<std::string> commands = {"SET __key__ __data__", "GET __key__"};
     /// Name for the login at a Redis-compatible server. Not a part of to_json(), since results may be published.
     std::string user;

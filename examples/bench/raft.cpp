@@ -1,6 +1,6 @@
 // The workload `raft`: each command is complete when both nodes have agreed on it. The client's node leads the group.
 //
-// Each side keeps its data in a folder of its own below the current directory, and deletes it at the end of the test.
+// Each side keeps its data in a new folder below the current directory, and deletes that folder when the test ends.
 #include <phoenix/net/sleep.hpp>
 #include <phoenix/net/with_scope.hpp>
 #include <phoenix/replication/raft/group/raft_service.hpp>

@@ -12,10 +12,10 @@ namespace bench {
 namespace {
 
 /// Returns the score of each rank, beginning with the fastest run. Other work on the machine slows some runs down,
-/// often by 30 % or more, but speeds up none. So the fastest runs get the highest scores, and the slowest 30 % get 0.
-/// With ten runs of 0.3 s on each side, on a busy machine, these scores revealed a slowdown of 10 % in 85 % of cases.
-/// Wilcoxon's equally spaced scores did so in only 37 %. A paired test, with runs paired by start time, reported false
-/// differences when the machine switched between two speeds.
+/// often by 30 % or more, but never speeds a run up. So the fastest runs get the highest scores, and the slowest 30 %
+/// get 0. With ten runs of 0.3 s on each side, on a busy machine, these scores revealed a slowdown of 10 % in 85 % of
+/// cases. Wilcoxon's equally spaced scores did so in only 37 %. A paired test, with runs paired by start time, reported
+/// false differences when the machine switched between two speeds.
 std::vector<int> scores_of_places(std::size_t places) {
     constexpr double highest = 100;
     constexpr double share = 0.7;
@@ -31,7 +31,7 @@ int sum_of(std::span<const int> scores) {
     return std::accumulate(scores.begin(), scores.end(), 0);
 }
 
-/// Returns the exact probability of each sum of `drawn` randomly picked scores. The index is the sum.
+/// Returns the exact probability distribution of the sum of `drawn` randomly picked scores, indexed by the sum.
 std::vector<double> chances_of_sums(std::span<const int> scores, std::size_t drawn) {
     // For each number of scores drawn so far, the probability of each sum.
     std::vector<std::vector<double>> chances(
@@ -85,7 +85,7 @@ ratio_range rank_test::estimate(std::span<const double> a, std::span<const doubl
     }
     std::ranges::sort(ratios);
 
-    // Returns the sum of B's scores if B's costs are divided by `ratio`. In a tie, B's run ranks first.
+    // Divides B's costs by `ratio`, and returns the sum of B's scores. In a tie, B's run ranks first.
     const auto sum_beyond = [&](double ratio) {
         int sum = 0;
         for (std::size_t place = 0; place < sorted_b.size(); ++place) {

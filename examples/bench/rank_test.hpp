@@ -4,7 +4,7 @@
 //   const ratio_range found = test.estimate(costs_of_a, costs_of_b);
 //   const bool is_b_worse = found.min > 1;
 //
-// The noise may have any distribution, as long as it is the same on both sides.
+// The noise may have any distribution, as long as both sides have the same distribution.
 #pragma once
 
 #include <cstddef>

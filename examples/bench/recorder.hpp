@@ -16,7 +16,7 @@ namespace bench {
 
 namespace net = phoenix::net;
 
-/// Totals since the start. The difference of two samples describes the time between them.
+/// Totals since the start. The difference of two samples gives the totals for the period between them.
 struct sample {
     /// Time of the side's steady clock, in seconds.
     double at_s = 0;
@@ -47,7 +47,7 @@ public:
         latencies_.record(latency.count() > 0 ? static_cast<std::uint64_t>(latency.count()) : 0);
     }
 
-    /// Sets a function that adds to the byte counts of each sample, for workloads in which a Phoenix node does the I/O.
+    /// Sets a function that increases each sample's byte counts. Needed if a Phoenix node does the workload's I/O.
     void count_bytes_with(std::function<void(sample&)> update) { update_bytes_ = std::move(update); }
 
     [[nodiscard]] std::uint64_t messages() const noexcept { return total_.messages; }

@@ -10,7 +10,7 @@ namespace bench {
 
 namespace {
 
-/// Returns JSON that is safe inside a <script> element. In JSON, '<' occurs only in strings, where it may be escaped.
+/// Returns JSON that is safe inside a <script> element. Escapes each '<', which in JSON can occur only in strings.
 std::string embeddable(const boost::json::object& document) {
     std::string out;
     for (const char each : boost::json::serialize(document)) {

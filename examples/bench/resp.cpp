@@ -1,4 +1,4 @@
-// The workload `resp`: requests to a Redis-compatible server, which needs no phoenix-bench.
+// The workload `resp`: the client sends requests to a Redis-compatible server. No phoenix-bench server is needed.
 #include <phoenix/net/deadline.hpp>
 #include <phoenix/net/error.hpp>
 #include <phoenix/net/event.hpp>
@@ -28,11 +28,11 @@ namespace {
 
 struct redis_run {
     client_run& test;
-    /// Has capacity for all connections, so that the streams never move.
+    /// Capacity for all connections is reserved in advance, so that the streams never move.
     std::vector<net::stream> peers = {};
 };
 
-/// Runs a command for each key, with many requests at a time. The command must contain __key__ once.
+/// Runs a command for each key, with many requests at a time. The command must contain `__key__` once.
 net::task<> run_for_all_keys(client_run* test, std::string command) {
     constexpr std::size_t batch_bytes = 64 * 1024;
     constexpr std::chrono::seconds silence_max(10);
@@ -70,7 +70,7 @@ net::task<> finish(net::stream* peer) {
         if (e.code() == net::errc::canceled) {
             throw;
         }
-        // The connection has failed, so the server executes no more of its requests.
+        // The connection has failed, so the server executes no more requests from it.
     }
 }
 
@@ -100,7 +100,7 @@ net::task<> request_on_one_connection(redis_run* run, std::uint64_t number) {
     co_await exchange(&run->test, &peer, &all, number);
 }
 
-/// True if the first command is a read, so that its keys must be written before the test.
+/// True if the first command is a read. In that case, the keys must be written before the test.
 bool reads_first(const plan& wanted) {
     const std::string& first = wanted.commands.front();
     return boost::algorithm::istarts_with(first, "GET __key__") ||

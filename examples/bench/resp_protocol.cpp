@@ -15,7 +15,7 @@ namespace bench {
 
 namespace {
 
-/// Parts of a request that are replaced by numbers of the same length.
+/// Markers in a request. Each is overwritten by a number with as many digits as the marker has characters.
 constexpr std::string_view any_number = "__rand_int__";
 constexpr std::string_view key_number = "__rand_key__";
 constexpr std::size_t digits = 12;
@@ -49,7 +49,7 @@ std::vector<std::size_t> find_all(std::string_view text, std::string_view wanted
     return found;
 }
 
-/// Returns the length in the first line of a string or an array, 0 for null, and nothing if the line is malformed.
+/// Parses the length from the header line of a string or an array. Returns 0 for null, nothing for a malformed line.
 std::optional<std::uint64_t> length_in(std::string_view line) {
     line.remove_prefix(1);
     if (line == "-1") {

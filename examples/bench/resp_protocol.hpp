@@ -22,7 +22,7 @@
 
 namespace bench {
 
-/// The prefix of the keys that are substituted for __key__ in a command.
+/// The prefix of the keys that are substituted for `__key__` in a command.
 inline constexpr std::string_view redis_key_prefix = "phoenix-bench:";
 
 /// Encodes a command and its arguments.
@@ -31,16 +31,16 @@ inline constexpr std::string_view redis_key_prefix = "phoenix-bench:";
 /// An encoded request. The numbers in it have 12 digits, so write() can overwrite them in place.
 struct request_text {
     /// `command` is a text such as "SET __key__ __data__". An argument with spaces is written in double quotes.
-    /// __data__ becomes a value of `data_bytes` bytes. Throws std::runtime_error if the text is empty, if a quote is
-    /// not closed, or if __key__ is only a part of an argument.
+    /// `__data__` becomes a value of `data_bytes` bytes. Throws std::runtime_error if the text is empty, if a quote is
+    /// not closed, or if `__key__` is only a part of an argument.
     request_text(const std::string& command, std::uint64_t data_bytes);
 
     void write(std::size_t position, std::uint64_t number) noexcept;
 
     std::string bytes;
-    /// Positions in `bytes` of the key numbers, one for each __key__.
+    /// Positions in `bytes` of the key numbers, one for each `__key__`.
     std::vector<std::size_t> keys;
-    /// Positions of the numbers that replace __rand_int__.
+    /// Positions of the numbers that replace `__rand_int__`.
     std::vector<std::size_t> numbers;
 };
 
@@ -52,24 +52,24 @@ public:
     /// Call this before the replies can arrive.
     void expect(std::uint64_t replies) noexcept { missing_ += replies; }
 
-    /// Number of expected replies that have not ended yet.
+    /// Number of expected replies that have not yet arrived in full.
     [[nodiscard]] std::uint64_t missing() const noexcept { return missing_; }
 
-    /// Parses the next bytes from the connection, and returns the number of replies that they complete. Throws
+    /// Parses the next received bytes, and returns the number of replies that end in these bytes. Throws
     /// std::runtime_error if the data is malformed or contains an error reply, even inside an array.
     [[nodiscard]] std::uint64_t count(std::span<const std::byte> received);
 
 private:
-    /// Handles the complete line in line_.
+    /// Handles the complete line in `line_`.
     void read_line();
     void end_value();
 
     std::uint64_t missing_ = 0;
-    /// Values that the current reply still lacks, including the elements of nested arrays.
+    /// Number of values still missing from the current reply, including the elements of nested arrays.
     std::uint64_t values_left_ = 0;
-    /// Bytes that the current string still lacks, including its line end.
+    /// Number of bytes still missing from the current string, including its line end.
     std::uint64_t string_left_ = 0;
-    /// The beginning of the current line; at most line_max bytes.
+    /// The beginning of the current line; at most `line_max` bytes.
     std::string line_;
 };
 
@@ -90,7 +90,7 @@ private:
     std::uniform_int_distribution<std::uint64_t> any_number_;
     std::vector<request_text> commands_;
     std::size_t turn_ = 0;
-    /// Key numbers, drawn again after each cycle through the commands. The n-th __key__ of each command gets the n-th
+    /// Key numbers, drawn again after each cycle through the commands. The n-th `__key__` of each command gets the n-th
     /// number, so a GET reads the value that the preceding SET wrote.
     std::vector<std::uint64_t> keys_;
     reply_counter replies_;

@@ -62,7 +62,7 @@ std::string login_of(const std::string& user) {
     return encode_request(words);
 }
 
-/// Returns a bulk string's content, or the line of any other reply, such as "+OK" or "-ERR unknown command".
+/// Sends a request. If the reply is a bulk string, returns its content; otherwise returns its first line, like "+OK".
 net::task<std::string> ask(net::stream* peer, std::string request) {
     co_await peer->write(request);
     net::line_reader lines(*peer);
@@ -92,7 +92,7 @@ net::task<std::string> ask(net::stream* peer, std::string request) {
     co_return reply;
 }
 
-/// Like ask(), but throws if the server does not reply within reply_time_max.
+/// Like ask(), but throws if the server does not reply within `reply_time_max`.
 net::task<std::string> ask_in_time(net::stream* peer, std::string request) {
     try {
         co_return co_await net::with_deadline(ask(peer, std::move(request)), reply_time_max);
@@ -115,7 +115,7 @@ boost::json::object describe_redis(std::string_view info) {
         std::string_view prefix;
     };
 
-    // Compatible programs also report a redis_version, so their own version fields come first.
+    // The first match wins. Other servers report `redis_version` too, so their own version fields are listed first.
     constexpr std::array<source, 7> sources{{{"phoenix_version", "program", "phoenix-peer "},
                                              {"valkey_version", "program", "Valkey "},
                                              {"dragonfly_version", "program", "Dragonfly "},

@@ -25,7 +25,7 @@ namespace bench {
 
 class redis_server final : public far_side {
 public:
-    /// Connects, and logs in as `user` with the password in the environment variable REDISCLI_AUTH, if it is set. An
+    /// Connects. If the environment variable REDISCLI_AUTH is set, logs in as `user` with that password. An
     /// empty `user` means the default user. Throws std::runtime_error if the server refuses the login.
     [[nodiscard]] static net::task<std::unique_ptr<far_side>> open(net::loop* here, std::string address,
                                                                    std::string user);
@@ -42,7 +42,7 @@ public:
 
 private:
     [[nodiscard]] net::task<> log_in(net::stream* peer) const;
-    /// Updates info_, which stays empty if the server does not support or allow INFO.
+    /// Updates `info_`, which stays empty if the server does not support or allow INFO.
     [[nodiscard]] net::task<> ask_info();
 
     net::loop& loop_;

@@ -13,7 +13,7 @@ namespace net = phoenix::net;
 
 class schedule {
 public:
-    /// For connection `number`. The connections take turns, so the messages of all connections are evenly spaced.
+    /// Creates the schedule of connection `number`. The connections take turns, so all messages are evenly spaced.
     schedule(const plan& wanted, std::uint64_t number, net::monotonic_time start) noexcept
         : start_(start), first_s_(static_cast<double>(number) / wanted.rate),
           gap_s_(static_cast<double>(wanted.parallel) / wanted.rate) {}

@@ -63,7 +63,7 @@ std::string reason_of(const std::exception& error, const net::endpoint& listens)
            " of the server, but another program uses it: start the server with another --port";
 }
 
-/// Reads one line, and drops any data after it. The client must therefore wait for a reply before it sends more.
+/// Reads one line, and drops any data after it. The client must therefore wait for a reply before sending more data.
 net::task<std::string> read_line(net::stream* from) {
     net::line_reader lines(*from);
     const std::optional<std::string_view> line = co_await net::with_deadline(lines.next(), first_line_max);

@@ -24,7 +24,7 @@ namespace net = phoenix::net;
 
 class test_server {
 public:
-    /// `listens` is the address of the server. Writes a line to `log` at the beginning and the end of each test.
+    /// `listens` is the server's address. The server writes a line to `log` at the beginning and the end of each test.
     /// `boot` is the boot_id() of this machine.
     test_server(net::loop& here, net::endpoint listens, std::ostream& log, std::string boot) noexcept
         : loop_(here), listens_(std::move(listens)), log_(log), boot_(std::move(boot)) {}

@@ -57,7 +57,7 @@ void print_latencies(std::ostream& out, const result& test) {
     out << "\nlatency\n"
         << row("  min", {from_ns(static_cast<double>(ns.min()))}) << row("  mean", {from_ns(ns.mean())});
     for (const percentile& each : percentiles) {
-        // With so few values, this percentile would be the maximum.
+        // Stop if there are so few values that this percentile would equal the maximum.
         if (static_cast<double>(ns.count()) * (100 - each.percent) < 100) {
             break;
         }

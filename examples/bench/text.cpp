@@ -12,7 +12,7 @@ namespace {
 
 constexpr double thousand = 1000;
 
-/// `units` are ascending, each a thousand times as large as the one before.
+/// Each unit in `units` must be a thousand times as large as the previous one.
 std::string with_unit(double value, std::span<const std::string_view> units) {
     // 999.6 is shown as "1.00" of the next unit, not as "1,000" of this one.
     constexpr double rounded_up = 999.5;

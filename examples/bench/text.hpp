@@ -1,4 +1,4 @@
-// Formats numbers ("41,203", "23.5 us", "1.2 GB"), and makes text from other machines safe for a terminal.
+// Formats numbers ("41,203", "23.5 us", "1.2 GB"), and sanitizes untrusted text for the terminal.
 #pragma once
 
 #include <cstdint>

@@ -1,8 +1,8 @@
-// A workload: the messages that phoenix-bench exchanges and measures. To add one, derive from class workload, declare a
-// function that creates it in workloads.hpp, and call this function in all_workloads().
+// A workload: the messages that phoenix-bench exchanges and measures. To add a workload, derive a class from
+// `workload`, declare its factory function in workloads.hpp, and call this function in all_workloads().
 //
 // The client runs drive(), and the server runs answer() at the same time. Both are cancelled when the test ends. They
-// report completed messages, their latencies and the traffic to `seen`.
+// use the recorder `seen` to count completed messages, latencies and traffic.
 #pragma once
 
 #include <phoenix/net/channel.hpp>
@@ -55,9 +55,9 @@ struct server_run {
 struct workload_traits {
     std::string_view name;
     std::string_view summary;
-    /// The plural name of a message, such as "round trips".
+    /// The plural noun for the messages, such as "round trips".
     std::string_view unit;
-    /// The noun for one of the plan::parallel workers, such as "writer".
+    /// The noun for a worker, such as "writer". A test has `plan::parallel` workers.
     std::string_view worker = "connection";
     std::uint64_t default_bytes = 64;
     double default_omit_s = 1;

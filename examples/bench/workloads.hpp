@@ -1,4 +1,4 @@
-// The workloads of phoenix-bench, each in its own source file.
+// The factory functions of all workloads of phoenix-bench.
 #pragma once
 
 #include "workload.hpp"

@@ -1,7 +1,7 @@
 // phoenix-diff: lists the keys in which two running nodes differ, and explains the differences.
 //
 // This program knows only redis_value, the type that phoenix-peer stores. To explain differences in objects of another
-// type, add it to `types` below and extend print(), which decodes all states as redis_value.
+// type, add that type to `types` below and extend print(), which decodes all states as redis_value.
 #include <phoenix/config.hpp>
 #include <phoenix/crdt/bytes.hpp>
 #include <phoenix/net/connect.hpp>
@@ -46,7 +46,7 @@ std::string name_of(const replication::compared_node& which) {
     return "node " + std::to_string(which.node.node);
 }
 
-/// Returns the number of batches of changes that `ahead` has and `behind` lacks.
+/// Counts the change batches that are present at `ahead` but missing at `behind`.
 std::uint64_t missing(const replication::compared_node& behind, const replication::compared_node& ahead) {
     std::uint64_t sum = 0;
     for (const auto& [origin, number] : ahead.has) {
@@ -74,7 +74,7 @@ std::string excerpt(std::string_view text, std::size_t at) {
            (begin + part.size() < text.size() ? "..." : "");
 }
 
-/// Describes a value, in particular the parts in which `other` differs.
+/// Describes `value`, with emphasis on the parts that differ from `other`.
 std::string summary(const redis_value& value, const redis_value& other) {
     resp::scalar::digits room;
     resp::scalar::digits other_room;

@@ -182,7 +182,7 @@ exit_code show_status(const survey& found) {
     return problems.empty() ? succeeded : refused;
 }
 
-/// Returns the peer with the most recent log. Throws refusal unless a recovery is both needed and possible.
+/// Returns the peer with the most recent log. Throws `refusal` unless a recovery is both needed and possible.
 const peer& choose_survivor(const survey& found) {
     const peer* best = nullptr;
     for (const peer& each : found.peers) {
@@ -219,7 +219,7 @@ void recover(net::loop& here, const survey& found) {
     }
     const peer& best = choose_survivor(found);
     ask(here, best.address, {"PHOENIX.RAFT", "RECOVER"}, status_timeout);
-    // A linearizable read succeeds only after the peer has committed an entry as the new leader.
+    // Wait for the recovery: a linearizable read succeeds only after the peer has committed an entry as the new leader.
     ask(here, best.address, {"EXISTS", "raft:"}, 10s);
     std::cout << "\nRecovered: " << best.name() << " is now the only member, with the log up to entry "
               << best.last.second << ".\n"

@@ -17,7 +17,7 @@ namespace net = phoenix::net;
 constexpr std::size_t reply_bytes_max = 1024UL * 1024;
 constexpr int depth_max = 4;
 
-/// Throws refusal, so that a wrong port is not mistaken for a lost peer.
+/// Rejects a reply that is not RESP. Throws `refusal`, since callers take other errors to mean that the peer is down.
 [[noreturn]] void refuse_reply() {
     throw refusal(
         "expected the address at which phoenix-peer serves clients (--resp), found another service");

@@ -29,8 +29,8 @@ public:
     using std::runtime_error::runtime_error;
 };
 
-/// Runs `here` until the reply has arrived. Throws refusal if the reply is an error or is not RESP, and
-/// std::runtime_error if there is no reply in time. Both error messages begin with `address`.
+/// Sends `command`, and runs the loop `here` until the reply arrives. Throws `refusal` if the reply is an error or is
+/// not RESP, and std::runtime_error on a timeout. Both error messages begin with `address`.
 reply ask(phoenix::net::loop& here, const std::string& address, const std::vector<std::string>& command,
           std::chrono::seconds timeout);
 

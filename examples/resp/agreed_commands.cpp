@@ -14,9 +14,9 @@ namespace resp {
 
 namespace {
 
-// Checking arguments and writing a value into the reply can both throw, so commands do both before changing a key.
+// A command checks its arguments and writes values into the reply before it changes a key, since both steps can throw.
 
-/// Returns null if the key c[1] is missing. Refuses a key of another type.
+/// Returns null if the key `c[1]` is missing. Refuses the command if the key has another type.
 template <class Content>
 [[nodiscard]] const Content* content_of(const agreed_call& c) {
     const agreed_value* const found = c.keys.find(c[1]);
@@ -48,7 +48,7 @@ void reply_text(const agreed_call& c, const std::string* text) {
     return expiry_at(c, positive_time_argument(c[0], text, *unit, c.since_1970));
 }
 
-/// Sets or removes the deadline of the key c[1], which exists. Deletes the key if the deadline has passed.
+/// Sets or removes the deadline of the key `c[1]`, which must exist. Deletes the key if the deadline has passed.
 void apply_expiry(const agreed_call& c, std::optional<agreed_expiry> expiry) {
     if (expiry && expiry->deadline == 0) {
         c.keys.erase(c[1]);
@@ -61,7 +61,7 @@ template <const time_unit& Unit>
 void agreed_expire(const agreed_call& c) {
     const expire_options options(c.arguments);
     const agreed_expiry wanted = expiry_at(c, time_argument(c[0], c[2], Unit, c.since_1970));
-    // The Raft group's clock drifts from Unix time. So GT and LT compare Unix times only if the argument is one.
+    // The Raft group's clock drifts from Unix time. So GT and LT use Unix time only for absolute arguments.
     constexpr auto time = Unit.is_absolute ? &agreed_expiry::since_1970 : &agreed_expiry::deadline;
     const agreed_value* const found = c.keys.find(c[1]);
     const bool changes =
@@ -84,7 +84,7 @@ void agreed_ttl(const agreed_call& c) {
     c.reply.integer(Unit.milliseconds == 1 ? time : to_seconds(time));
 }
 
-/// Returns false if the key c[1] is missing or has no deadline.
+/// Returns false if the key `c[1]` is missing or has no deadline.
 bool remove_expiry(const agreed_call& c) {
     const agreed_value* const found = c.keys.find(c[1]);
     const bool expires = found != nullptr && found->expiry;
@@ -335,7 +335,7 @@ void agreed_hincrby(const agreed_call& c) {
     c.reply.integer(sum);
 }
 
-// --- Commands without keys that are allowed in MULTI blocks.
+// --- Keyless commands that are allowed in MULTI blocks.
 
 void agreed_ping(const agreed_call& c) {
     if (c.count() > 2) {

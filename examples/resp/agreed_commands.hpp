@@ -1,5 +1,5 @@
-// The commands on keys that begin with "raft:". Their replies and effects depend only on the keys and the request, since
-// every peer of the group runs them.
+// The commands on keys that begin with "raft:". Every peer of the group runs these commands, so their replies and
+// effects must depend only on the keys and the request.
 #pragma once
 
 #include <cstddef>
@@ -12,7 +12,7 @@ namespace resp {
 class agreed_keys;
 class reply_writer;
 
-/// APPEND lets a string grow to this size, in bytes.
+/// The maximum size of a string after APPEND, in bytes.
 inline constexpr std::size_t agreed_value_bytes_max = 1024UL * 1024;
 
 struct agreed_call {
@@ -28,13 +28,13 @@ struct agreed_call {
     [[nodiscard]] std::string_view operator[](std::size_t index) const noexcept { return arguments[index]; }
 };
 
-/// Runs a command. Errors become the reply. Commands that write may be run only from agreed_keys::apply().
+/// Runs a command. Errors become the reply. Only agreed_keys::apply() may run a command that changes keys.
 void run_agreed(const agreed_call& c);
 
 /// True if run_agreed() supports all forms of a command. `name` is in lower case.
 [[nodiscard]] bool is_agreed_command(std::string_view name) noexcept;
 
-/// True for PHOENIX.RAFT REVISION key, which run_agreed() supports, too.
+/// True for the request `PHOENIX.RAFT REVISION key`. run_agreed() supports this request, too.
 [[nodiscard]] bool is_revision_request(std::span<const std::string_view> request) noexcept;
 
 } // namespace resp

@@ -30,7 +30,7 @@ namespace resp {
 
 namespace raft = phoenix::replication::raft;
 
-/// A key's expiry, in milliseconds on two clocks. They differ, since the group's clock stops while there is no leader.
+/// A key's expiry on two clocks, in milliseconds. The clocks differ, since the group's clock stops without a leader.
 struct agreed_expiry {
     /// The expiry time on the group's clock.
     std::uint64_t deadline = 0;
@@ -43,7 +43,7 @@ using agreed_hash = std::map<std::string, std::string, std::less<>>;
 struct agreed_value {
     /// A hash is never empty.
     std::variant<std::string, agreed_hash> content;
-    /// The index of the last change in the Raft log. It can serve as a fencing number.
+    /// The Raft log index of the last change to this value. It can serve as a fencing number.
     std::uint64_t revision = 0;
     std::optional<agreed_expiry> expiry;
 
@@ -94,7 +94,7 @@ private:
     raft::snapshot_map<std::string, agreed_value> values_;
     /// One entry for each value that expires.
     std::set<std::pair<std::uint64_t, std::string>> deadlines_;
-    /// The number of deletions in each hash bucket of keys. Deleted keys leave no other trace, so WATCH needs these
+    /// The number of deleted keys per hash bucket. Deleted keys leave no other trace, so WATCH needs these
     /// counts to notice that a missing key was created and deleted again.
     std::array<std::uint64_t, buckets> deletions_{};
     std::chrono::microseconds now_{0};

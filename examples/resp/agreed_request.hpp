@@ -17,7 +17,7 @@ inline constexpr std::string_view agreed_prefix = "raft:";
 
 /// A value that changes whenever a key is written or deleted.
 struct key_version {
-    /// The index of the key's last change in the Raft log; 0 if the key is missing.
+    /// The Raft log index of the key's last change; 0 if the key is missing.
     std::uint64_t revision = 0;
     /// For a missing key, the number of deletions in its hash bucket; otherwise 0.
     std::uint64_t deletions = 0;
@@ -28,14 +28,14 @@ struct key_version {
 /// A version that no key ever has.
 inline constexpr key_version unknown_version{std::numeric_limits<std::uint64_t>::max(), 0};
 
-/// The keys that a client has passed to WATCH. Its next MULTI block runs only if they all still have these versions.
+/// The keys that a client has passed to WATCH. Its next MULTI block runs only if all their versions are unchanged.
 using watched_keys = std::map<std::string, key_version, std::less<>>;
 
 /// One command, or the commands of a MULTI block.
 struct agreed_request {
     /// The version of RESP in which the client expects the reply.
     int protocol = 2;
-    /// The time of the request on the clock that all peers share, in milliseconds, for commands such as EXPIREAT.
+    /// The time of the request in milliseconds, on the clock that all peers share. Commands such as EXPIREAT need it.
     std::int64_t since_1970 = 0;
     bool is_block = false;
     watched_keys watched = {};

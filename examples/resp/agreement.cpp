@@ -136,7 +136,7 @@ net::task<> agreement::answer(client_state& client, std::span<const std::string_
         if (net::is_canceled(e.code())) {
             throw;
         }
-        // CLUSTERDOWN promises that nothing was applied, but a membership change may still complete.
+        // CLUSTERDOWN promises that nothing was applied. A membership change may still complete, so it gets ERR.
         const bool is_down =
             e.code() == replication::errc::unavailable && !equals_nocase(request[0], "phoenix.raft");
         refused = is_down ? unavailable(e.what()) : "ERR " + std::string(e.what());
@@ -156,7 +156,7 @@ net::task<> agreement::read(std::span<const std::string_view> request, bool may_
     }
     agreed_request wanted = new_request(reply);
     // A local read uses the time of the last log entry, which can be a second old. TTL and PTTL would then overstate
-    // how long a lock remains valid, so they are proposed as new log entries.
+    // how long a lock remains valid, so these commands are proposed as new log entries.
     const bool needs_time = equals_nocase(request[0], "ttl") || equals_nocase(request[0], "pttl");
     const agreed_value* const timed = needs_time && !may_be_stale ? keys_.find(request[1]) : nullptr;
     if (timed == nullptr || !timed->expiry) {
@@ -173,7 +173,7 @@ net::task<> agreement::read(std::span<const std::string_view> request, bool may_
 
 net::task<raft::outcome> agreement::propose(const agreed_request& wanted) {
     std::vector<std::byte> command = wanted.encode();
-    // The group would also reject an oversized command, but the reply would be CLUSTERDOWN, which makes clients retry.
+    // Check the size here. If the group rejected the command, the reply would be CLUSTERDOWN, and clients would retry.
     if (command.size() > raft::command_bytes_max) {
         refuse("ERR expected at most " + std::to_string(raft::command_bytes_max) +
                " bytes in a command or block on keys that begin with raft:, found " +

@@ -325,7 +325,7 @@ void run_phoenix_link(call& c) {
 
 namespace {
 
-/// Delays the reply until enough nodes have the client's last write, or the timeout has passed. `nodes` and `timeout`
+/// Delays the reply until the client's last write has reached enough nodes, or until the timeout. `nodes` and `timeout`
 /// are arguments of the command.
 void wait_for_copies(call& c, outcome::kind what, std::string_view nodes, std::string_view timeout) {
     const std::int64_t wanted = integer_argument(nodes);
@@ -353,7 +353,7 @@ void wait_for_copies(call& c, outcome::kind what, std::string_view nodes, std::s
 
 void run_wait(call& c) {
     if (c.client.runs_block) {
-        // mark() would send the changes made so far, but peers must receive all changes of a MULTI block together.
+        // Do not wait: mark() would send the block's changes so far, but peers must receive all its changes together.
         c.reply.integer(0);
         return;
     }

@@ -39,10 +39,10 @@ struct call {
 
     [[nodiscard]] keyspace& keys() const noexcept { return owner.keys(); }
 
-    /// Returns null if the key does not exist. Refuses a key of another type with WRONGTYPE.
+    /// Returns null if the key does not exist. Throws a WRONGTYPE error if the key has another type.
     [[nodiscard]] const redis_value* find(std::string_view key, redis_value::type type) const;
 
-    /// Runs a long command until it first pauses to let other clients be served. executor::resume() continues it.
+    /// Runs a long command up to its first pause, in which other clients are served. executor::resume() continues it.
     void begin(steps work);
 
     [[nodiscard]] bool is(std::size_t index, std::string_view word) const noexcept {
@@ -50,9 +50,9 @@ struct call {
     }
 };
 
-/// Number of elements that a command handles between two pauses. This takes less than a millisecond.
+/// Number of elements that a command handles between two pauses. Such a step takes less than a millisecond.
 inline constexpr std::size_t elements_a_step = 512;
-/// Number of places in the store (slots for one key each) that a command scans between two pauses.
+/// Number of places that a command scans between two pauses. A place is a slot for one key in the store.
 inline constexpr std::size_t places_a_step = 4096;
 
 template <class Handle, class Finish>
@@ -65,8 +65,8 @@ steps handle_in_steps(call c, std::size_t next, std::size_t width, Handle handle
     finish(c);
 }
 
-/// Calls handle(c, from, to) for the arguments from `first` on, and then finish(c). `width` arguments form one element.
-/// If there are many elements, handle() gets them in chunks, and other clients are served in between.
+/// Calls `handle(c, from, to)` for the arguments from `first` on, and then `finish(c)`. An element consists of `width`
+/// arguments. If there are many elements, `handle` gets them in chunks, and other clients are served in between.
 template <class Handle, class Finish>
 void handle_elements(call& c, std::size_t first, std::size_t width, Handle handle, Finish finish) {
     if (c.count() - first <= elements_a_step * width) {
@@ -103,7 +103,7 @@ struct command {
     /// The number of arguments, including the name; -2 means at least 2.
     int arity;
     unsigned flags;
-    /// The positions of the first and last key, and the distance between keys, as in COMMAND INFO; all 0 without keys.
+    /// The positions of the first and last key, and the step between keys, as in COMMAND INFO. 0 for keyless commands.
     int first_key;
     int last_key;
     int key_step;

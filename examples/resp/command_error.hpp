@@ -1,4 +1,4 @@
-// Error replies. A command throws them before it changes anything.
+// Error replies, as exceptions. A command may throw one only before it has changed anything.
 #pragma once
 
 #include <cstdint>
@@ -19,9 +19,9 @@ public:
 /// Reports a wrong number of arguments. For a subcommand, `name` has the form "client|kill".
 [[noreturn]] void refuse_count(std::string_view name);
 [[noreturn]] void refuse_subcommand(std::string_view command, std::string_view found);
-/// Refuses a command on a key of another type.
+/// Refuses a command because its key has the wrong type.
 [[noreturn]] void refuse_type();
-/// Refuses an option of Redis that this program does not support.
+/// Refuses a Redis option that this program does not support.
 [[noreturn]] void refuse_option(std::string_view option, std::string_view why);
 
 /// Throws "ERR value is not an integer or out of range" if the text is not an integer.

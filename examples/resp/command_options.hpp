@@ -1,4 +1,4 @@
-// Options and arguments that commands on ordinary keys share with commands on keys that begin with "raft:".
+// Parsers for options and arguments. They are used both for ordinary keys and for keys that begin with "raft:".
 //
 // `request` is a command's name, followed by its arguments. Invalid arguments throw command_error with Redis's message.
 #pragma once
@@ -30,7 +30,7 @@ inline constexpr time_unit unix_millis{1, true};
 [[nodiscard]] std::int64_t time_argument(std::string_view command, std::string_view text, time_unit unit,
                                          std::int64_t now);
 
-/// Like time_argument(), for commands such as SET, whose argument must be positive.
+/// Like time_argument(), but the argument must be positive. Used by commands such as SET.
 [[nodiscard]] std::int64_t positive_time_argument(std::string_view command, std::string_view text,
                                                   time_unit unit, std::int64_t now);
 

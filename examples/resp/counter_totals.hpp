@@ -48,7 +48,7 @@ public:
         }
     }
 
-    /// Counts a new write of the deadline, and marks all earlier writes that this replica has seen as replaced. Returns
+    /// Counts a new write of the deadline, which replaces all earlier writes that this replica has seen. Returns
     /// the number of the new write, which is greater than `above`.
     std::uint64_t write_deadline(const crdt::replica_id& here, counter_totals& delta,
                                  std::uint64_t above = 0) {
@@ -56,7 +56,7 @@ public:
         return shares_.add(here, deadlines, 1, above, delta.shares_);
     }
 
-    /// Removes the deadline by marking all writes of it that this replica has seen as replaced.
+    /// Removes the deadline: all writes of it that are known to this replica are marked as replaced.
     void replace_deadlines(counter_totals& delta) {
         if (!is_bottom()) {
             shares_.reset(deadlines, delta.shares_);
@@ -157,7 +157,7 @@ public:
     void keep_only(std::span<const crdt::replica_id> writers);
     void prepare_fold(const crdt::replica_id& here, field_counters& delta);
     void complete_fold(const crdt::replica_id& here, field_counters& delta);
-    /// Unlike reset(), also removes incomplete folds from counters without counts.
+    /// Like reset(), but also resets counters for which is_present() is false, to remove their incomplete folds.
     void reset_all(field_counters& delta);
     void drop_starts();
 

@@ -1,12 +1,12 @@
-// The times that replicas have set as the deadline of a key. Only the last one of each replica is stored.
+// The deadlines that replicas have set for a key. Only each replica's last deadline is stored.
 //
 // EXPIRE and PERSIST write the deadline of a key. Commands such as INCR and SADD write "never" when they
-// create a key. The key's counter (counter_totals.hpp) numbers these writes, and records which of them were replaced.
-// This type stores the time that each write has set.
+// create a key. Each of these writes has a number. The key's counter (counter_totals.hpp) assigns the numbers, and
+// records which writes were replaced. This type stores the time that each write has set.
 //
-// A plain SET writes no deadline, so keys that never expire pay nothing for this feature. Instead, the string that SET
-// writes keeps the key from expiring until a replica that has seen the string writes a deadline. The string is then
-// called covered. Each string is identified by its dot: the replica that wrote it, and a sequence number.
+// A plain SET writes no deadline, so keys that never expire pay nothing for this feature. Instead, the new string
+// itself prevents the key from expiring. This effect ends when a replica has seen the string and then writes a
+// deadline. The string is then called "covered". A string is identified by its dot (writer and sequence number).
 #pragma once
 
 #include <phoenix/crdt/bytes.hpp>
@@ -41,14 +41,14 @@ public:
     deadlines& operator=(deadlines&&) noexcept = default;
     ~deadlines() = default;
 
-    /// Returns the deadline that the replica's write `number` has set; `never` if none is stored for this write.
+    /// Returns the deadline set by the write with this `replica` and `number`, or `never` if none is stored for it.
     [[nodiscard]] unix_milliseconds find(const crdt::replica_id& replica,
                                          std::uint64_t number) const noexcept;
 
     /// True if a deadline was written by a replica that had seen this string.
     [[nodiscard]] bool covers(const crdt::dot& string) const noexcept;
 
-    /// Records `at` (1 to last_deadline) as the time of the replica's write `number` and joins the change into `delta`.
+    /// Stores the deadline `at` (1 to `last_deadline`) for the write with this `number`. Joins the change into `delta`.
     void write(const crdt::replica_id& here, std::uint64_t number, unix_milliseconds at, deadlines& delta);
 
     /// Records that a string no longer prevents its key from expiring, and joins the change into `delta`.
@@ -77,16 +77,16 @@ public:
 private:
     struct entry {
         crdt::replica_id replica;
-        /// The replica's last write of a deadline other than `never`: its number and the deadline. Both are 0 if there
-        /// was none.
+        /// The number and the deadline of the replica's last write, ignoring writes of `never`. Both fields are 0 if
+        /// there was no such write.
         std::uint64_t number = 0;
         unix_milliseconds at = 0;
-        /// The replica's strings with a sequence number up to this one are covered.
+        /// A string written by this replica is covered if its sequence number is at most this value.
         std::uint64_t strings = 0;
 
         void join(const entry& theirs) noexcept;
         [[nodiscard]] bool leq(const entry& theirs) const noexcept;
-        /// Returns the smallest entry that turns `before` into this one when joined.
+        /// Returns the smallest delta that must be joined into `before` to obtain this entry.
         [[nodiscard]] entry since(const entry& before) const noexcept;
     };
 

@@ -1,4 +1,4 @@
-// The number of clients that the process's limit on open descriptors allows.
+// How many clients the process can serve, given its limit on open descriptors.
 #pragma once
 
 #include <cstddef>
@@ -6,7 +6,7 @@
 namespace resp {
 
 /// Raises the soft limit (RLIMIT_NOFILE) to fit `wanted` clients, as far as the hard limit allows.
-/// Returns how many of the `wanted` clients fit beside the program's own descriptors, at least 1.
+/// Returns how many of these clients fit after the program's own descriptors are reserved. The result is at least 1.
 [[nodiscard]] std::size_t make_room_for_clients(std::size_t wanted) noexcept;
 
 } // namespace resp

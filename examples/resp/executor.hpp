@@ -51,14 +51,14 @@ public:
     [[nodiscard]] virtual replication::write_mark mark() = 0;
     [[nodiscard]] virtual net::nanoseconds uptime() const = 0;
 
-    /// A peer is loading while it lacks keys that others have. It then refuses PING, WAIT and all commands on
-    /// ordinary keys.
+    /// True as long as this peer lacks keys that other peers have. A loading peer refuses PING, WAIT and all commands
+    /// on ordinary keys.
     [[nodiscard]] virtual bool is_loading() const noexcept = 0;
 
-    /// Returns the bytes that the process has allocated. The value may be some milliseconds old.
+    /// Returns the number of bytes that the process has allocated. The value may be some milliseconds old.
     [[nodiscard]] virtual std::size_t used_memory() = 0;
 
-    /// Returns the lines of INFO about the Raft group.
+    /// Returns the Raft section of the reply to INFO.
     [[nodiscard]] virtual std::string describe_group() const { return {}; }
 };
 
@@ -88,7 +88,7 @@ struct client_state {
     watched_keys watched;
     /// True after READONLY: reads of keys that begin with "raft:" may be stale.
     bool allows_stale_reads = false;
-    /// After EXEC: a block of requests on keys that begin with "raft:", until agreement::answer() takes it.
+    /// A block of requests on "raft:" keys. It is kept here from EXEC until agreement::answer() takes it.
     std::unique_ptr<transaction> agreed_block;
     /// A command that has paused, and the offset of its reply in the reply buffer.
     steps under_way;
@@ -101,8 +101,8 @@ struct outcome {
         close,   ///< the connection is closed once the reply is sent
         foreign, ///< the client speaks HTTP: its connection is closed without a reply
         pause,   ///< the command has paused: the caller serves other clients, then calls resume()
-        /// The caller waits until `nodes` other nodes have the writes that `mark` identifies, but no longer
-        /// than `at_most`. It replies with the number of nodes that have them.
+        /// The caller waits until `nodes` other nodes have the writes that `mark` identifies, or until `at_most` has
+        /// passed. It then replies with the number of nodes that have these writes.
         wait,
         /// Like `wait`, but for copies on disk, including this node's copy if `needs_local` is set. The reply has two
         /// numbers: whether this node has the writes on disk (1 or 0), and how many other nodes do.
@@ -142,7 +142,7 @@ public:
     [[nodiscard]] outcome execute(client_state& client, std::span<const std::string_view> request,
                                   reply_writer& reply);
 
-    /// Continues a request that has paused. The request must still be valid, and `reply` the same as before.
+    /// Continues a request that has paused. The request must still be valid, and `reply` must be the same object.
     [[nodiscard]] outcome resume(client_state& client, reply_writer& reply);
 
     /// Runs a request of a MULTI block without pausing.
@@ -177,7 +177,7 @@ private:
     /// Calls the command's handler; an error becomes the reply.
     outcome run(client_state& client, const command& what, std::span<const std::string_view> request,
                 reply_writer& reply);
-    /// Calls act(), which writes a reply. If it throws, the error replaces everything in `reply` from `begin` on.
+    /// Calls act(), which writes a reply. If act() throws, the error replaces all of `reply` from offset `begin` on.
     template <class Act>
     static outcome reply_from(std::size_t begin, reply_writer& reply, Act&& act);
 

@@ -8,7 +8,7 @@
 
 namespace resp {
 
-/// Converts a time argument, as in SET, to a deadline. Refuses a time that is not positive, or too large.
+/// Converts a time argument, as in SET, to a deadline. Refuses a time that is zero, negative or too large.
 [[nodiscard]] unix_milliseconds deadline_argument(call& c, std::string_view text, time_unit unit);
 
 /// Sets the deadline of a key that exists, or deletes the key if the deadline has passed.

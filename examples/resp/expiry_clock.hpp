@@ -17,17 +17,17 @@ public:
     /// The cluster time. It is constant while a command runs, but advances when a long command pauses (steps.hpp).
     [[nodiscard]] virtual unix_milliseconds now() const = 0;
 
-    /// A past cluster time. All changes that known nodes made before this time have reached every known node.
+    /// A past cluster time. Every known node has received all changes made by known nodes before this time.
     [[nodiscard]] virtual unix_milliseconds settled_until() const = 0;
 
     /// The time of this machine's own clock. Absolute times in the commands of clients refer to this clock.
     [[nodiscard]] virtual unix_milliseconds wall_time() const = 0;
 };
 
-/// Converts between the cluster time and the time of clients, as in EXPIREAT. Clients are assumed to have this
-/// machine's time. The cluster time may differ from it, for example after the machine's clock was corrected. The
-/// difference is updated only when it changes by more than a second, so that EXPIRETIME returns exactly the value given
-/// to EXPIREAT.
+/// Converts between the cluster time and the absolute times in commands such as EXPIREAT. Clients are assumed to agree
+/// with this machine's clock. The cluster time may differ from that clock, for example after the clock was corrected.
+/// EXPIRETIME must return exactly the value given to EXPIREAT, so the stored difference is updated only when it is off
+/// by more than a second.
 class client_clock {
 public:
     explicit client_clock(const expiry_clock& clock) noexcept : clock_(clock) {}

@@ -16,7 +16,7 @@ void run_expire_in(call& c, time_unit unit) {
     c.reply.integer(changes ? 1 : 0);
 }
 
-/// Replies with read(deadline), or with -2 for a missing key and -1 for a key without a deadline.
+/// Replies with `read(deadline)`, or with -2 for a missing key and -1 for a key without a deadline.
 template <class Read>
 void reply_with_deadline(call& c, Read&& read) {
     const redis_value* const found = c.keys().find(c[1]);

@@ -39,7 +39,7 @@ bool is_in_class(std::string_view pattern, std::size_t& at, char c) noexcept {
     return found != is_negated;
 }
 
-/// True if `c` matches the element of the pattern at `at`, which is not a star. Moves `at` past the element.
+/// True if `c` matches the pattern element at index `at`. Moves `at` past that element, which must not be a star.
 bool matches_one(std::string_view pattern, std::size_t& at, char c) noexcept {
     const char wanted = pattern[at++];
     if (wanted == '?') {
@@ -59,7 +59,7 @@ bool matches_one(std::string_view pattern, std::size_t& at, char c) noexcept {
 bool matches_glob(std::string_view pattern, std::string_view text) noexcept {
     std::size_t at = 0;
     std::size_t read = 0;
-    // The position after the last star, and the place in the text where the pattern after that star was last tried.
+    // For backtracking: the pattern position after the last star, and the text position where that star's match ends.
     std::size_t star = std::string_view::npos;
     std::size_t star_read = 0;
     while (read < text.size()) {

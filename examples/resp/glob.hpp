@@ -1,11 +1,11 @@
-// Glob patterns of KEYS and SCAN: *, ?, [a-z], [^a], and \ to escape a character.
+// Glob patterns of KEYS and SCAN: `*`, `?`, `[a-z]`, `[^a]`, and a backslash to escape a character.
 #pragma once
 
 #include <string_view>
 
 namespace resp {
 
-/// The running time is at most proportional to the product of both lengths.
+/// The running time is at most proportional to `pattern.size() * text.size()`.
 [[nodiscard]] bool matches_glob(std::string_view pattern, std::string_view text) noexcept;
 
 /// Ignores the case of ASCII letters.

@@ -127,8 +127,8 @@ void run_hincrby(call& c) {
     const bool is_at_end = is_at_end_of_range(*before);
     c.keys().edit(c[1], [&](redis_value::editor& value) {
         // Usually, only the increment is stored, so that concurrent increments add up. The sum itself is stored in
-        // three cases: adding 0 would not create the field, the total of this peer's increments would exceed 64 bits,
-        // or the total of all peers exceeds 64 bits.
+        // three cases: the field is new and the increment is 0 (which would not create it), the total of this peer's
+        // increments would exceed 64 bits, or the total of all peers' increments exceeds 64 bits.
         if ((!exists && amount == 0) || !value.count_field(name, amount) ||
             (is_at_end && value.value().field(name).number() != sum)) {
             value.set_field(name, std::to_string(sum), c.keys().stamp());

@@ -38,7 +38,7 @@ using namespace std::chrono_literals;
     return heap.uordblks + heap.hblkhd;
 }
 
-/// Returns the bytes that are resident but neither allocated nor part of a file; 0 if the system does not tell.
+/// Returns the number of resident bytes that are neither allocated nor backed by a file; 0 if it is unknown.
 [[nodiscard]] std::size_t wasted_bytes() {
     std::size_t size = 0;
     std::size_t resident = 0;
@@ -115,8 +115,8 @@ std::size_t heap_gauge::used() {
 }
 
 net::task<> release_free_memory(net::loop* here, replication::object_store* objects) {
-    // With steady creations and deletions, released memory would be needed again at once. So memory is released only
-    // after many keys were forgotten or have shrunk, and that activity has died down.
+    // If keys are constantly created and deleted, any released memory would be needed again at once. So memory is
+    // released only after many keys were forgotten or have shrunk, and only once that activity has died down.
     constexpr std::size_t objects_min = 1024;
     const replication::object_table& all = objects->table();
     std::size_t peak = 0;
@@ -143,7 +143,7 @@ net::task<> release_free_memory(net::loop* here, replication::object_store* obje
             const net::monotonic_time began = here->now();
             co_await relocate_keys(objects);
             ::malloc_trim(0);
-            // On average, relocation then takes at most 1 % of the loop's time.
+            // This pause limits relocation to 1 % of the loop's time on average.
             rest_until = here->now() + 9 * (here->now() - began);
         }
     }

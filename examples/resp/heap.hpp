@@ -18,8 +18,8 @@ class heap_gauge {
 public:
     explicit heap_gauge(phoenix::net::loop& here) noexcept : loop_(here) {}
 
-    /// Returns the allocated bytes. Measuring visits all free blocks, so the result is cached for 100 times the CPU time
-    /// of the measurement, and for at least a millisecond.
+    /// Returns the number of allocated bytes. A measurement is slow because it visits all free blocks. So the result is
+    /// cached for 100 times the CPU time that the measurement took, and for at least a millisecond.
     [[nodiscard]] std::size_t used();
 
 private:

@@ -12,7 +12,7 @@ namespace replication = phoenix::replication;
 
 namespace {
 
-/// Number of keys, members and fields after which sweep() returns. This usually takes less than a millisecond.
+/// sweep() returns once it has handled this many keys, members and fields, usually within a millisecond.
 constexpr std::size_t sweep_size = 500;
 
 } // namespace
@@ -73,7 +73,7 @@ void keyspace::changed_elsewhere(const replication::stored_object& object) noexc
 }
 
 void keyspace::erasing(const replication::stored_object& object) noexcept {
-    // A repair can delete a key without notifying observers, so the counts may still include this object.
+    // The counts may still include this object, since observers are not always notified when a repair deletes a key.
     if (object.place() < noted_.size()) {
         changed_elsewhere(object);
     }
@@ -131,7 +131,7 @@ std::size_t keyspace::hide_expired(std::size_t most) {
     const unix_milliseconds now = clock_.now();
     std::vector<std::size_t> back;
     if (now < hidden_until_) {
-        // The cluster time was set back, so some keys in expired_ have not expired.
+        // The cluster time was set back, so some keys in `expired_` may no longer be expired.
         while (const auto place = expired_.pop(never)) {
             back.push_back(*place);
         }
@@ -166,7 +166,7 @@ unix_milliseconds keyspace::sweep_limit() {
     if (now >= sweep_at_) {
         swept_until_ = sweep_until_;
     }
-    // settled_until() may return an earlier time after a peer has restarted.
+    // settled_until() can go backwards when a peer restarts, so `settled` may be less than `swept_until_`.
     return std::min(swept_until_, settled);
 }
 

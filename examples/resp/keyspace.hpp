@@ -45,11 +45,11 @@ public:
         return found != nullptr ? found->visible() : redis_value::type::none;
     }
 
-    /// Prefetches the keys of requests that arrived together, since short commands would otherwise mostly wait for
-    /// memory. If the first two requests have the same key, prefetches the requested members or fields of this key.
+    /// Prefetches the keys of requests that arrived together. Short commands would otherwise mostly wait for cache
+    /// misses. If the first two requests have the same key, prefetches the requested members or fields instead.
     void prefetch(std::span<const std::span<const std::string_view>> requests) const;
 
-    /// Calls edit(editor), see redis_value::editor. If the key has expired, its old contents are removed
+    /// Calls `edit` with a redis_value::editor for the key. If the key has expired, its old contents are removed
     /// first. An expired or deleted key also loses its old deadline.
     template <class Edit>
     void edit(std::string_view key, Edit&& edit) {
@@ -62,7 +62,7 @@ public:
         change<false>(key, std::forward<Edit>(edit));
     }
 
-    /// DEL. Returns false if the key did not exist.
+    /// Deletes a key (DEL). Returns false if the key did not exist.
     bool remove(std::string_view key);
 
     [[nodiscard]] crdt::timestamp stamp() { return objects_.stamp(); }
@@ -114,7 +114,7 @@ public:
     /// Number of places (slots for one key each) in the store; some are empty. A key keeps its place until forgotten.
     [[nodiscard]] std::size_t places() const noexcept { return objects_.places(); }
 
-    /// Returns the first place from `from` on that may hold a key, or replication::no_place. Skips deleted keys quickly.
+    /// Returns the first place `>= from` that may hold a key, or replication::no_place. Skips deleted keys quickly.
     [[nodiscard]] std::size_t next_place(std::size_t from) const noexcept {
         return objects_.table().find_present(from);
     }
@@ -128,7 +128,7 @@ public:
     [[nodiscard]] item at(std::size_t place) const;
 
 private:
-    /// Maximum number of expired keys that a command removes from the counts, which takes about a millisecond.
+    /// Maximum number of expired keys that a command removes from the counts. Removing them takes about a millisecond.
     static constexpr std::size_t hidden_at_once = 4096;
 
     /// The properties of a value that the counts and indexes depend on.
@@ -171,17 +171,17 @@ private:
     [[nodiscard]] const redis_value* value_of(const phoenix::replication::stored_object& object) const;
     void note(std::size_t place, const summary& now);
     void count(std::size_t before, std::size_t now);
-    /// Removes expired keys from the counts. Returns the number of keys that it has checked, at most `most`.
+    /// Removes expired keys from the counts. Checks no more than `most` keys, and returns how many it checked.
     std::size_t hide_expired(std::size_t most);
-    /// Returns the latest deadline of the expired keys that this peer may delete now. Peers take turns, so that usually
-    /// one peer deletes a key for all others.
+    /// Returns a time limit: this peer may now delete the expired keys with deadlines up to that time. Peers take
+    /// turns, so that usually only one peer deletes a key, and the others receive the deletion.
     [[nodiscard]] unix_milliseconds sweep_limit();
 
     /// The state of one key at the last update of the counts.
     struct noted_key {
         /// The number of types that the key has; 0 once it has expired.
         std::uint8_t types : 6 = 0;
-        /// True if the key is in waiting_ or expired_.
+        /// True if the key is in `waiting_` or `expired_`.
         std::uint8_t is_indexed : 1 = 0;
     };
 
@@ -194,13 +194,13 @@ private:
     std::size_t visible_ = 0;
     std::size_t clashing_ = 0;
     std::size_t hidden_slots_ = 0;
-    /// Keys that do not count as expired yet, by deadline.
+    /// Keys that have a deadline but do not count as expired yet, ordered by deadline.
     phoenix::replication::deadline_index waiting_;
     /// Keys that count as expired, since their deadline is at most `hidden_until_`. Ordered by the time from which
     /// sweep() may delete them: the deadline, or a later time after a failed attempt.
     phoenix::replication::deadline_index expired_;
     unix_milliseconds hidden_until_ = 0;
-    /// sweep() deletes only keys with deadlines up to swept_until_. That limit rises to sweep_until_ at time sweep_at_.
+    /// sweep() deletes keys with deadlines up to `swept_until_`, which rises to `sweep_until_` at time `sweep_at_`.
     unix_milliseconds swept_until_ = 0;
     unix_milliseconds sweep_until_ = 0;
     unix_milliseconds sweep_at_ = 0;

@@ -26,7 +26,7 @@ namespace net = phoenix::net;
 std::uint64_t read_id(const std::string& text) {
     std::uint64_t id = 0;
     const auto [end, error] = std::from_chars(text.data(), text.data() + text.size(), id);
-    // Replies to clients contain the id as an integer, which is signed in RESP.
+    // The id is sent to clients as a RESP integer, and RESP integers are signed.
     constexpr std::uint64_t id_max = std::numeric_limits<std::int64_t>::max();
     const bool is_number = error == std::errc() && end == text.data() + text.size() && !text.starts_with('0');
     if (!is_number || id > id_max) {

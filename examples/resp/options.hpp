@@ -1,4 +1,4 @@
-// The options of phoenix-peer, from flags or from a TOML file with the same names.
+// The options of phoenix-peer, from flags or from a TOML file whose keys are the names of the flags.
 #pragma once
 
 #include <phoenix/net/endpoint.hpp>
@@ -24,7 +24,7 @@ struct peer_options {
     std::vector<std::uint64_t> members;
     phoenix::net::driver_kind driver = phoenix::net::driver_kind::automatic;
     std::string cluster;
-    /// Peers may use any of these secrets. This node uses the first, and tries the others if a peer rejects that.
+    /// Peers may use any of these secrets. This node tries the first one, and then the others if a peer rejects it.
     std::vector<std::string> secrets;
     phoenix::net::log_level log = phoenix::net::log_level::info;
     phoenix::replication::link_compression compression = phoenix::replication::link_compression::automatic;
@@ -42,8 +42,8 @@ struct peer_options {
 
 struct parsed_options {
     peer_options options;
-    /// The exit code, set if the program must end now because it has printed its help, its version or an error, or was
-    /// only asked to check the options.
+    /// Has a value if the program must exit now: after printing its help, its version or an error, or after checking
+    /// the options for --check-config.
     std::optional<int> exit_code;
 };
 

@@ -102,7 +102,7 @@ net::task<> sweep_expired(keyspace* keys) {
     constexpr auto pause = std::chrono::milliseconds(100);
     for (;;) {
         if (keys->sweep()) {
-            // Sleeps so that clients are served. net::yield() could resume this task before the loop polls its sockets.
+            // Sleeps to let clients be served. With net::yield(), this task could resume before sockets are polled.
             co_await net::sleep_for(net::nanoseconds(1));
         } else {
             co_await net::sleep_for(pause);
@@ -110,7 +110,7 @@ net::task<> sweep_expired(keyspace* keys) {
     }
 }
 
-/// Serves clients until it is stopped. After that, new connections are refused, so that clients go to another peer.
+/// Serves clients until the task is stopped. Then closes the listeners, so that new clients go to another peer.
 net::task<> serve_until_stopped(std::vector<net::listener>* doors, executor* run, replication::node* self,
                                 agreement* agreed, server_options clients) {
     struct closed_at_end {
@@ -123,7 +123,7 @@ net::task<> serve_until_stopped(std::vector<net::listener>* doors, executor* run
     co_await serve_clients(*doors, *run, *self, clients, agreed);
 }
 
-/// Takes part in the Raft group of the keys that begin with "raft:". All other keys work without it.
+/// Runs this peer's member of the Raft group that holds the "raft:" keys. All other keys work without this task.
 net::task<> agree(net::loop* here, raft::raft_service* service) {
     std::string failure;
     try {
@@ -216,9 +216,9 @@ void keep_standard_streams() {
 }
 
 int run_program(peer_options options) {
-    // Log output to a closed pipe must not end the program.
+    // The program must not end if it logs to a closed pipe.
     (void)std::signal(SIGPIPE, SIG_IGN);
-    // A peer must survive a closed terminal and log rotation.
+    // A peer must survive the SIGHUP that is sent when its terminal closes or its logs are rotated.
     (void)std::signal(SIGHUP, SIG_IGN);
 
     net::loop_options how;

@@ -30,7 +30,7 @@ bool is_digit(char c) noexcept {
     return c >= '0' && c <= '9';
 }
 
-/// A fast path for lines such as "$12", whose number has one or two digits. Moves `position` past the line. Returns
+/// A fast path for lines with a number of one or two digits, such as "$12". Moves `position` past the line. Returns
 /// nothing if read_line() must parse the line. Always inlined, since g++ returns an optional slowly, through memory.
 [[gnu::always_inline]] inline std::optional<std::int64_t> take_short_count(std::string_view input,
                                                                            std::size_t& position) noexcept {
@@ -143,7 +143,7 @@ void request_parser::read_requests() {
     ends_.clear();
     requests_.clear();
     current_ = 0;
-    // Only the first request of a group may be an inline command, since unquoted_ has room for only one command.
+    // Only the first request of a group may be an inline command, since `unquoted_` has room for only one command.
     while (error_.empty() && begin_ < input_.size() && ends_.size() < read_at_once &&
            (ends_.empty() || input_[begin_] == '*') && read_request()) {
         finish();
@@ -187,8 +187,8 @@ void request_parser::hold() {
     position_ -= begin_;
     begin_ = 0;
     if (in_bulk_) {
-        // Each reallocation copies held_, so it grows by a large factor. Reserving the full announced size at once
-        // could waste memory on bytes that never arrive.
+        // Each reallocation copies `held_`, so the capacity grows by a large factor. Reserving the full announced size
+        // at once could waste memory on bytes that never arrive.
         constexpr std::size_t growth = 8;
         held_.reserve(std::min(position_ + bulk_size_ + 2, kept_bytes + growth * held_.size()));
     }
@@ -273,7 +273,7 @@ bool request_parser::read_line(std::string_view& line, std::size_t bytes_max, co
     const std::string_view rest = input_.substr(position_);
     // Lines end with "\r\n", but like Redis, this looks only for the "\r".
     const std::size_t end = rest.find('\r');
-    // Also refuses a complete line that is too long, so that the limit does not depend on how the bytes arrive.
+    // A line that is too long is refused even if it is complete, so the limit does not depend on how the bytes arrive.
     if (std::min(end, rest.size()) > bytes_max) {
         fail(too_long);
         return false;

@@ -205,8 +205,8 @@ redis_value redis_value::prepare_fold(const crdt::replica_id& here) {
 
 redis_value redis_value::complete_fold(const crdt::replica_id& here) {
     redis_value delta;
-    // The replica that created the counter also wrote the deadline "never", which keeps its share from being forgotten.
-    // That write only serves to override concurrent deadlines. None can arrive any more, so it is removed.
+    // The counter's creator also set the deadline to "never". While that write exists, the creator's share must stay.
+    // The write only serves to override concurrent deadlines. None can arrive any more, so it is removed.
     if (counted_.complete_fold(here, delta.counted_) && deadlines_.is_bottom()) {
         counted_.replace_former_deadlines(here, delta.counted_);
     }

@@ -4,24 +4,24 @@
 //   objects.edit<redis_value>("hits", [&](auto& value) { (void)value.count(1); });
 //   objects.read<redis_value>("hits").string().number();         // 1
 //
-// The slots are a string, the fields of a hash, and a set. The string and each field have a register, for SET and HSET,
-// and a counter, for INCR and HINCRBY (counter_totals.hpp). Changes are merged by these rules:
+// The slots are a string, the fields of a hash, and a set. The string and each field consist of a register (for SET and
+// HSET) and a counter (for INCR and HINCRBY, see counter_totals.hpp). Changes are merged by these rules:
 //
 // - SET and DEL empty all slots and reset the counters, but concurrent additions survive.
 // - A string is read as its register plus its counter: SET 5, then INCR gives 6, and SET 100 concurrent with INCR gives
-//   101. If the register is not an integer, the counter is ignored. Of concurrent SETs, the latest by timestamp is
-//   read.
-// - If two peers concurrently create a key with different types, a hash hides a set, and both hide a string.
+//   101. If the register is not an integer, the counter is ignored. Among concurrent SETs, the one with the latest
+//   timestamp wins.
+// - If peers concurrently create a key with different types, only one type is visible: hash, else set, else string.
 //
-// A key has one deadline. A new deadline replaces those that its writer has seen. Of concurrent deadlines, the latest
-// time applies, and "never" is later than any. SET without an expiry sets "never". INCR, SADD and HSET do so only if
-// they create the key. A value does not know the time: readers compare the deadline with the cluster time, and writers
+// A key has one deadline. A new deadline replaces all deadlines that its writer has seen. Among concurrent deadlines,
+// the latest time wins, and "never" is the latest of all. SET without an expiry sets "never". INCR, SADD and HSET set
+// it only if they create the key. A value has no clock: readers compare the deadline with the cluster time, and writers
 // call start_anew() before they change a key that is new, deleted or expired (keyspace.hpp). A deleted key keeps its
-// metadata until the node forgets it (crdt/forgetting.hpp), so that changes that arrive late do not bring it back.
+// metadata until the node forgets it (crdt/forgetting.hpp), so that delayed changes cannot revive the key.
 //
-// Encoding: a number with a bit for each non-empty part (slots, counter, deadlines, counters of fields), then these
-// parts. To support another type, add a slot to redis_slots, or a part here. A release that does not know a slot or
-// part refuses the value, since skipping it would lose data.
+// Encoding: a number with a bit for each non-empty part (slots, counter, deadlines, field counters), then the non-empty
+// parts. To support another type, add a slot to redis_slots or a part to redis_value. A release that does not know a
+// slot or part refuses the value, since skipping it would lose data.
 #pragma once
 
 #include <phoenix/crdt/boxed_store.hpp>
@@ -63,7 +63,7 @@ public:
 
     [[nodiscard]] bool exists() const noexcept { return written_ != nullptr || counted_ != nullptr; }
 
-    /// Returns the sum of the register and the counter, limited to the range of 64 bits. A missing register
+    /// Returns the sum of the register and the counter, clamped to the range of std::int64_t. A missing register
     /// counts as 0. Returns nothing if the register is not an integer.
     [[nodiscard]] std::optional<std::int64_t> number() const noexcept;
 
@@ -79,7 +79,7 @@ private:
 struct redis_slots {
     using text_store = crdt::causal_register_store<std::string>;
 
-    // Members that every command reads are adjacent, to save cache misses. The encoding has the order of fields().
+    // Members that every command reads are adjacent, to save cache misses. fields() sets the order of the encoding.
     crdt::boxed_store<crdt::or_set_store<crdt::short_string>> set;
     crdt::boxed_store<crdt::or_map_store<crdt::short_string, text_store>> hash;
     text_store string;
@@ -133,10 +133,10 @@ public:
         return deadlines_.is_bottom() ? never : latest_deadline();
     }
 
-    /// Prefetches elements or fields that are about to be accessed, at most 16.
+    /// Prefetches up to 16 elements or fields that are about to be accessed.
     void prefetch(std::span<const std::string_view> names) const;
 
-    /// Calls edit(editor) for the writer `here`, and joins its changes into `delta`.
+    /// Calls `edit` with an editor that writes as replica `here`, and joins the resulting changes into `delta`.
     template <class Edit>
     void edit(const crdt::replica_id& here, redis_value& delta, Edit&& edit);
 
@@ -166,7 +166,7 @@ public:
     [[nodiscard]] bool leq(const redis_value& theirs) const;
     [[nodiscard]] bool is_bottom() const noexcept;
     friend bool operator==(const redis_value& a, const redis_value& b);
-    /// Returns a summary of this state for a peer's delta_since(). It takes about 1 kB for a hash of 10,000 fields.
+    /// Returns a summary of this state for a peer's delta_since(). Its size is about 1 kB for a hash of 10,000 fields.
     [[nodiscard]] digest_type digest(std::uint64_t seed = 0) const;
     [[nodiscard]] redis_value delta_since(const digest_type& theirs) const;
     [[nodiscard]] std::vector<redis_value> decompose() const;
@@ -204,9 +204,9 @@ public:
     void set_string(std::string_view text, const crdt::timestamp& time);
     /// APPEND, and SET with KEEPTTL: replaces all contents, but keeps the deadline.
     void rewrite_string(std::string_view text, const crdt::timestamp& time);
-    /// EXPIRE: sets a deadline of at most last_deadline. PERSIST: removes the deadline, if `at` is `never`.
+    /// EXPIRE and PERSIST: sets a deadline of at most `last_deadline`, or removes the deadline if `at` is `never`.
     void set_deadline(unix_milliseconds at);
-    /// INCR. Returns false and changes nothing if this writer's total of increments or decrements would exceed 64 bits.
+    /// INCR: adds `amount`. Changes nothing and returns false if this writer's total, up or down, would exceed 64 bits.
     [[nodiscard]] bool count(std::int64_t amount);
     /// DEL: removes all contents, but keeps the deadline, which then applies to any surviving concurrent additions.
     void remove();
@@ -231,7 +231,7 @@ private:
     editor(redis_value& mine, redis_value& delta, const crdt::replica_id& here) noexcept
         : mine_(mine), delta_(delta), here_(here) {}
 
-    /// Calls change(editor) with an editor of the slots.
+    /// Calls `change` with an editor of the slots.
     template <class Change>
     void change(Change&& change) {
         mine_.content_.edit(here_, delta_.content_, std::forward<Change>(change));

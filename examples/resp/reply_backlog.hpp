@@ -58,10 +58,10 @@ public:
     reply_backlog& operator=(const reply_backlog&) = delete;
     ~reply_backlog();
 
-    /// Copies replies, even if that exceeds a limit. Throws std::bad_alloc.
+    /// Appends a copy of `replies`, even if the backlog then exceeds a limit. Throws std::bad_alloc.
     void push(std::string_view replies);
 
-    /// The next bytes to be sent, at most block_bytes; valid until they are popped. Precondition: not empty.
+    /// The next bytes to be sent, at most `block_bytes`; valid until they are popped. Precondition: not empty.
     [[nodiscard]] std::string_view front() const noexcept;
 
     /// Drops the first `bytes` bytes of front(), after they were sent.

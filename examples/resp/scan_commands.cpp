@@ -22,7 +22,7 @@ void reply_with(call& c, std::size_t cursor, const std::vector<std::string_view>
     }
 }
 
-/// Replies with all elements of the key c[1] that match the pattern, and with cursor 0, which ends the scan. The reply
+/// Replies with cursor 0, which ends the scan, and with all elements that match `pattern` in the key `c[1]`. The reply
 /// cannot be split, because elements have no stable position that a cursor could refer to. Redis does the same for
 /// small sets and hashes. Each element is written as `width` strings. Long scans pause, so that other clients are
 /// served. If the key changes during a pause, the scan starts again; the third attempt does not pause.
@@ -59,8 +59,8 @@ steps scan_elements(call c, std::string_view pattern, std::size_t width, Collect
 } // namespace
 
 void run_scan(call& c) {
-    // The cursor is an index into the store. A key keeps its index, so a scan returns every key that exists during
-    // the whole scan.
+    // The cursor is an index into the store. A key keeps its index, so a scan returns every key that exists from the
+    // start of the scan to its end.
     std::size_t place = c.keys().next_place(cursor_argument(c[1]));
     const scan_options options(c.arguments, 2);
     std::vector<std::string_view> found;

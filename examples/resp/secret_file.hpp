@@ -8,7 +8,7 @@
 
 namespace resp {
 
-/// Returns the secrets in the text of such a file. White space around a secret is ignored, and empty lines
+/// Parses the text of a secret file. White space around a secret is ignored, and empty lines
 /// are skipped. Throws std::runtime_error, whose message never contains a secret.
 [[nodiscard]] std::vector<std::string> parse_secrets(std::string_view text);
 

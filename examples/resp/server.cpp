@@ -27,7 +27,7 @@ namespace {
 /// Replies are sent once they reach this size, or once all requests that have arrived are executed.
 constexpr std::size_t flush_bytes = 32UL * 1024;
 
-/// Replies are written directly to the stream if its queue stays within this size. Otherwise, they wait in the backlog.
+/// Replies go directly to the stream if its queue stays within this size. Otherwise, the replies wait in the backlog.
 constexpr std::size_t queued_bytes_max = 128UL * 1024;
 
 /// Replies are written to the queue in parts of this size. The stream copies such small parts immediately.
@@ -35,19 +35,19 @@ constexpr std::size_t queued_bytes_max = 128UL * 1024;
 constexpr std::size_t copied_at_once = 8UL * 1024;
 
 /// A client gets at most this many units of work (about 0.5 ms) before other clients get a turn. A unit is one argument
-/// of a request, or bytes_a_unit bytes of replies.
+/// of a request, or `bytes_a_unit` bytes of replies.
 constexpr std::size_t slice_units = 1024;
 constexpr std::size_t bytes_a_unit = 2048;
 
 /// The delay before each -LOADING reply, since many clients retry immediately.
 constexpr net::nanoseconds loading_pause = 100ms;
-/// Maximum time for which a writing client is throttled while the disk cannot keep up.
+/// Maximum time for which the reply to a write is delayed when the disk cannot keep up.
 constexpr net::nanoseconds behind_pause_max = 1s;
 
-/// The limit on requests that are read ahead during a WAIT.
+/// Maximum total size of the requests that are read ahead during a WAIT.
 constexpr std::size_t ahead_bytes_max = 256UL * 1024;
 
-/// Number of connections beyond clients_max that each port accepts, only to refuse them. Further ones wait.
+/// Each port accepts this many connections beyond `clients_max`, just to send them an error. Further ones wait.
 constexpr std::size_t refused_max = 64;
 
 /// Limits on the input that the server still reads, and drops, after its last reply. Closing a socket with unread input
@@ -83,7 +83,7 @@ struct service {
     std::size_t request_bytes = 0;
 };
 
-/// Reads and drops some input. Returns its size, 0 if none arrives within `silence`, or nothing at end of stream.
+/// Reads and drops some input. Returns its size, 0 if no input arrives within `silence`, or nullopt at end of stream.
 net::task<std::optional<std::size_t>> discard_some(net::stream& peer, net::nanoseconds silence) {
     try {
         const auto data = co_await net::with_deadline(peer.read_some(), silence);
@@ -146,7 +146,7 @@ private:
     net::task<std::span<const std::byte>> read_refused();
     /// Executes the requests that have arrived completely. Returns false if the connection must be closed.
     net::task<bool> execute();
-    /// Adds this client's incomplete request to the memory total. Returns false if that exceeds the limit.
+    /// Adds this client's incomplete request to the memory total. Returns false if the total exceeds its limit.
     bool count_request();
     /// Answers a request on keys that begin with "raft:". Returns false if the connection must be closed.
     net::task<bool> agree();
@@ -154,13 +154,13 @@ private:
     net::task<bool> wait_for(const outcome& asked);
     /// Waits until the client's writes are durable. Returns false if they may be lost.
     net::task<bool> commit();
-    /// Returns 1 if the client's writes are durable on this node within this time, else 0.
+    /// Returns 1 if the client's writes become durable on this node within `at_most`, else 0.
     net::task<std::int64_t> commit_within(net::nanoseconds at_most);
-    /// Reads ahead until the client has left. Returns false if ahead_bytes_max is reached first.
+    /// Reads ahead until the client has left. Returns false if `ahead_bytes_max` is reached first.
     net::task<bool> has_left();
     [[nodiscard]] bool has_hung_up() const;
 
-    /// Sends the replies, or queues them while the client does not read. Returns false if too many are queued.
+    /// Sends the replies, or queues them if the client is not reading. Returns false if too many are queued.
     net::task<bool> flush();
     bool let_replies_wait();
     void start_sending();
@@ -196,7 +196,7 @@ net::task<> connection::talk(net::scope& senders) {
             data = co_await peer_.read_some();
         }
         if (data.empty()) {
-            // The client may have closed only its sending side, and still wait for replies.
+            // The client may have closed only its sending side, and may still be waiting for replies.
             co_await senders.join();
             co_return;
         }

@@ -30,14 +30,14 @@ struct server_options {
     /// Maximum size of the incomplete requests of all clients together. Beyond this, a client whose own
     /// incomplete request exceeds 64 KiB is disconnected when it sends more of it.
     std::size_t total_request_bytes_max = 1024UL * 1024 * 1024;
-    /// For this time after the start, a request that arrives during loading waits, instead of being refused with
-    /// -LOADING. Meant for a peer that was started without addresses of other peers: such a peer stops loading after a
-    /// few seconds, or once it has the data of a peer that connects to it.
+    /// For this long after the server starts, requests that arrive during loading are delayed instead of being refused
+    /// with -LOADING. Meant for a peer that was started without addresses of other peers: it finishes loading after a
+    /// few seconds, or once another peer has connected and sent its data.
     net::nanoseconds opening_max{0};
     /// Idle timeout for a client whose last request arrived while this peer was loading. Such a client has probably
     /// moved on to another peer. 0 disables the timeout.
     net::nanoseconds refused_silence_max = std::chrono::seconds(300);
-    /// Replies to writes are sent once the writes are durable. Requires node_options::directory.
+    /// If true, the reply to a write is sent only once the write is durable. Requires node_options::directory.
     bool commits_writes = false;
     request_limits requests;
 };
@@ -47,7 +47,7 @@ struct server_options {
 /// disconnected. 0 disables both checks.
 [[nodiscard]] net::listener_options client_listener_options(std::chrono::seconds keepalive);
 
-/// Serves clients until it is stopped, or all `doors` are closed. All arguments must outlive the task. Without
+/// Serves clients until the task is stopped or all `doors` are closed. All arguments must outlive the task. Without
 /// `agreed`, requests on keys that begin with "raft:" are refused.
 [[nodiscard]] net::task<> serve_clients(std::span<net::listener> doors, executor& run,
                                         replication::node& self, server_options options,

@@ -203,7 +203,7 @@ void run_info(call& c) {
     if (section("Persistence")) {
         text += line("loading", c.owner.is_loading() ? 1U : 0U);
         if (c.owner.is_loading()) {
-            // Clients that wait for the end of loading ask again after this time.
+            // A client that is waiting for loading to finish sends INFO again after this many seconds.
             text += line("loading_eta_seconds", 1U);
         }
         text += line("aof_enabled", status.durability ? 1U : 0U);

@@ -11,7 +11,7 @@ void run_sadd(call& c) {
         (void)on.find(on[1], redis_value::type::set);
         on.keys().edit(on[1], [&](redis_value::editor& value) {
             for (; from < to; ++from) {
-                // An element that is present is added again, so that it survives a concurrent removal by another peer.
+                // An existing element is added again, so that it survives if another peer removes it concurrently.
                 const std::size_t before = value.value().set().size();
                 value.add_member(on[from]);
                 on.found += value.value().set().size() > before ? 1 : 0;

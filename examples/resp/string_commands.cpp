@@ -43,7 +43,7 @@ void add(call& c, std::string_view key, std::int64_t amount) {
     const bool is_at_end = is_at_end_of_range(*before);
     c.keys().edit(key, [&](redis_value::editor& value) {
         // Usually, store only the increment, so that concurrent increments add up. Store the sum instead in two cases:
-        // adding 0 would not create a new key, or the total of the increments exceeds 64 bits.
+        // the key is new and the increment is 0 (which would not create it), or the increments' total exceeds 64 bits.
         if ((found == nullptr && amount == 0) || !value.count(amount) ||
             (is_at_end && value.value().string().number() != sum)) {
             value.rewrite_string(std::to_string(sum), c.keys().stamp());
@@ -69,7 +69,7 @@ void run_set(call& c) {
     if (options.gets) {
         reply_with(c, c.find(c[1], redis_value::type::string));
     }
-    // Without these options, the key need not be looked up before it is written.
+    // Only NX, XX and KEEPTTL need to look up the key before it is written.
     const bool depends_on_key = options.only_new || options.only_known || options.keeps_deadline;
     const bool exists = depends_on_key && c.keys().type_of(c[1]) != redis_value::type::none;
     if ((options.only_new && exists) || (options.only_known && !exists)) {

@@ -30,7 +30,7 @@ public:
     /// Copies a request. A block that becomes too large drops all of its requests.
     void add(std::span<const std::string_view> request);
 
-    /// Call this before adding a request. Returns false if the block already has requests on the other kind of keys.
+    /// Call this before adding a request. Returns false if the block would then mix ordinary and "raft:" keys.
     [[nodiscard]] bool join(key_kind added) noexcept {
         keys_ = keys_ == key_kind::none ? added : keys_;
         return added == key_kind::none || added == keys_;

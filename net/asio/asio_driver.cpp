@@ -90,7 +90,7 @@ private:
     asio::cancellation_slot slot_;
 };
 
-/// A pointer to the driver. It is shared with the timer and wake() handlers, which may run after the driver is
+/// A pointer to the driver, shared with the handlers of the timer and of wake(). These may run after the driver is
 /// destroyed. At most one wake() handler is pending, and it lives in `wake_memory`, so wake() allocates nothing.
 class driver_lifeline {
 public:
@@ -163,7 +163,7 @@ public:
         stop_threads();
     }
 
-    // False in a forked child if the driver owns its io_context. Otherwise, the owner must call notify_fork().
+    // False in a forked child if the driver owns its io_context. With a borrowed one, the host must call notify_fork().
     [[nodiscard]] bool is_usable() const noexcept override { return !mark_ || mark_->is_set(); }
 
     [[nodiscard]] asio::io_context& context() noexcept override { return context_; }
@@ -255,7 +255,7 @@ private:
         std::error_code refused;
         socket.assign(asio::generic::stream_protocol(native, 0), descriptor.get(), refused);
         if (refused) {
-            // At the limit fs.epoll.max_user_watches, epoll reports ENOSPC. That suggests a full disk, so use ENOBUFS.
+            // epoll reports ENOSPC at `fs.epoll.max_user_watches`. Users would suspect a full disk, so report ENOBUFS.
             throw std::system_error(refused.value() == ENOSPC ? ENOBUFS : refused.value(),
                                     std::system_category());
         }
@@ -493,7 +493,7 @@ void asio_driver::turn(monotonic_time deadline) {
         report("not a std::exception");
     }
     if (guard && !context_.stopped()) {
-        // Releasing the guard stops an idle context. Restart it, or the host's next run() would return at once.
+        // Releasing the guard stops an idle context. Without a restart, the host's next run() would return at once.
         guard.reset();
         if (context_.stopped()) {
             context_.restart();

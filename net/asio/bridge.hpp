@@ -1,4 +1,4 @@
-// Awaits Phoenix tasks in Asio code, and Asio operations in Phoenix tasks, for a loop inside an asio::io_context.
+// Lets Asio code await Phoenix tasks, and Phoenix tasks await Asio operations. The loop must run in an io_context.
 //
 // Asio code awaits a Phoenix task, with any completion token:
 //
@@ -64,7 +64,7 @@ struct stoppable {
     bool stop_wanted = false;
 };
 
-/// Calls `handler` on its own executor with the result, and releases the work guard of that executor.
+/// Passes the result to `handler`, on the handler's executor, and releases the work guard of that executor.
 template <class T, class Handler, class Executor>
 void tell_handler(Handler handler, asio::executor_work_guard<Executor> work, outcome<T>& result) {
     const Executor executor = work.get_executor();
@@ -99,7 +99,7 @@ task<> run_for_handler(task<T> work, Handler handler, asio::executor_work_guard<
 } // namespace detail
 
 /// Runs `work` on `guest`, a loop inside an io_context, then completes `token` on the handler's associated executor.
-/// The signature is void(std::exception_ptr) or void(std::exception_ptr, T). T must be default-constructible.
+/// The signature is `void(std::exception_ptr)` or `void(std::exception_ptr, T)`. `T` must be default-constructible.
 template <class T, class Token>
 auto co_spawn(loop& guest, task<T> work, Token&& token) {
     return asio::async_initiate<Token, typename detail::spawn_signature<T>::type>(
@@ -150,7 +150,7 @@ public:
         }
         waiting_ = awaiting;
         is_initiating_ = true;
-        // If Asio calls the handler during the initiation, as asio::dispatch may, the coroutine still resumes later.
+        // The initiation may call the handler directly, as asio::dispatch can. Even then, the coroutine resumes later.
         std::apply(
             [this](auto&&... arguments) {
                 std::move(initiation_)(handler(*this), std::forward<decltype(arguments)>(arguments)...);

@@ -93,7 +93,7 @@ bool arrival_waiter::begin(strand& waiting, std::coroutine_handle<> awaiting) no
         return false;
     }
     if (source_->is_ready()) {
-        // loop_options::inline_budget is used up in this turn, so other coroutines run first.
+        // This turn has used up loop_options::inline_budget, so other coroutines run first.
         source_->wait_for_turn(*this);
     } else if (!source_->wait(*this)) {
         return false;

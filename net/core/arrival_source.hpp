@@ -1,4 +1,4 @@
-// The common base of a stream's receiving half and a listener. An arrival is received data or an accepted connection.
+// The common base of stream_receiver and listener_core. An "arrival" is a piece of data or an accepted connection.
 //
 // Arrivals wait in a queue. The operation that receives them belongs to the source, not to the waiting coroutine, so a
 // cancelled wait loses nothing. With some drivers, one operation delivers many arrivals. Such an operation is cancelled
@@ -30,7 +30,7 @@ public:
     /// Suspends the coroutine although the source is ready, so that other coroutines run first.
     void wait_for_turn(arrival_waiter& waiter) noexcept;
 
-    /// Ends the wait with errc::canceled. Arrivals stay in the queue, even if the coroutine was woken for them.
+    /// Ends the wait with errc::canceled. Arrivals stay in the queue, even those that have woken the coroutine.
     void cancel_wait() noexcept;
 
     void waiter_resumed() noexcept {

@@ -17,7 +17,7 @@ concept plain_awaiter = requires(T& awaiter) {
 template <class T>
 concept has_awaiter = requires(T&& made) { std::move(made).operator co_await(); };
 
-/// An awaitable temporary that is not a task. Lvalues do not qualify: T is deduced as a reference for them.
+/// An awaitable temporary that is not a task. Lvalues do not qualify, since they make `T` a reference type.
 template <class T>
 concept fresh_awaitable =
     !std::is_reference_v<T> && !std::is_const_v<T> && !is_task<T> && (plain_awaiter<T> || has_awaiter<T>);
@@ -38,7 +38,7 @@ struct awaited<T> {
 template <class T>
 using awaited_t = typename awaited<T>::type;
 
-/// The task only refers to `work`, since many awaiters cannot be moved. So `work` must outlive the task.
+/// Many awaiters cannot be moved, so the task holds only a reference: `work` must outlive the task.
 template <fresh_awaitable Awaitable>
 task<awaited_t<Awaitable>> as_task(Awaitable& work) {
     if constexpr (has_awaiter<Awaitable>) {

@@ -42,7 +42,7 @@ private:
     std::coroutine_handle<promise<T>> frame_;
 };
 
-/// Runs a task on its own strand, awaits it, and keeps its outcome. A stop of the awaiting strand also stops the task.
+/// Awaits a task that runs on its own strand, and keeps its outcome. Stopping the awaiting strand also stops the task.
 template <class T>
 class branch_awaiter : private completion, private waitable {
 public:

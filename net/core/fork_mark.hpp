@@ -1,4 +1,4 @@
-// Detects that the process is a forked child, in which the kernel objects of a loop belong to the parent.
+// Detects whether the process is a forked child. In a child, the kernel objects of a loop belong to the parent.
 #pragma once
 
 namespace phoenix::net::detail {

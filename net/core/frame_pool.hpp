@@ -70,7 +70,7 @@ inline void frame_deallocate(void* block, std::size_t bytes) noexcept {
     ++list.count;
 }
 
-/// Base of classes whose objects are often created and destroyed. Their memory comes from the thread's freelists.
+/// Base class for objects that are often created and destroyed. Their memory comes from the thread's freelists.
 struct pooled {
     static void* operator new(std::size_t bytes) { return frame_allocate(bytes); }
 

@@ -83,8 +83,8 @@ void gathering::decide(gathered& first) noexcept {
     winner_ = first.index_;
     stop_all();
     if (aim_ == goal::any) {
-        // If the awaiting task is itself a member of an outer when_any, it must win there now. Otherwise, another
-        // member of the outer when_any could win while the tasks that were just stopped are still ending.
+        // The awaiting task may itself be a member of an outer when_any, and must then become its winner at once.
+        // Otherwise, another outer member could win before the tasks that were just stopped have ended.
         waiting_promise_->announce_result();
     }
 }

@@ -51,7 +51,7 @@ private:
 
 /// Starts its member tasks and waits for all. The first member to fail (when_all) or to end (when_any) decides
 /// the result and stops the other members. Members that have not started by then are never started: they could consume
-/// data, which would be lost with their dropped results.
+/// data, and that data would be lost when their results are dropped.
 class gathering : private waitable {
 public:
     enum class goal : bool { all, any };

@@ -10,10 +10,10 @@ namespace phoenix::net::detail {
 
 namespace {
 
-// Number of waiting connections at which accepting is paused. Further ones wait in the kernel's backlog.
+// The listener stops accepting once this many connections are queued. Further ones wait in the kernel's backlog.
 constexpr std::size_t most_queued_connections = 64;
 
-/// True for errors after which accepting continues: one connection was lost, or the call was interrupted.
+/// True for errors that do not stop the listener: one connection was lost, or the call was interrupted.
 bool is_of_one_connection(int result) noexcept {
     switch (-result) {
     case ECONNABORTED:

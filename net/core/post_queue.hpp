@@ -1,4 +1,4 @@
-// Calls posted to a loop by other threads: a bounded ring with many producers and one consumer.
+// The queue of calls that other threads post to a loop: a bounded ring with many producers and one consumer.
 //
 // Each slot holds a deferred_call, so posting allocates nothing for small callables. The algorithm is Dmitry Vyukov's
 // bounded queue, with a sequence number in each slot. It avoids fences, which ThreadSanitizer does not support.

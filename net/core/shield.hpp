@@ -1,6 +1,6 @@
 // Marks a strand (net/strand.hpp) that keeps running even if the strand that awaits it is stopped. Used by shielded().
 //
-// The loop keeps a list of its shields. It stops the shielded strands only if their operations can no longer
+// The loop keeps a list of its shields, and stops the shielded strands only if their operations can no longer
 // complete, such as when a simulated process is killed.
 #pragma once
 

@@ -1,4 +1,4 @@
-// Signals that have arrived and were not taken yet.
+// Counts of the signals that have arrived but were not consumed yet.
 #pragma once
 
 #include <array>
@@ -22,7 +22,7 @@ public:
     }
 
     /// Consumes all signals of this kind that have arrived. `known` is the value of count_taken() when the wait began.
-    /// Returns false if no signal has arrived beyond that count.
+    /// Returns false if the total number of arrivals is still `known`.
     [[nodiscard]] bool take(int signal, std::uint32_t known) noexcept {
         const std::uint32_t arrived = arrived_[index_of(signal)].load();
         if (arrived == known) {

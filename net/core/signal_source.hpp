@@ -11,7 +11,7 @@ namespace phoenix::net::detail {
 struct signal_source {
     signal_inbox inbox;
     event arrived;
-    /// Signals for which until_signal was called. The others have their default effect.
+    /// The signals for which until_signal() was called. All other signals have their default effect.
     std::bitset<signal_inbox::kinds> handled;
 };
 

@@ -18,7 +18,7 @@ protected:
     ~socket_waiter() = default;
 
     /// `owner` is the socket's loop, or null if the socket was closed. Returns true if the coroutine may
-    /// wait. If the socket was closed or the strand `waiting` was stopped, sets the error and returns false.
+    /// wait. Sets `error_` and returns false if the socket was closed or the coroutine's strand was stopped.
     [[nodiscard]] bool admit(strand& waiting, std::coroutine_handle<> awaiting, const loop* owner) noexcept;
 
     static void resume(runnable& self) noexcept;

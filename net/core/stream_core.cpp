@@ -7,7 +7,7 @@ namespace phoenix::net::detail {
 void stream_core::abandon(bool reset) noexcept {
     loop_.assert_here();
     if (!loop_.backend().is_usable()) [[unlikely]] {
-        // In a forked child, operations, waiters and output belong to the parent, so this object is leaked.
+        // A forked child leaks this object, since its operations, waiters and output belong to the parent.
         loop_.backend().release(connection_, false);
         return;
     }
@@ -22,7 +22,7 @@ void stream_core::abandon(bool reset) noexcept {
     if (reset_) {
         sender_.abort(closed);
     } else if (!sender_.is_done()) {
-        // Reads the clock, since the loop's cached time may be stale, which would shorten the timeout.
+        // Reads the driver's clock. The loop's cached time may be stale, and would then shorten the timeout.
         loop_.arm(*this, loop_.backend().now() + close_timeout_);
     }
     finish_if_done();

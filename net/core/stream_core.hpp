@@ -29,11 +29,11 @@ public:
 
     [[nodiscard]] stream_sender& sender() noexcept { return sender_; }
 
-    /// Called when the stream is closed, reset or destroyed. Sends the written data, for at most the close timeout,
-    /// then closes the connection and deletes this object. With `reset`, drops the data, and the peer sees a reset.
+    /// Called when the stream is closed, reset or destroyed. Spends at most the close timeout on sending queued data,
+    /// then closes the connection and deletes this object. With `reset`, drops the data and sends a reset.
     void abandon(bool reset) noexcept;
 
-    /// Deletes this object if it was abandoned and nothing refers to it. The caller must not use it afterwards.
+    /// Deletes this object if it was abandoned and nothing refers to it. The caller must not use the object afterwards.
     void finish_if_done() noexcept {
         if (abandoned_ && receiver_.is_done() && sender_.is_done()) [[unlikely]] {
             destroy();

@@ -13,13 +13,13 @@ namespace phoenix::net::detail {
 
 namespace {
 
-// Number of queued buffers at which receiving is paused.
+// Receiving is paused once this many buffers are queued.
 constexpr std::uint32_t most_queued_buffers = 8;
 
 // Size of a stream's own buffer while little data arrives.
 constexpr std::size_t small_own_buffer_bytes = 1024;
 
-// After this many consecutive receives of at most small_own_buffer_bytes, the small buffer replaces the large one.
+// The stream returns to its small buffer after this many consecutive receives that would have fitted into it.
 constexpr std::uint8_t short_receives_to_shrink = 8;
 
 } // namespace
@@ -176,13 +176,13 @@ void stream_receiver::note_received(int result) noexcept {
 }
 
 void stream_receiver::note_end(int result) noexcept {
-    // These results do not end the stream: receiving was paused, ran out of buffers, or was interrupted.
+    // These results do not end the stream. They mean that the receive was paused, was interrupted or had no buffer.
     if (result > 0 || result == -ECANCELED || result == -ENOBUFS || result == -EINTR) {
         return;
     }
     if (result == 0) {
-        // The kernel reports a broken connection only once. If a send has consumed the error, later receives report
-        // only the end of the stream, although data may be missing. So the sender's error is used.
+        // The kernel reports a broken connection only once. If a send has consumed the error, every later receive
+        // reports a normal end of the stream, although data may be missing. So the sender's error is used.
         result = core_.sender().broken_by();
     }
     end_ = result == 0 ? end_kind::end_of_stream : end_kind::failed;

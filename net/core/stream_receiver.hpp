@@ -1,7 +1,7 @@
 // The receiving half of a stream: data that has arrived and was not read yet.
 //
-// Some drivers lend their own buffers (recv_stream_op in net/op.hpp); one receive then fills many of them. Without such
-// buffers, the stream receives into a buffer of its own, which stays small while little data arrives.
+// Some drivers lend their own buffers (recv_stream_op in net/op.hpp), and one receive can fill many such buffers. If
+// none can be lent, the stream uses a buffer of its own, which stays small as long as little data arrives.
 #pragma once
 
 #include <phoenix/net/core/arrival_source.hpp>
@@ -27,18 +27,18 @@ public:
     }
 
     /// Returns the next buffer of received data, or an empty span at the end of the stream. Invalidates the previous
-    /// result. If the connection has failed, throws its error once all received data was taken. Precondition:
+    /// result. If the connection has failed, returns all received data first, and then throws the error. Precondition:
     /// is_ready().
     [[nodiscard]] std::span<const std::byte> take();
 
     /// Like take(), but copies at most `out.size()` bytes and keeps the rest.
     [[nodiscard]] std::size_t take_into(std::span<std::byte> out);
 
-    /// Puts data from take_into() back for the next read. Precondition: all bytes of the last buffer were
-    /// taken. If no memory is left, the data is lost, and the stream fails with ENOMEM.
+    /// Puts back data that take_into() has copied, so that the next read gets it again. Precondition: all bytes of the
+    /// last buffer were taken. If no memory is left, the data is lost, and the stream fails with ENOMEM.
     void put_back(std::span<const std::byte> data) noexcept;
 
-    /// Ends receiving. The wait of a reader fails with `reason`.
+    /// Stops receiving. If a reader is waiting, it fails with `reason`.
     void stop(std::error_code reason) noexcept;
 
     [[nodiscard]] bool is_done() const noexcept { return is_at_rest(); }

@@ -24,7 +24,7 @@ void timer_queue::disarm(timer& item) noexcept {
 }
 
 void timer_queue::expire(monotonic_time now) noexcept {
-    // Timers armed during this call must wait: timers that always arm new ones would otherwise starve the sockets.
+    // A timer that is armed during this call waits for the next call. Otherwise, a chain of timers could starve I/O.
     const std::uint64_t limit = next_sequence_;
     earliest_ = now;
     while (!heap_.empty()) {

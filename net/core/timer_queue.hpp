@@ -51,7 +51,7 @@ public:
     /// Does nothing if `item` is not armed.
     void disarm(timer& item) noexcept;
 
-    /// Fires the timers that are due at `now`, in deadline order. Timers armed during the call wait for the next call.
+    /// Fires the timers that are due at `now`, in deadline order. Any timer armed meanwhile waits for the next call.
     void expire(monotonic_time now) noexcept;
 
 private:
@@ -73,7 +73,7 @@ private:
 
     std::vector<entry> heap_;
     std::uint64_t next_sequence_ = 0;
-    // Lower bound for new deadlines: arm() raises an earlier deadline to this time. While timers fire, `earliest_` is
+    // Lower bound for new deadlines: arm() raises an earlier deadline to this time. During expire(), `earliest_` is
     // the current time, so that a new timer with a deadline in the past does not overtake timers that are already due.
     monotonic_time earliest_ = monotonic_time::min();
 };

@@ -19,8 +19,8 @@ protected:
 
     ~waiter() = default;
 
-    /// Returns true if the coroutine must suspend. If `ready` is false, it waits in `list`. If `ready` is true, it
-    /// suspends only if loop_options::inline_budget is used up, so that other coroutines run first.
+    /// Returns true if the coroutine must suspend. If `ready` is false, the coroutine waits in `list`. If `ready` is
+    /// true, it suspends only if loop_options::inline_budget is used up, so that other coroutines run first.
     template <class Promise>
     [[nodiscard]] bool begin(std::coroutine_handle<Promise> awaiting, bool ready,
                              waiter_list& list) noexcept {
@@ -36,14 +36,14 @@ protected:
         return canceled_;
     }
 
-    /// Throws if a stop ended the wait. Does not throw if the waiter was woken before the stop.
+    /// Throws if the wait ended because the strand was stopped. Does not throw if the waiter was woken before the stop.
     void throw_if_canceled() const {
         if (canceled_) [[unlikely]] {
             throw_canceled();
         }
     }
 
-    /// True if the strand was stopped, even after this waiter was woken. A channel then throws and transfers no value.
+    /// True if the strand was stopped, before or after the wake-up. A channel then throws and transfers no value.
     [[nodiscard]] bool was_stopped() const noexcept { return canceled_ || strand_->stop_requested(); }
 
     [[noreturn]] static void throw_canceled() { throw_error(errc::canceled, "the wait was cancelled"); }
@@ -73,7 +73,7 @@ public:
 
     [[nodiscard]] bool empty() const noexcept { return first_ == nullptr; }
 
-    /// Fails an assertion if the loop whose coroutines use this list belongs to another thread.
+    /// Asserts that the caller runs on the thread of the loop that uses this list.
     void assert_here() const noexcept {
         if (loop_ != nullptr && *loop_ != nullptr) {
             (*loop_)->assert_here();

@@ -10,7 +10,7 @@ inline constexpr unsigned directory_permissions = 0777;
 
 [[nodiscard]] int native_flags(const file_options& options) noexcept;
 
-/// Runs the operation and returns its result; for open_file_op, the descriptor. Thread-safe.
+/// Runs the operation and returns its result. The result of an open_file_op is the descriptor. Thread-safe.
 [[nodiscard]] int run_blocking(file_op& operation) noexcept;
 
 } // namespace phoenix::net::detail

@@ -1,8 +1,8 @@
 // Worker threads for file operations that would block the loop.
 //
-// At most two threads are started, on demand. After an operation, its thread wakes the driver, which calls
-// take_finished(). The destructor waits for running operations. A forked child starts its own threads. Only the loop's
-// thread may use this class.
+// At most two threads are started, on demand. When a thread has finished an operation, it wakes the driver, which calls
+// take_finished(). The destructor waits for operations in progress. A forked child starts its own threads. Only the
+// loop's thread may use this class.
 #pragma once
 
 #include <phoenix/net/file_op.hpp>

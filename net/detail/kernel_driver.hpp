@@ -52,7 +52,7 @@ protected:
         return resolver_->submit(operation);
     }
 
-    /// Runs an operation on a file immediately if it cannot block, otherwise on a thread. Returns true if it is done.
+    /// Runs a file operation: immediately if it cannot block, otherwise on a thread. Returns true if it has completed.
     [[nodiscard]] bool submit_to_threads(file_op& operation) noexcept;
 
     /// Cancels an operation that was submitted to the resolver or to the threads. Returns false for other operations.
@@ -84,7 +84,7 @@ protected:
         }
     }
 
-    /// The destructor of the derived class must call this, since the threads call its override of wake().
+    /// The derived class must call this in its destructor, since the threads call that class's override of wake().
     void stop_threads() noexcept;
 
     loop* loop_ = nullptr;

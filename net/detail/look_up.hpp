@@ -8,8 +8,8 @@
 
 namespace phoenix::net::detail {
 
-/// Appends the addresses of `host` to `found`. Returns 0 or an error code of getaddrinfo. Blocks, unless
-/// `flags` contains AI_NUMERICHOST, which accepts only numeric addresses.
+/// Appends the addresses of `host` to `found`. Returns 0 or an error code of getaddrinfo. The call blocks unless
+/// `flags` contains AI_NUMERICHOST, which allows only numeric addresses.
 [[nodiscard]] int look_up(const char* host, std::uint16_t port, int flags, std::vector<endpoint>& found);
 
 } // namespace phoenix::net::detail

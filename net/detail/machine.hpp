@@ -1,4 +1,4 @@
-// The clocks and random numbers of the real machine. Other code of the library takes them from a loop.
+// The clocks and random numbers of the real machine. The rest of the library gets both through a loop.
 #pragma once
 
 #include <phoenix/net/core/xoshiro.hpp>

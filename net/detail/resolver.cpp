@@ -50,7 +50,7 @@ struct request {
 
 } // namespace
 
-/// State shared by the loop and the threads. The threads own it, too, since a lookup may outlive the loop.
+/// State shared by the loop and the threads. The threads share its ownership, since a lookup may outlive the loop.
 class resolver::crew : public std::enable_shared_from_this<crew> {
 public:
     explicit crew(loop& owner) : loop_(&owner), process_(::getpid()) {}
@@ -68,8 +68,8 @@ public:
         changed_.notify_one();
     }
 
-    /// Tells the threads to end, and not to use the loop any more. Waits briefly for lookups in progress, so that they
-    /// can close their descriptors.
+    /// Tells the threads to end, and not to use the loop any more. Waits briefly, so that lookups in progress can close
+    /// their descriptors.
     void dismiss() {
         std::unique_lock lock(mutex_);
         loop_ = nullptr;
@@ -164,7 +164,7 @@ resolver::~resolver() {
 
 void resolver::leave_inherited() {
     if (crew_ != nullptr && !crew_->is_ours()) {
-        // Leaked, since its lock may be held by threads that exist only in the parent.
+        // The crew is leaked, since its lock may be held by threads that exist only in the parent.
         static_cast<void>(new std::shared_ptr<crew>(std::move(crew_)));
     }
 }
@@ -199,7 +199,7 @@ bool resolver::submit(resolve_op& operation) noexcept {
 }
 
 void resolver::cancel(resolve_op& operation) noexcept {
-    // The operation is in flight, so the queue, a thread or a posted call still owns the request.
+    // The operation is in flight, so the request is still owned by the queue, a thread or a posted call.
     auto& asked = *static_cast<request*>(operation.request);
     asked.operation = nullptr;
     asked.abandoned.store(true, std::memory_order_relaxed);

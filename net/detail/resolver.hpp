@@ -2,7 +2,7 @@
 //
 // Up to eight lookups run at a time, since each may wait many seconds for a server that does not answer. getaddrinfo
 // cannot be interrupted: a cancelled operation completes immediately, but its lookup continues. The destructor waits at
-// most 100 ms for the threads; slower ones end after their lookups. Only the loop's thread may use this class.
+// most 100 ms for the threads; a busy thread ends after its lookup. Only the loop's thread may use this class.
 #pragma once
 
 #include <phoenix/net/op.hpp>

@@ -48,12 +48,12 @@ private:
     int fd_ = -1;
 };
 
-/// Precondition: `family` is not none.
+/// Precondition: `family` is not `none`.
 [[nodiscard]] int native_family(address_family family) noexcept;
 
 [[nodiscard]] owned_fd open_stream_socket(address_family family);
 
-/// Sets options, which must be valid. Buffer sizes take full effect only if they are set before connect or listen.
+/// Applies `options`, which must be valid. Buffer sizes take full effect only if they are set before connect or listen.
 void apply(int fd, const stream_options& options, address_family family);
 
 /// True if an accepted socket lacks options, and needs apply(). TCP sockets inherit all options from the listener, to
@@ -66,14 +66,14 @@ void configure_accepted(int fd, const stream_options& options);
 /// Makes close() drop unsent data and reset the connection.
 void reset_on_close(int fd) noexcept;
 
-/// Makes a listener refuse connections, even if operations keep the socket open. Another listener can then use its TCP
-/// port if both set reuse_address.
+/// Makes a listener refuse connections, even if operations keep the socket open. Another listener can then use the same
+/// TCP port, provided that both listeners have the option `reuse_address`.
 void stop_listening(int fd) noexcept;
 
-/// Opens a socket, applies the options (also options.accepted), binds it and listens. If the path of a Unix socket
-/// exists, this function connects to the path to find out if the socket is stale. A live server there sees a connection
-/// that closes immediately. Two processes must not open the same path at the same time: one could remove the other's
-/// new socket.
+/// Opens a socket, applies the options (including `options.accepted`), binds it and listens. If the path of a Unix
+/// socket exists, this function connects to the path to find out if the socket is stale. A live server there sees a
+/// connection that closes immediately. Two processes must not open the same path at the same time: one could remove the
+/// other's new socket.
 [[nodiscard]] owned_fd open_listener(const endpoint& where, const listener_options& options);
 
 /// Returns a hint if `error` may mean that an IPv6 address lacks its interface, and otherwise "". The kernel

@@ -1,4 +1,4 @@
-// Repeats an operation on a file if it was interrupted before it had any effect.
+// Repeats a file operation that was interrupted before it had any effect.
 #pragma once
 
 #include <phoenix/net/detail/op_awaiter.hpp>

@@ -12,7 +12,7 @@ public:
     without_signals() noexcept {
         sigset_t others;
         ::sigfillset(&others);
-        // If a thread causes a signal that it blocks, the kernel ends the process without calling the handler.
+        // If a thread causes one of these signals but has blocked it, the kernel ends the process and calls no handler.
         for (const int own : {SIGSEGV, SIGBUS, SIGFPE, SIGILL, SIGTRAP, SIGSYS, SIGABRT}) {
             ::sigdelset(&others, own);
         }

@@ -48,7 +48,7 @@ diagram::diagram(std::ostream& out, const diagram_heading& heading) : out_(out) 
     for (const std::string_view script : {page::model, page::drawing, page::controls}) {
         out_ << "<script>\n" << script << "</script>\n";
     }
-    // This element has no end tag, since entries are appended to it. Browsers end it at the end of the file.
+    // This element has no end tag, since entries are appended to it. Browsers close the element at the end of the file.
     out_ << "<script type=\"text/plain\" id=\"journal\">\n";
 }
 

@@ -5,8 +5,8 @@
 //   sim::diagram page(file, {.title = "my service, seed 7", .verdict = "node 2 lacks key 3"});
 //   sim::world all(7, plan, [&page](const sim::journal_entry& told) { page.add(told); });
 //
-// The page is one self-contained file, which is readable even if a crash has cut it short. In a long run, you need not
-// add every entry. A message whose arrival was not added is drawn as lost. The sources of the page are in page/.
+// The page is one self-contained file, and stays readable even if a crash truncates it. If a run is long, you may omit
+// entries, but a message without an entry for its arrival is drawn as lost. The sources of the page are in page/.
 #pragma once
 
 #include <phoenix/net/sim/journal.hpp>
@@ -19,7 +19,7 @@ namespace phoenix::net::sim {
 /// Text above the drawing. Each field may be empty, and may contain any characters.
 struct diagram_heading {
     std::string title{};
-    /// The failure. Nodes that it names, as in "node 2", are highlighted.
+    /// The failure. If this text names a node, as in "node 2", that node is highlighted.
     std::string verdict{};
     /// A description of the world.
     std::string about{};

@@ -32,19 +32,19 @@ struct disk_plan {
     /// EIO from a read or write. A failed write may have written a part of its data.
     std::uint32_t read_error_rate = 0;
     std::uint32_t write_error_rate = 0;
-    /// EIO from operations on names: open, rename, remove, and those on directories.
+    /// EIO from operations on names: open, rename, remove, and operations on directories.
     std::uint32_t name_error_rate = 0;
     /// EIO from a synchronization. Some sectors may have been written. As on Linux, the other sectors are marked clean,
-    /// so a second synchronization does not write them. They revert to their old content, either immediately or at the
-    /// next power loss.
+    /// so a second synchronization does not write them. These sectors revert to their old content, either immediately
+    /// or at the next power loss.
     std::uint32_t sync_error_rate = 0;
-    /// Permanent flips of one bit in a sector that is read.
+    /// Corruption: a read permanently flips one bit in one of its sectors.
     std::uint32_t corrupt_rate = 0;
-    /// Writes that go to other sectors of their file, or to another file.
+    /// Misdirection: a write goes to other sectors of its file, or to another file.
     std::uint32_t misdirect_rate = 0;
 
     /// Returns a random plan. Most kinds of fault are enabled in half of the plans. A quarter of the plans limit the
-    /// capacity, and a quarter damage content. Set `corrupt_rate` and `misdirect_rate` to 0 if a program need not
+    /// capacity, and a quarter of them corrupt data. Set `corrupt_rate` and `misdirect_rate` to 0 if a program need not
     /// detect damage.
     [[nodiscard]] static disk_plan drawn_from(std::uint64_t seed);
 

@@ -23,7 +23,7 @@ struct disk_statistics {
     /// Operations that failed because the disk was full.
     std::uint64_t full = 0;
 
-    /// Sectors whose new data was dropped by a failed synchronization. Later synchronizations do not write it either.
+    /// Sectors whose new data was dropped by a failed synchronization. Later synchronizations do not write this data.
     std::uint64_t dropped_sectors = 0;
 
     // Effects of power losses on unsynchronized data. A write is torn if only some of its sectors were kept.
@@ -41,7 +41,7 @@ struct disk_statistics {
                misdirections + full;
     }
 
-    /// Describes the faults since `before`, an earlier copy: "sync errors: 1, dropped sectors: 3"; "" if none.
+    /// Describes the faults since the snapshot `before`, as in "sync errors: 1, dropped sectors: 3"; empty if none.
     [[nodiscard]] std::string describe_faults_since(const disk_statistics& before) const;
 };
 

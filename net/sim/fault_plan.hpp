@@ -17,7 +17,7 @@ struct fault_rate {
     nanoseconds longest = std::chrono::seconds(1);
 };
 
-/// Random faults, which can strike anywhere in the world until world::calm().
+/// Random faults. They can strike any node or link until world::calm() is called.
 struct fault_plan {
     /// Cuts of all links between two groups of nodes, in both directions.
     fault_rate partitions;
@@ -28,26 +28,26 @@ struct fault_plan {
     /// Delays of everything sent on one link, in one direction.
     fault_rate clogs;
 
-    /// Resets of a connection. The range of durations is ignored.
+    /// Connection resets. The range of durations is ignored.
     fault_rate resets;
     /// Connections that drop all further packets, without telling either side. The range of durations is ignored.
     fault_rate silences;
 
-    /// Kills of a process, as by SIGKILL. The kernel closes the connections. The process restarts when the fault ends.
+    /// Processes killed as if by SIGKILL. The kernel closes the connections. The process restarts when the fault ends.
     fault_rate kills;
     /// Power losses of a machine. Its peers are not notified. The machine starts again when the fault ends.
     fault_rate power_losses;
-    /// Maximum number of nodes that random faults keep down at the same time. If services keep state only in
+    /// Maximum number of nodes that are down at the same time because of random faults. If services keep state only in
     /// memory, this must be less than the number of nodes, so that at least one node stays up.
     std::uint32_t down_max = 1;
 
     /// Suspensions of a process. The kernel of its machine continues.
     fault_rate pauses;
-    /// Processes that read late, and few bytes at a time.
+    /// Processes that read late, and only a few bytes at a time.
     fault_rate slow_readers;
 
-    /// Changes of a wall clock by up to clock_jump, forwards or backwards. Each change first undoes the previous change
-    /// of the same clock, so changes do not add up. The range of durations is ignored.
+    /// Jumps of a wall clock by up to `clock_jump`, forwards or backwards. Each jump first undoes the previous jump of
+    /// the same clock, so jumps do not add up. The range of durations is ignored.
     fault_rate clock_jumps;
     nanoseconds clock_jump = std::chrono::seconds(1);
     /// Largest initial error of a wall clock.
@@ -59,8 +59,8 @@ struct fault_plan {
     /// Probability that the lookup of a host name fails temporarily (EAI_AGAIN), in millionths.
     std::uint32_t resolve_error_rate = 0;
 
-    /// Fraction of the call sites of loop::buggify() that are enabled, in millionths. Only an enabled site can return
-    /// true, which makes the program take a rare path.
+    /// Probability that a call site of loop::buggify() is enabled, in millionths. Only at an enabled site can buggify()
+    /// return true and make the program take a rare path.
     std::uint32_t buggify_sites = 0;
     /// Probability that a call at an enabled site returns true, in millionths.
     std::uint32_t buggify_rate = 0;

@@ -29,10 +29,10 @@ enum class happening : std::uint8_t {
     stopped,
     killed,
     lost_power,
-    failed, ///< one of its tasks threw; `text` is the error
+    failed, ///< one of the node's tasks threw; `text` is the error
     paused, ///< for `duration`
     resumed,
-    slow_reader,  ///< reads late and few bytes at a time, for `duration`; a `duration` of 0 marks the end
+    slow_reader,  ///< the node reads slowly for `duration`; a `duration` of 0 marks the end of the fault
     clock_jumped, ///< by `duration`
     disk, ///< `text` describes `number` faults, or a power loss if `number` is 0; the disk stalls for `duration`
     file, ///< an operation on files, described by `text`, ended after `duration`; `number` is its errno or 0
@@ -47,16 +47,16 @@ enum class happening : std::uint8_t {
     unclogged,
 
     // Events of connection `number` between `node` and `peer`.
-    connected, ///< `node` had requested it
+    connected, ///< `node` requested the connection
     closed,    ///< by `node`
     broken,    ///< `node` learns that the connection has failed; `text` is the reason
     reset,     ///< an injected fault that both sides notice
-    silenced,  ///< an injected fault that neither side is told about
+    silenced,  ///< an injected fault; neither side is notified
 
     // Events of message `number` from `node` to `peer`. A message is the data that one send call transferred.
     sent,
     arrived, ///< `duration` after it was sent
-    lost,    ///< `duration` after it was sent: it was dropped, or its receiver no longer exists
+    lost,    ///< `duration` after it was sent; the message was dropped, or its receiver no longer exists
 
     // Events of the world.
     calm, ///< random faults have ended

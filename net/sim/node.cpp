@@ -68,7 +68,7 @@ void node::end(ending how, bool by_itself) {
         // An outer call of end() is still destroying the loop, and will finish the cleanup.
         return;
     }
-    // loop_.reset() would set the pointer to null first, but tasks may still call here() while they unwind.
+    // `loop_.reset()` would set the pointer to null first, but tasks may still call here() while they unwind.
     delete loop_.get();
     static_cast<void>(loop_.release());
     driver_ = nullptr;
@@ -138,7 +138,7 @@ void node::crash() {
 }
 
 void node::end_soon(std::function<void()> how) {
-    // The process ends in a separate event, since its program may return inside start(), which still uses the loop.
+    // The process ends in a separate event, since the program may return while start() still uses the loop.
     at(around_.now(), [this, process = starts(), how = std::move(how)] {
         if (is_up() && !is_ending_ && starts() == process) {
             how();

@@ -28,14 +28,14 @@ class world;
 class world_core;
 
 /// The program of a node, like a main() that runs a loop. When the program returns, the process ends, even if other
-/// tasks still run. If the process is killed, all waits are cancelled, and its tasks can no longer reach other nodes.
+/// tasks still run. If the process is killed, its tasks are cancelled and can no longer reach other nodes.
 using program = std::function<task<>(node& self)>;
 
 /// How a process ends.
 enum class ending : std::uint8_t {
     stopped,   ///< the loop stops; tasks can still communicate while they unwind
     killed,    ///< as by SIGKILL: the kernel closes the connections, and files keep written data
-    crashed,   ///< like killed, but caused by the process itself
+    crashed,   ///< like `killed`, but caused by the process itself
     lost_power ///< the machine is off: peers are not notified, and unsynchronized data may be lost
 };
 
@@ -78,8 +78,8 @@ private:
 
     /// Starts the process, unless it is running. If the process is ending, it restarts once it has ended.
     void start();
-    /// Ends the process. `by_itself` means that its program has returned. In that case, the node restarts if start()
-    /// was called in the meantime. Precondition: is_up().
+    /// Ends the process. `by_itself` means that the program has returned. In that case, the node restarts if start()
+    /// was called after the program returned. Precondition: is_up().
     void end(ending how, bool by_itself = false);
     /// Delivers a signal. Returns false if the process does not handle it. Precondition: is_up().
     [[nodiscard]] bool take_signal(int signal);

@@ -40,8 +40,8 @@ struct plan {
     nanoseconds retransmit_timeout = std::chrono::seconds(924);
     nanoseconds retransmit_max = std::chrono::seconds(3);
 
-    /// If this is not 0, an exception from a task crashes the process, and a service manager restarts it after this time.
-    /// Otherwise, the process continues without the task, and node::failure() returns the error.
+    /// If this is not 0, an exception from a task crashes the process, which restarts after this time. Otherwise, the
+    /// process continues without the task, and node::failure() returns the error.
     nanoseconds restart_after{0};
 
     disk_plan disk;

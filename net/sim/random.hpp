@@ -18,7 +18,7 @@ public:
 
     [[nodiscard]] std::uint64_t next() noexcept { return generator_.next(); }
 
-    /// Returns a number from 0 to bound - 1. Precondition: bound > 0.
+    /// Returns a number from 0 to `bound - 1`. Precondition: `bound > 0`.
     [[nodiscard]] std::uint64_t below(std::uint64_t bound) noexcept {
         __extension__ using wide = unsigned __int128;
         return static_cast<std::uint64_t>((static_cast<wide>(next()) * bound) >> 64);

@@ -13,7 +13,7 @@ world::world(std::uint64_t seed, const plan& how, journal_sink journal)
 }
 
 world::~world() {
-    // The nodes end here only because the test is over, so the journal omits their end.
+    // The nodes end here only because the test is over, so the journal does not record that they end.
     core_->end_journal();
 }
 

@@ -63,7 +63,7 @@ public:
     /// Runs the world for this much simulated time, even if no event occurs.
     void run_for(nanoseconds time);
 
-    /// Runs until done() returns true; checks after each event. Returns false after `at_most`, or if no event is left.
+    /// Runs until done(), checked after each event, is true. Returns false after `at_most`, or if no event is left.
     [[nodiscard]] bool run_until(const std::function<bool()>& done, nanoseconds at_most);
 
     /// Calls what() after this time.
@@ -95,13 +95,13 @@ public:
     /// Stops the node's loop. This is not a fault: the node can still communicate while its tasks unwind.
     void stop(node& who);
     /// Delivers a signal, like kill(1), to the coroutines that wait in net::until_signal. If no coroutine of the
-    /// process has ever waited for this signal, the process is killed, which is the default effect of SIGTERM.
+    /// process has ever waited for this signal, the process is killed, as by an unhandled SIGTERM.
     void signal(node& who, int signal);
     /// Starts the program again. Does nothing if the node is up.
     void start(node& who);
     /// Suspends the node's process. The kernel of its machine continues.
     void pause(const node& who, nanoseconds time);
-    /// Makes the node's process read late, and few bytes at a time.
+    /// Makes the node's process read late, and only a few bytes at a time.
     void slow_reader(const node& who, nanoseconds time);
     /// Ends pauses and slow reading of the node's process.
     void resume(const node& who);
@@ -109,14 +109,14 @@ public:
 
     // --- Faults of disks.
 
-    /// Changes speed, capacity and faults of a disk, but not its content. After calm(), faults stay disabled.
+    /// Changes the speed, capacity and faults of a disk, but not its content. After calm(), faults stay disabled.
     /// Throws std::system_error(errc::invalid_options).
     void change_disk(const node& who, const disk_plan& how);
     void stall_disk(const node& who, nanoseconds time);
 
-    /// Stops random faults: ends the active ones, restarts the nodes that they took down, and undoes their clock jumps.
-    /// Disks have no further faults and no capacity limit, but a current stall continues until its end. Other faults
-    /// that the test injected remain until the test undoes them, for example with heal() or start().
+    /// Stops random faults: ends the active ones, restarts the nodes that they took down, and undoes random clock
+    /// jumps. Disks have no further faults and no capacity limit, but a current stall continues until its end. Other
+    /// faults that the test injected remain until the test undoes them, for example with heal() or start().
     void calm();
 
     [[nodiscard]] bool is_calm() const noexcept { return calm_since_.has_value(); }

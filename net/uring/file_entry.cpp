@@ -19,8 +19,8 @@ bool ring_takes(op_kind kind) noexcept {
     case op_kind::create_directory:
         return true;
     default:
-        // io_uring can resize files only since Linux 6.9, and cannot list directories. sync_directory needs
-        // two system calls, but an entry performs only one.
+        // io_uring can resize files only since Linux 6.9, and cannot list directories. `sync_directory` needs two
+        // system calls, but a submission queue entry performs only one.
         return false;
     }
 }

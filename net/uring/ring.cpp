@@ -27,7 +27,7 @@ constexpr std::uint32_t needed_features =
 constexpr unsigned registered_ring_flag = 1;
 
 constexpr std::size_t huge_page_bytes = std::size_t{2} << 20;
-/// The number of receive buffers that the kernel has at first.
+/// The number of receive buffers that the kernel is given initially.
 constexpr std::uint32_t first_buffers = 16;
 
 [[noreturn]] void refuse(int error, const char* step) {
@@ -94,7 +94,7 @@ ring::ring(std::uint32_t entries) {
 }
 
 ring::~ring() {
-    // In a forked child, this affects only the child's mappings and its copy of the descriptor.
+    // In a forked child, closing the ring affects only the child's mappings and its copy of the descriptor.
     if (!given_up_) {
         close();
     }
@@ -192,7 +192,7 @@ void buffer_ring::shrink() noexcept {
 
 void buffer_ring::retire(std::uint32_t id) noexcept {
     spare_.push_back(id);
-    // A buffer that shares a page with another one keeps its memory.
+    // Only whole pages can be released, so a buffer that shares a page with another buffer keeps its memory.
     if (bytes_each_ % static_cast<std::size_t>(::sysconf(_SC_PAGESIZE)) == 0) {
         static_cast<void>(::madvise(data(id), bytes_each_, MADV_DONTNEED));
     }

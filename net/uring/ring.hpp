@@ -1,4 +1,4 @@
-// Wrappers of liburing, with replacements for missing or broken parts of version 2.3.
+// Wrappers around liburing. They also replace the parts that are missing or broken in liburing 2.3.
 #pragma once
 
 #include <phoenix/net/core/fork_mark.hpp>
@@ -12,8 +12,8 @@
 
 namespace phoenix::net::detail {
 
-/// An io_uring with a single issuer and deferred task work. After enable(), only the thread that called it may submit
-/// or await operations. A forked child can only destroy the ring. The constructor throws std::system_error.
+/// An io_uring with a single issuer and deferred task work. Only the thread that called enable() may submit or await
+/// operations. A forked child can only destroy the ring. The constructor throws std::system_error.
 class ring {
 public:
     explicit ring(std::uint32_t entries);
@@ -34,7 +34,7 @@ public:
 
     [[nodiscard]] bool is_enabled() const noexcept { return enabled_; }
 
-    /// True before enable(), and later only on the thread that called it.
+    /// True on any thread before enable() is called. Afterwards, true only on the thread that called enable().
     [[nodiscard]] bool runs_here() const noexcept;
 
     /// Closes the ring. May be called on any thread, even while socket operations are in flight. Afterwards, the kernel
@@ -53,8 +53,8 @@ private:
 };
 
 /// Buffers that the kernel fills with received data, and that the driver then lends to readers. The kernel cycles
-/// through all buffers that it has, so each one takes physical memory and cache space. The kernel therefore gets only a
-/// few buffers at first, and the rest when those run out.
+/// through its buffers, so every buffer that it is given takes physical memory and cache space. It therefore starts
+/// with only a few buffers, and gets all the others once it runs out.
 class buffer_ring {
 public:
     buffer_ring(ring& owner, std::uint32_t count, std::uint32_t bytes_each);
@@ -79,8 +79,8 @@ public:
     void add(std::uint32_t id) noexcept;
     void publish() noexcept;
 
-    /// Goes back to the first few buffers. The kernel may write into any buffer that it has, so each of the others is
-    /// freed only when it comes back through add().
+    /// Shrinks the ring to its initial few buffers. The kernel may still write into any buffer that it holds, so a
+    /// surplus buffer is freed only when it comes back through add().
     void shrink() noexcept;
 
 private:
@@ -93,7 +93,7 @@ private:
     const std::uint32_t bytes_each_;
     std::byte* memory_ = nullptr;
     io_uring_buf_ring* entries_ = nullptr;
-    /// The ids of the buffers that neither the kernel nor a reader has. Its capacity suffices for all ids.
+    /// The ids of the buffers that neither the kernel nor a reader has. Has enough capacity for all ids.
     std::vector<std::uint32_t> spare_;
     /// True from shrink() until the kernel runs out of buffers.
     bool is_shrinking_ = false;

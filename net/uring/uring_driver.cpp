@@ -25,7 +25,7 @@ namespace {
 
 using detail::ring;
 
-// Values of user_data that are not the address of an op.
+// Values of `user_data` that are not the address of an `op`.
 constexpr std::uint64_t ignored_tag = 0;
 constexpr std::uint64_t wake_tag = 1;
 
@@ -159,13 +159,13 @@ private:
     bool wake_is_armed_ = false;
     const std::uint32_t buffer_bytes_;
     std::vector<lent_buffer> lent_;
-    // Sends of this turn that never wait for room in the kernel's buffer (send_op::eager). The kernel performs them
-    // during submission and reports only failures. So a send without a report has succeeded by the end of the turn.
+    // This turn's eager sends (send_op::eager), which never wait for buffer space. The kernel performs them during
+    // submission and reports only failures. So a send that has no completion by the end of the turn has succeeded.
     std::vector<send_op*> eager_;
-    // Descriptors of deleted handles, which the next turn closes.
+    // Descriptors whose handles were deleted. The next turn closes these descriptors.
     std::vector<int> to_close_;
-    // Operations that were cancelled while the loop did not run, perhaps by a thread that must not submit. The next
-    // turn submits the cancellations.
+    // Operations that were cancelled while the loop was not running, perhaps by a thread that may not use the ring. The
+    // next turn submits the cancellations.
     std::vector<op*> late_cancels_;
     bool reaping_ = false;
     // True if completions were reaped since the last turn, to make room for submissions. The next turn must
@@ -374,7 +374,7 @@ void uring_driver::turn(monotonic_time deadline) {
 }
 
 void uring_driver::give_up() noexcept {
-    // Pending completions may contain descriptors of accepted connections, which would otherwise leak.
+    // Reap first: pending completions may hold the descriptors of accepted connections, and these must not leak.
     reap();
     // The kernel may continue an operation on a file after the ring is closed. It would then use memory that the loop
     // has freed.
@@ -533,7 +533,7 @@ void uring_driver::accepted(accept_stream_op& operation, int result, std::uint32
 
 void uring_driver::sent(send_op& operation, int result) noexcept {
     if (operation.eager) {
-        // complete_eager() completes it at the end of the turn.
+        // complete_eager() completes the operation at the end of the turn.
         operation.result = result;
         operation.reported = true;
     } else {

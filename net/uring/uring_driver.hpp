@@ -9,13 +9,13 @@
 
 namespace phoenix::net {
 
-/// Throws std::system_error, whose message suggests a fix, if the kernel has no io_uring (ENOSYS), forbids it (EPERM)
-/// or is older than Linux 6.1 (EINVAL), or if the limit for memory (ENOMEM) or descriptors (EMFILE) is too low.
+/// Throws std::system_error if io_uring is missing (ENOSYS) or forbidden (EPERM), if the kernel is older than Linux 6.1
+/// (EINVAL), or if the limit on memory (ENOMEM) or on descriptors (EMFILE) is too low. The message suggests a fix.
 [[nodiscard]] std::unique_ptr<driver> make_uring_driver(const loop_options& options = loop_options());
 
 namespace detail {
 
-/// Returns the cause and the remedy for a setup that failed with the given errno.
+/// Explains why setting up a ring failed with the given `errno`, and how to fix the problem.
 [[nodiscard]] std::string explain_ring_refusal(int error);
 
 } // namespace detail

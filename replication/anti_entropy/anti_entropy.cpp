@@ -15,16 +15,16 @@ namespace phoenix::replication {
 
 namespace {
 
-/// Bytes to hash in one turn of the event loop, which takes about 0.1 ms.
+/// Number of bytes to hash in one turn of the event loop. Hashing this many takes about 0.1 ms.
 constexpr std::size_t bytes_a_turn = 64UL * 1024;
 /// Maximum average rate of hashing for comparisons. This rate takes about 2 % of a thread's time. If a round hashes
 /// more than the rate allows for one interval, the next rounds are skipped.
 constexpr std::uint64_t bytes_per_second = 5'000'000;
-/// Time until a repair is verified by another comparison.
+/// Delay between a repair and the comparison that verifies it.
 constexpr net::nanoseconds until_verification = std::chrono::seconds(1);
-/// Once in this many intervals (hourly by default), a round is thorough: it also hashes large, busy objects.
+/// One round in this many intervals (hourly by default) is thorough: it also hashes large, changing objects.
 constexpr std::uint64_t intervals_per_period = 120;
-/// A peer's digest is ignored if its round is further ahead of this node's clock than this.
+/// A peer's digest is ignored if the time of its round is more than this far ahead of the local clock.
 constexpr std::uint64_t clock_ahead_max_us = 60'000'000;
 
 } // namespace
@@ -149,7 +149,7 @@ void anti_entropy::begin_due_rounds(net::monotonic_time now) {
         return;
     }
     if (!is_open()) {
-        // This node is not notified when its phase changes, so the phase is checked every second.
+        // This protocol is not notified when the node's phase changes, so it checks the phase every second.
         wake_at(net::later(now, std::chrono::seconds(1)));
         return;
     }
@@ -197,7 +197,7 @@ bool anti_entropy::hash(net::monotonic_time now, protocol_output& out) {
             const std::chrono::milliseconds rest((index_.work() - round_work_) * 1000 / bytes_per_second);
             regular_due_ = std::max(regular_due_, next_interval(net::later(now, rest)));
         }
-        // The vote on damaged copies needs results from all links, so it uses those of the previous round.
+        // The vote on damaged copies needs results from all links, so it uses the previous round's results.
         if (!plan_.partner && digest_ && !digest_->is_pairwise) {
             replace_damaged_copies(out);
         }

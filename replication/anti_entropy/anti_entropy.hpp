@@ -4,11 +4,11 @@
 //   self.add(repair);
 //   repair.repair_now();                            // otherwise at intervals
 //
-// Delta synchronization keeps nodes equal unless a merge goes wrong or memory is damaged. This protocol checks that
-// they are equal, in rounds. In each round, all nodes hash their changed objects at the same cluster time
-// (state_index), and send a digest to each peer. If two digests differ, the node with the lower id searches for the
-// differing objects (difference_search). Both nodes skip objects with changes in flight (membership::last_change_at).
-// The searching node requests the other differing objects, joins (merges) them, and offers its own copies to the peer
+// Delta synchronization keeps nodes equal unless a merge goes wrong or memory is damaged. This protocol checks their
+// equality in rounds. In each round, all nodes hash their changed objects at the same cluster time (state_index), and
+// send a digest to each peer. If two digests differ, the node with the lower id searches for the differing objects
+// (difference_search). Both nodes skip objects with changes in flight (membership::last_change_at). The searching node
+// requests the remaining differing objects, joins (merges) them, and offers its own copies to the peer
 // (object_fetcher).
 //
 // In the background, the memory of all objects is checked. If the hash of an unchanged object has changed, the copy is
@@ -59,7 +59,7 @@ public:
     [[nodiscard]] bool serves_visitors() const noexcept override { return true; }
 
     /// Starts a comparison with all peers as soon as this node has loaded its state, without waiting for the interval.
-    /// Each node first checks the memory of all its objects, and includes large objects that have changed recently.
+    /// Each node first checks the memory of all its objects. Even large, recently changed objects are compared.
     void repair_now();
 
     /// Like repair_now(), but with a single peer. Returns false, without any effect, if this node has no link to the
@@ -111,11 +111,11 @@ private:
     bool hash(net::monotonic_time now, protocol_output& out);
     /// Checks the memory of the next objects, if the round requires it. Returns true when all were checked.
     bool check_memory();
-    /// Schedules another round to verify repairs, or if differences remain after a round that repair_now() requested.
+    /// Schedules another round if objects were repaired, or if differences remain after a call of repair_now().
     void follow_up(net::monotonic_time now, protocol_output& out);
-    /// Answers the requests of peers, and sends those of this node.
+    /// Answers the peers' requests, and sends this node's own requests.
     void serve_links(net::monotonic_time now, protocol_output& out);
-    /// Checks the memory of some objects. Returns when to continue.
+    /// Checks the memory of the next object if a check is due. Returns the time of the next check.
     net::monotonic_time scrub(net::monotonic_time now);
     /// Decides by majority which of the contradictory copies are damaged (copy_vote.hpp), and has them replaced.
     void replace_damaged_copies(protocol_output& out);
@@ -133,19 +133,19 @@ private:
     std::map<link_id, visitor_link> visitors_;
     /// The id of the latest round, which is its cluster time in microseconds; 0 before the first round.
     std::uint64_t round_ = 0;
-    /// The number of the last change before this round. Later changes may be missing in the digest.
+    /// The number of the last change before this round. Later changes may be missing from the digest.
     std::uint64_t round_changes_ = 0;
     /// The value of state_index::work() when this round began.
     std::uint64_t round_work_ = 0;
     round_plan plan_;
-    /// The last period with a thorough round in which all peers took part.
+    /// The last period in which this node began a thorough round with all of its peers.
     std::uint64_t thorough_period_ = 0;
     bool is_hashing_ = false;
     /// The place of the next object for check_memory().
     std::size_t checked_ = 0;
     /// Number of extra rounds that follow_up() may still schedule for the last repair_now().
     int follow_ups_ = 0;
-    /// The places of corrupt objects that the next tick() reports.
+    /// The places of corrupt objects. The next tick() logs these objects.
     std::vector<std::size_t> corrupt_;
     /// This node's digest in the last completed round.
     std::optional<codec::state_digest> digest_;
@@ -161,7 +161,7 @@ private:
     std::size_t scrubbed_ = 0;
     /// The value of repaired() when the last verification was scheduled.
     std::uint64_t verified_ = 0;
-    /// Number of objects that were repaired over links that have ended.
+    /// Number of objects that were repaired through links that are now down.
     std::uint64_t repaired_before_ = 0;
 };
 

@@ -33,7 +33,7 @@ struct convergence_status {
     std::uint64_t objects = 0;
     /// The cluster time of the last comparison; 0 before the first.
     std::uint64_t compared_us = 0;
-    /// Number of repairs since the start. An object counts once for each peer whose copy changed it.
+    /// Number of repairs since the start. An object that is repaired with the copies of two peers counts twice.
     std::uint64_t repaired = 0;
     /// The time that the node's thread has spent on hashing, comparing and repairing since the start.
     net::nanoseconds busy{0};

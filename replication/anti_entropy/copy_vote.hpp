@@ -13,7 +13,7 @@ namespace phoenix::replication {
 
 class copy_vote {
 public:
-    /// Adds the copy of one node, by the hash of its content.
+    /// Adds one node's copy to the vote. `state` is the hash of the copy's content.
     void add(field_element state) {
         ++votes_[state];
         ++copies_;

@@ -8,7 +8,7 @@ namespace phoenix::replication {
 struct difference {
     /// The hash of the object's type and key.
     field_element name;
-    /// The hash of the peer's content; 0 if it has none.
+    /// The hash of the content of the peer's copy; 0 if that copy is missing or has no content.
     field_element theirs;
 
     friend bool operator==(const difference&, const difference&) = default;

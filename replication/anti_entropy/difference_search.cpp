@@ -17,9 +17,9 @@ namespace {
 static_assert(codec::sketch_sums_max == key_sketch::sum_count);
 static_assert(codec::name_bits == field_element::bits);
 
-/// The first question requests 2^6 sums, which are enough to estimate up to about 150 differences.
+/// The first question requests 2^6 sums, enough to estimate the number of differences if it is below about 150.
 constexpr unsigned first_sum_bits = 6;
-/// Maximum number of sums in an answer. If there are more ranges, a question requests only the sums of the first ones.
+/// Maximum number of sums in an answer. If there are more ranges than this, only the first ranges are summed.
 constexpr std::uint32_t sums_max = 1024;
 /// If more than this fraction of the sums differs, the number of differences cannot be estimated reliably.
 constexpr double differing_part_max = 0.9;
@@ -31,9 +31,9 @@ constexpr double objects_a_list = 100;
 constexpr std::size_t ranges_max = 128;
 constexpr std::size_t ranges_left_max = std::size_t{1} << 22;
 
-/// Returns the number of power sums that suffice for nearly all ranges. `differences` is the average number in a range.
+/// Returns how many power sums suffice for nearly all ranges, given the average number of differences per range.
 [[nodiscard]] std::size_t sums_for(double differences) noexcept {
-    // The number of differences in a range is Poisson distributed, so its standard deviation is sqrt(mean).
+    // The number of differences in a range is Poisson distributed, so its standard deviation is `sqrt(mean)`.
     constexpr double deviations = 1.9;
     const auto needed =
         static_cast<std::size_t>(std::ceil(differences + deviations * std::sqrt(differences)));
@@ -179,7 +179,7 @@ void difference_search::add_ranges(const codec::range_sketches& asked,
         sum_bits_ = asked.sum_bits + first_sum_bits;
         return;
     }
-    // If differences are distributed at random, the probability that a range has none is e^(-differences / ranges).
+    // If differences are distributed at random, a range has none with probability `e^(-differences / ranges)`.
     const double differences = -std::log1p(-std::min(differing_part, differing_part_max)) *
                                std::ldexp(1, static_cast<int>(sum_bits));
     const double objects =

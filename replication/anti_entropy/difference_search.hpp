@@ -7,14 +7,14 @@
 //   }
 //
 // The first question contains a sketch (key_sketch.hpp) of all objects. If there are too many differences for this
-// sketch, the peer divides its objects into ranges, and answers with the sum of the objects' hashes in each range. The
-// number of differing sums gives an estimate of the number of differences. The following questions contain sketches of
+// sketch, the peer divides its objects into ranges, and answers with the sum of the objects' hashes in each range. From
+// the number of sums that differ, this node estimates how many objects differ. Later questions contain sketches of
 // ranges with about ten differences each. A range that turns out to have too many differences is halved. If all ranges
 // fit into the second question, the last range's sketch is omitted: the peer derives it by subtracting the other
 // sketches from the sketch of all objects. If many of the objects differ, the questions list all names and states
 // instead, which takes fewer bytes.
 //
-// The index may change between questions. At worst, this hides differences until the next search. Not thread-safe.
+// The index may change between questions. At worst, a difference is missed until the next search. Not thread-safe.
 #pragma once
 
 #include <phoenix/codec/limits.hpp>
@@ -52,12 +52,12 @@ public:
 private:
     /// Remembers the question until it is answered.
     [[nodiscard]] codec::range_sketches finish(codec::range_sketches question);
-    /// Adds the sketches of the next ranges to a question of at most `bytes_max` bytes.
+    /// Adds the sketches of the next ranges to `question`, using at most `bytes_max` bytes.
     void sketch_ranges(codec::range_sketches& question, std::size_t bytes_max);
-    /// Requests the sums of the first ranges in part() whose prefixes have `bits` bits.
+    /// Divides part() into ranges with prefixes of `bits` bits, and requests the sums of the first `count_max` ranges.
     void request_sums(codec::range_sketches& question, unsigned bits, std::uint32_t count_max) const noexcept;
     void add_ranges(const codec::range_sketches& asked, const codec::range_differences& answer);
-    /// Adds the objects of the next ranges to a question of at most `bytes_max` bytes.
+    /// Adds the objects of the next ranges to `question`, using at most `bytes_max` bytes.
     void list_objects(codec::range_sketches& question, std::size_t bytes_max);
 
     const state_index& index_;
@@ -73,7 +73,7 @@ private:
     /// The totals of the index at the first question.
     state_index::totals first_totals_;
 
-    /// The prefix length of ranges and the number of power sums per range, chosen for the estimated differences.
+    /// The prefix length and the number of power sums per range. Both follow from the estimated number of differences.
     struct {
         unsigned bits = 0;
         std::size_t sums = key_sketch::sum_count;

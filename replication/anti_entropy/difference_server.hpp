@@ -35,20 +35,20 @@ public:
     /// Compares the next few ranges. Returns true when the answer is complete.
     [[nodiscard]] bool work();
 
-    /// The differences that were found, ascending by name.
+    /// The differences that were found, sorted by name.
     [[nodiscard]] std::vector<difference>& found() noexcept { return found_; }
 
     /// Returns the answer. It contains the differences that the caller has left in found().
     [[nodiscard]] codec::range_differences finish();
 
 private:
-    /// The peer's sketch of a range minus this node's, and the totals of the index at that time.
+    /// The peer's sketch of a range minus this node's sketch, and the totals of the index at the time of subtraction.
     struct remainder {
         key_sketch sketch;
         state_index::totals totals;
     };
 
-    /// Returns the peer's sketch of the next range minus this node's; nothing if it cannot be derived.
+    /// Returns the peer's sketch of the next range minus this node's sketch; nothing if the result cannot be derived.
     [[nodiscard]] std::optional<key_sketch> subtract_sketch(const name_range& range, std::size_t sums);
     void compare_sketches(const name_range& range);
     /// Compares this node's objects in a range with those that the question lists.
@@ -63,8 +63,8 @@ private:
     std::vector<difference> found_;
     std::vector<std::uint64_t> overflowed_;
     /// Set by a question with a single range. The next question may omit its last sketch
-    /// (codec::range_sketches::omits_last). Subtracting the differences in its other ranges from this value then gives
-    /// the difference in the last range.
+    /// (codec::range_sketches::omits_last). The difference in that question's last range is then `remainder_` minus the
+    /// differences in all its other ranges.
     std::optional<remainder> remainder_;
 };
 

@@ -19,14 +19,14 @@ public:
 
     [[nodiscard]] constexpr std::uint64_t value() const noexcept { return value_; }
 
-    /// The last 16 bits, by which sums of ranges are compared.
+    /// Returns the lowest 16 bits. When nodes compare the sums of their ranges, they use only these bits.
     [[nodiscard]] constexpr std::uint16_t last_bits() const noexcept {
         return static_cast<std::uint16_t>(value_);
     }
 
     /// Precondition: the value is not 0.
     [[nodiscard]] constexpr field_element inverse() const noexcept {
-        // By Fermat's little theorem, the inverse is the power with the exponent prime - 2.
+        // By Fermat's little theorem, the inverse of `x` is `x^(prime - 2)`.
         field_element result(1);
         field_element power = *this;
         for (std::uint64_t exponent = prime - 2; exponent != 0; exponent >>= 1) {
@@ -65,7 +65,7 @@ private:
     std::uint64_t value_ = 0;
 };
 
-/// A sum of up to 63 products. It is reduced only once, which is faster than adding results of operator*.
+/// A sum of up to 63 products. It is reduced modulo the prime only once, so it is faster than using `operator*`.
 class product_sum {
 public:
     constexpr void add(field_element a, field_element b) noexcept { sum_ += wide{a.value()} * b.value(); }

@@ -10,9 +10,9 @@ namespace phoenix::replication {
 
 namespace {
 
-/// Returns the states of the objects with these names. The sum of all state / (1 - name * z) is a power series in z
-/// whose coefficients are the power sums. `recurrence` is the product of all 1 - name * z. So the series times
-/// `recurrence` is a polynomial. The states follow from its values.
+/// Returns the states of the objects with these names. Each object contributes a term `state / (1 - name * z)`. The
+/// terms add up to a power series in z whose coefficients are the power sums. `recurrence` is the product of their
+/// denominators. So the series times `recurrence` is a polynomial. The states follow from its values.
 std::vector<key_sketch::difference> find_states(std::span<const field_element> sums,
                                                 std::span<const field_element> recurrence,
                                                 std::span<const field_element> names) {
@@ -78,7 +78,7 @@ std::optional<std::vector<key_sketch::difference>> key_sketch::decode(std::size_
     if (recurrence.size() > (sums - 1) / 2 + 1 || recurrence.back() == field_element()) {
         return std::nullopt;
     }
-    // The recurrence is a product of factors 1 - name * z. In reverse, it is the product of the factors z - name.
+    // The recurrence is a product of factors 1 - name * z. Reversing its coefficients turns each factor into z - name.
     const auto names = find_roots({recurrence.rbegin(), recurrence.rend()});
     return names ? std::optional(find_states(sums_, recurrence, *names)) : std::nullopt;
 }

@@ -1,4 +1,4 @@
-// Finds the objects in which two stores differ, from a few hundred bytes and without a list of the objects.
+// Finds the objects that differ between two stores. Needs only a few hundred bytes, instead of a list of all objects.
 //
 //   key_sketch ours;                                 // likewise `theirs` on another node
 //   ours.add(name, state);                           // the hash of each object's key, and that of its state
@@ -7,10 +7,10 @@
 //       for (const auto& each : *differing) { ... each.name ... }
 //   }
 //
-// A sketch consists of the power sums S_k = sum of state * name^k, for k = 0 to 40, modulo 2^61 - 1. Equal objects
+// A sketch consists of the power sums `S_k = sum(state * name^k)`, for `k` from 0 to 40, modulo 2^61 - 1. Equal objects
 // cancel out when one sketch is subtracted from another. Prony's method finds the names of the differing objects: the
-// remaining sums satisfy a recurrence, and the roots of its polynomial are the names. The last sum shows whether there
-// are too many differences. This check misses an overflow with a probability of about 2^-61.
+// remaining sums satisfy a linear recurrence whose polynomial has these names as its roots. The last sum shows whether
+// there are too many differences. This check misses an overflow with a probability of about 2^-61.
 //
 // Sources: Y. Dodis, R. Ostrovsky, L. Reyzin, A. Smith, Fuzzy Extractors (2008), for power sums as set sketches; M. O.
 // Rabin, Probabilistic Algorithms in Finite Fields (1980), for finding the roots.
@@ -50,8 +50,8 @@ public:
     key_sketch& operator+=(const key_sketch& other) noexcept;
     key_sketch& operator-=(const key_sketch& other) noexcept;
 
-    /// Returns the objects whose state is not 0, ascending by name. Uses only the first `sums` power sums. Returns
-    /// nothing if there are more than (sums - 1) / 2 objects.
+    /// Returns the objects whose state is not 0, sorted by name. Uses only the first `sums` power sums. Returns
+    /// nothing if there are more than `(sums - 1) / 2` such objects.
     [[nodiscard]] std::optional<std::vector<difference>> decode(std::size_t sums = sum_count) const;
 
     [[nodiscard]] const power_sums& sums() const noexcept { return sums_; }

@@ -1,4 +1,4 @@
-// A part of all objects: those whose names begin with the same bits.
+// A range of objects: all objects whose names begin with the same bits.
 //
 // An object's name is a hash of its type and key, so ranges of equal size hold about the same number of objects.
 #pragma once
@@ -24,7 +24,7 @@ struct name_range {
         return of(name, bits).prefix == prefix;
     }
 
-    /// Precondition: the range has fewer than field_element::bits bits.
+    /// Precondition: the prefix is shorter than field_element::bits.
     [[nodiscard]] constexpr std::array<name_range, 2> halves() const noexcept {
         return {{{bits + 1, 2 * prefix}, {bits + 1, 2 * prefix + 1}}};
     }
@@ -35,7 +35,7 @@ struct name_range {
 /// Visits all names in turn, in ranges whose sizes may vary.
 class range_cursor {
 public:
-    /// Returns the range with `bits` bits that contains the first name after the previous range.
+    /// Returns the range that contains the first name after the previous range. Its prefix has `bits` bits.
     [[nodiscard]] constexpr name_range next(unsigned bits) noexcept {
         const unsigned rest = field_element::bits - bits;
         const name_range found{bits, first_ >> rest};

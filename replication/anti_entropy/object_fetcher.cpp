@@ -18,7 +18,7 @@ namespace {
 /// Maximum number of objects in a request. The answer is a single frame, so larger requests would hardly save time.
 constexpr std::size_t objects_a_request = 512;
 
-/// Returns true if `theirs` contains all changes of `object`. Damage can still make the values of the two differ.
+/// Returns true if `theirs` contains all changes of `object`. Their values can still differ if one is damaged.
 [[nodiscard]] bool is_contained(const stored_object& object, std::span<const std::byte> theirs) {
     const std::unique_ptr<stored_object> copy = object.type().create(object.key());
     copy->join(theirs, nullptr);
@@ -60,7 +60,7 @@ std::optional<codec::object_request> object_fetcher::ask(const codec::limits& bo
 }
 
 std::vector<std::byte> object_fetcher::digest_of(const wanted_object& wanted) {
-    // The digest of a small object is not much smaller than the object.
+    // Small objects are requested whole, since their digests would not be much smaller.
     constexpr std::size_t bytes_min = 1024;
     const std::optional<std::size_t> place = index_.find(field_element(wanted.name));
     crdt::byte_writer digest;
@@ -125,7 +125,7 @@ difference object_fetcher::join(const codec::object_copy& copy) {
         const std::string_view key = text_of(copy.key);
         const bool is_corrupt = known && index_.is_corrupt(*known);
         if (wanted.why == purpose::replace && known && !is_corrupt && !is_contained(*object, copy.state)) {
-            // The copies differ because the peer lacks some changes of this node. These changes must not get lost.
+            // The copies differ because the peer lacks some of this node's changes. Replacing the copy would lose them.
             wanted.why = purpose::exchange;
         }
         const bool is_replaced =
@@ -136,7 +136,7 @@ difference object_fetcher::join(const codec::object_copy& copy) {
             index_.set_replaced(*known);
             ++repaired_;
         } else if (is_corrupt || wanted.why == purpose::replace) {
-            // One of the two copies has changed, or the peer lacks changes of this node. The next round decides again.
+            // One of the two copies has changed, or the peer lacks some local changes. The next round decides again.
             return result;
         } else if (const auto changed = objects_.join_state(copy.type, key, copy.state)) {
             object = &objects_.at(*changed);

@@ -48,14 +48,14 @@ public:
     }
 
     /// Returns the next request, or nothing if the queue is empty or the last request has not been answered yet.
-    /// `bounds` are the limits of the peer. The peer must have all changes of this node up to number `settled`
-    /// (object_store::changes).
+    /// `bounds` are the limits of the peer. The peer must already have all of this node's changes up to number
+    /// `settled` (object_store::changes).
     [[nodiscard]] std::optional<codec::object_request> ask(const codec::limits& bounds,
                                                            std::uint64_t settled);
 
     /// Joins the objects in an answer. Returns the name of each object, and the hash of the peer's copy. Throws
     /// errc::protocol_violation if the answer does not belong to the last request, and crdt::decode_error if an object
-    /// is malformed. Objects that were joined before the error stay.
+    /// is malformed. Joins made before the error are not undone.
     std::vector<difference> take(const codec::object_copies& answer, const codec::limits& accepted);
 
     /// Returns the names of the fetched objects that the peer lacks in whole or in part.
@@ -64,7 +64,7 @@ public:
     /// True until all objects have arrived.
     [[nodiscard]] bool is_busy() const noexcept { return !wanted_.empty(); }
 
-    /// Number of objects that the peer's copies have changed.
+    /// Number of local objects that were repaired with the peer's copies.
     [[nodiscard]] std::uint64_t repaired() const noexcept { return repaired_; }
 
 private:
@@ -79,7 +79,7 @@ private:
     /// Returns the whole object if this was its last part.
     [[nodiscard]] std::optional<std::vector<std::byte>> take_part(const codec::object_copies& answer,
                                                                   const codec::limits& accepted);
-    /// Handles the copy of the first wanted object.
+    /// Handles the peer's copy of the first object in `wanted_`.
     [[nodiscard]] difference join(const codec::object_copy& copy);
 
     object_store& objects_;
@@ -89,8 +89,8 @@ private:
     std::unordered_set<std::uint64_t> wanted_names_;
     std::size_t asked_ = 0;
     std::uint64_t requests_ = 0;
-    /// The number of this node's last change that the peer's copies contain. An object that has changed since then must
-    /// not be replaced by a copy.
+    /// The peer's copies contain this node's changes up to this change number. An object with a later change must not
+    /// be replaced by the peer's copy.
     std::uint64_t settled_ = 0;
     /// The parts of a large object that have arrived so far.
     std::vector<std::byte> parts_;

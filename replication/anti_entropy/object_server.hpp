@@ -24,8 +24,8 @@ public:
         : objects_(objects), index_(index) {}
 
     /// Returns one frame with as many of the requested objects as fit. If the first object is larger than a frame, the
-    /// frame has a part of it. `bounds` are the limits of the peer. Objects that have changed after change number
-    /// `settled` are left out, so that the peer never gets a change ahead of the batch that contains it.
+    /// frame contains only a part of that object. `bounds` are the limits of the peer. Objects that have changed after
+    /// change number `settled` are left out, so that the peer never gets a change ahead of the batch that contains it.
     [[nodiscard]] codec::frame answer(const codec::object_request& request, const codec::limits& bounds,
                                       std::uint64_t settled);
 
@@ -45,11 +45,11 @@ private:
     /// Returns null if this node does not have the object, if its copy is corrupt or has changed after `settled`, or if
     /// some members do not know the latest version of its type.
     [[nodiscard]] const stored_object* find(std::uint64_t name, std::uint64_t settled);
-    /// Returns the part of an object that the peer lacks, according to the digest of its copy. Returns the whole object
+    /// Returns the part of an object that the peer lacks. `digest` describes the peer's copy. Returns the whole object
     /// if the digest is empty.
     [[nodiscard]] std::vector<std::byte> copy_of(const stored_object& object,
                                                  std::span<const std::byte> digest) const;
-    /// Returns the next part of large_.
+    /// Returns the next part of `large_`.
     [[nodiscard]] codec::frame answer_part(const codec::object_request& request, const codec::limits& bounds);
 
     const object_store& objects_;

@@ -38,7 +38,7 @@ polynomial divide(polynomial& all, const polynomial& by) {
     return quotient;
 }
 
-/// Powers of polynomials, modulo a polynomial whose highest coefficient is 1 and whose degree is at least 2.
+/// Computes powers of polynomials modulo `modulus`, which must have a highest coefficient of 1 and a degree above 1.
 class power_calculator {
 public:
     explicit power_calculator(const polynomial& modulus) : degree_(modulus.size() - 1) {
@@ -51,7 +51,7 @@ public:
         }
     }
 
-    /// Returns (x + shift)^(2^ones - 1).
+    /// Returns `(x + shift)^(2^ones - 1)`.
     [[nodiscard]] polynomial power_of_ones(field_element shift, unsigned ones) const {
         remainder result{shift, field_element(1)};
         for (unsigned done = 1; done < ones; ++done) {
@@ -91,7 +91,7 @@ private:
         }
     }
 
-    /// Multiplies by x + shift.
+    /// Multiplies `of` by `x + shift`.
     void multiply(remainder& of, field_element shift) const {
         const field_element highest = of[degree_ - 1];
         for (std::size_t power = degree_; power-- > 0;) {
@@ -103,7 +103,7 @@ private:
     }
 
     std::size_t degree_;
-    /// x^degree, x^(degree + 1) and so on, modulo the modulus.
+    /// `x^degree`, `x^(degree + 1)` and so on, each reduced by the modulus.
     std::array<remainder, degree_max> high_powers_{};
 };
 
@@ -119,14 +119,14 @@ polynomial greatest_common_divisor(polynomial a, polynomial b) {
     return a;
 }
 
-/// Appends the roots of a polynomial that is a product of different factors x - root.
+/// Appends the roots of a polynomial that is a product of distinct factors of the form `x - root`.
 void split_into_roots(const polynomial& of, std::vector<field_element>& roots) {
     if (of.size() == 2) {
         roots.push_back(field_element() - of.front());
         return;
     }
-    // Half of all numbers are squares, and these are the roots of x^((prime - 1) / 2) - 1. So for each shift, about
-    // half of the roots of `of` are also roots of (x + shift)^((prime - 1) / 2) - 1.
+    // Half of all numbers are squares, and the squares are the roots of `x^((prime - 1) / 2) - 1`. So for each shift,
+    // about half of the roots of `of` are also roots of `(x + shift)^((prime - 1) / 2) - 1`.
     const power_calculator calculator(of);
     for (std::uint64_t shift = 1;; ++shift) {
         polynomial squares = calculator.power_of_ones(field_element(shift), field_element::bits - 1);
@@ -192,7 +192,7 @@ std::optional<std::vector<field_element>> find_roots(const polynomial& of) {
                    "the highest coefficient is 1", of.size());
     std::vector<field_element> roots;
     if (of.size() > 2) {
-        // x^prime - x is the product of all factors x - n, so its divisors are the products of distinct factors.
+        // `x^prime - x` is the product of all `x - n`, so `of` divides it only if `of` splits into distinct `x - n`.
         const polynomial x{field_element(), field_element(1)};
         if (power_calculator(of).power_of_ones(field_element(), field_element::bits) != x) {
             return std::nullopt;

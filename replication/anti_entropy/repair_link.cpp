@@ -15,12 +15,12 @@ namespace {
 
 /// A peer sends its next question or request only after the answer to the previous one, so few frames wait here.
 constexpr std::size_t inbox_max = 16;
-/// Answers fill frames up to this size, so that they do not delay other frames for long.
+/// Maximum size of a frame with an answer. Larger frames would delay other frames for too long.
 constexpr std::uint32_t answer_bytes = 128UL * 1024;
 /// Changes in flight look like differences. If there are at least this many, each round compares only a part of the
-/// objects. The part is chosen so small that it contains fewer such changes than this.
+/// objects. The part is made small enough to stay below this number of changes in flight.
 constexpr std::uint64_t unsettled_max = 20'000;
-/// The smallest part has 1 / 2^10 of the objects.
+/// The smallest such part holds 1/1024 of the objects.
 constexpr unsigned part_bits_max = 10;
 /// A round records at most this many differences, and contradictions are found only among these.
 constexpr std::size_t recorded_max = 4096;
@@ -107,8 +107,8 @@ std::optional<field_element> repair_link::state_of(field_element name) const {
     if (has_left_out_ && !PHOENIX_PLANTED(left_out_taken_for_equal)) {
         return std::nullopt;
     }
-    // The comparison found this object equal on both nodes. If it has not changed here since, the index still has the
-    // state that was compared.
+    // The comparison found this object equal on both nodes. If the local copy has not changed since then, the index
+    // still has the state that was compared.
     const std::optional<std::size_t> place = with_.index.find(name);
     return place && with_.index.changed(*place) <= covered_ ? std::optional(with_.index.state(*place))
                                                             : std::nullopt;

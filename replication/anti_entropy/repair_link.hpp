@@ -1,6 +1,6 @@
 // Compares this node's objects with those of one peer, and repairs differences.
 //
-// state_index.hpp explains names and states. Frames wait until serve(), when the index is up to date. Not thread-safe.
+// state_index.hpp explains names and states. Frames wait for serve(), which needs an up-to-date index. Not thread-safe.
 #pragma once
 
 #include <phoenix/codec/frame.hpp>
@@ -57,7 +57,7 @@ public:
 
     [[nodiscard]] const crdt::replica_id& peer() const noexcept { return seen_.peer; }
 
-    /// Keeps a frame until serve(). Throws errc::protocol_violation if there are too many.
+    /// Keeps a frame until serve(). Throws errc::protocol_violation if too many frames are waiting.
     void receive(const codec::received_frame& frame);
 
     void set_digest(const codec::state_digest& theirs) { digest_ = theirs; }
@@ -69,18 +69,18 @@ public:
     /// id begins a search.
     void compare(const codec::state_digest& ours);
 
-    /// Handles frames, and sends what is due. Returns when to call again if no event comes earlier. Throws if the peer
-    /// violated the protocol.
+    /// Handles queued frames, and sends the frames that are due. Returns the latest time for the next call. Throws if
+    /// the peer violated the protocol.
     net::monotonic_time serve(net::monotonic_time now, protocol_output& out);
 
     /// Returns the peer's state of an object in the present round; nothing if it is unknown.
     [[nodiscard]] std::optional<field_element> state_of(field_element name) const;
 
     /// Returns the objects that a repair did not change: each node joined the other's copy in the previous round, yet
-    /// the same two states still differ.
+    /// both copies still have the same differing states as before.
     [[nodiscard]] differences contradictions() const;
 
-    /// Tells the peer that its copy is damaged. `correct` is the state that most nodes have, including this one.
+    /// Tells the peer that its copy is damaged. `correct` is the state that this node and most others have.
     void offer_replacement(field_element name, field_element correct) {
         replacements_.emplace(name.value(), correct.value());
     }
@@ -93,7 +93,7 @@ public:
     /// True while this node searches for differences, or requests objects from the peer.
     [[nodiscard]] bool is_busy() const noexcept { return search_.has_value() || fetcher_.is_busy(); }
 
-    /// Number of objects that the peer's copies have changed.
+    /// Number of local objects that were repaired with the peer's copies.
     [[nodiscard]] std::uint64_t repaired() const noexcept { return fetcher_.repaired(); }
 
     [[nodiscard]] const peer_convergence& status() const noexcept { return seen_; }
@@ -112,7 +112,7 @@ private:
     /// False if changes of the object are still in flight between this node and the peer.
     [[nodiscard]] bool is_settled(field_element name) const;
     void finish_answer(protocol_output& out);
-    /// Offers objects to the peer, in frames that it accepts. See codec::object_offer for `correct`.
+    /// Offers objects to the peer, in frames that stay within its limits. See codec::object_offer for `correct`.
     void offer(std::span<const std::uint64_t> names, std::span<const std::uint64_t> correct,
                protocol_output& out);
     void continue_search(protocol_output& out);
@@ -138,9 +138,9 @@ private:
     std::map<std::uint64_t, std::uint64_t> replacements_;
     /// The digest of the present round covers this node's changes up to this number (object_store::changes).
     std::uint64_t covered_ = 0;
-    /// The objects that were compared in the present round; nothing before the end of the comparison.
+    /// The objects that were compared in the present round; empty until the comparison has ended.
     std::optional<name_range> compared_;
-    /// Selects the objects of a search that covers only a part of them.
+    /// Selects the next range to search when a round cannot compare all objects.
     range_cursor parts_;
     /// Number of differing objects in the present round.
     std::uint64_t found_ = 0;
@@ -149,9 +149,9 @@ private:
     std::set<field_element> joined_;
     /// Objects that differ, perhaps only because of changes in flight.
     std::set<field_element> unknown_;
-    /// True if the peer has left differing objects out of its answers, because their changes are in flight.
+    /// True if the peer has left differing objects out of its answers, because changes to them are in flight.
     bool has_left_out_ = false;
-    /// The objects that differed in the previous round, although each node has joined the other's copy.
+    /// The objects that differed in the previous round, and whose copies the two nodes then exchanged and joined.
     differences earlier_;
     peer_convergence seen_;
 };

@@ -10,10 +10,10 @@ namespace phoenix::replication {
 
 struct repair_options {
     /// Time between two comparisons with all peers. All nodes compare at the same cluster times, which are multiples of
-    /// this interval. So use the same value on all nodes. 0 turns comparisons off; the node still answers its peers.
+    /// this interval. So use the same value on all nodes. If 0, this node starts no periodic comparisons.
     net::nanoseconds interval = std::chrono::seconds(30);
 
-    /// Time in which a background scan checks the memory of all objects once; 0 turns the scan off.
+    /// Duration of one background scan, which checks the memory of every object; 0 turns the scan off.
     net::nanoseconds scrub_interval = std::chrono::hours(24);
 
     /// If more than this fraction of the objects differs, a node sends the hashes of all its objects, instead of

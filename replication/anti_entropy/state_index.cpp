@@ -9,11 +9,11 @@ namespace phoenix::replication {
 
 namespace {
 
-/// Maximum average number of objects in a group. If it is exceeded, the number of groups is quadrupled.
+/// Maximum average number of objects in a group. Above this average, the number of groups is quadrupled.
 constexpr std::size_t group_objects_max = 128;
 constexpr unsigned group_bits_step = 2;
 
-/// Hashing a larger object can take many milliseconds, since its elements must be sorted first.
+/// Hashing an object above this size can take many milliseconds, since its elements must be sorted first.
 constexpr std::size_t large_bytes = 64UL * 1024;
 
 /// Converts a hash to a field element that is never 0.
@@ -67,7 +67,7 @@ void state_index::erasing(const stored_object& object) noexcept {
 }
 
 std::uint64_t state_index::find_scope() const {
-    // Nodes may register the same types in different orders.
+    // The ids are sorted, since nodes may register the same types in different orders.
     std::vector<std::uint64_t> types;
     for (const auto& each : objects_.types().all()) {
         if (objects_.is_current_everywhere(*each)) {
@@ -189,7 +189,7 @@ void state_index::hash_object(std::size_t place, budget& left) {
     const auto [state, bytes] = hash_content(object, known.name);
     constexpr std::size_t bytes_an_object = 256;
     left.spend(bytes_an_object + bytes);
-    // Changes do not make a corrupt copy correct again.
+    // A corrupt copy stays corrupt even if it is written to later.
     set_state(place, known.is_corrupt ? field_element() : state);
     known.changed = object.changed();
     known.bytes =

@@ -7,9 +7,9 @@
 //       ...
 //   }
 //
-// The index describes the content of objects: the data that compaction never removes. It leaves out tombstones and the
-// record of seen writes, so nodes can compact at different times. It also leaves out a type while members use different
-// versions of it, since some of them cannot hold all of its content yet.
+// The index describes the content of objects: the data that compaction never removes. The index omits tombstones and
+// the record of seen writes, so nodes can compact at different times. It also omits a type as long as members use
+// different versions of that type, since the older version cannot hold all the content.
 //
 // Each object has a name, which is a hash of its type and key, and a state, which is a hash of its content. Objects are
 // divided into groups by the first bits of their names. The index keeps a sketch per group. Sketches are linear, so the
@@ -36,17 +36,17 @@ namespace phoenix::replication {
 
 class state_index final : private erasure_observer {
 public:
-    /// Part of totals::scope, so nodes with different versions do not compare their objects. Increase it when the
-    /// encoding of the hashed bytes changes.
+    /// The version of the hashed encoding. Increase it whenever that encoding changes. It is part of totals::scope, so
+    /// nodes with different versions do not compare their objects.
     static constexpr std::uint8_t version = 3;
 
-    /// Equal for stores with the same content. For different contents, the chance of a collision is about 2^-122.
+    /// Stores with the same content have equal totals. Otherwise, the chance of a collision is about 2^-122.
     struct totals {
         /// A hash of the secret key and of the covered types. Only indexes with equal scopes can be compared.
         std::uint64_t scope = 0;
         /// Number of objects with content.
         std::uint64_t objects = 0;
-        /// The sums of all states, and of all products of a name and its state.
+        /// The sums of `state` and of `name * state`, over all objects.
         field_element states;
         field_element products;
 
@@ -64,14 +64,14 @@ public:
     /// object only if it has not changed since the beginning of the previous round, or if the round is thorough.
     void begin_round(bool is_thorough = false) noexcept;
 
-    /// Hashes changed objects, with a total size of about `bytes`. Returns true if the index now covers all changes up
+    /// Hashes changed objects until about `bytes` bytes are done. Returns true if the index now covers all changes up
     /// to number `changes` (object_store::changes).
     bool update(std::size_t bytes = std::numeric_limits<std::size_t>::max(),
                 std::uint64_t changes = std::numeric_limits<std::uint64_t>::max());
 
     // --- The functions below describe the store as of the last update() that returned true.
 
-    /// Returns how much update() has done so far, in the same unit as its budget.
+    /// Returns the total work that update() has done so far, in the unit of its parameter `bytes`.
     [[nodiscard]] std::uint64_t work() const noexcept { return work_; }
 
     /// The index covers all changes up to this number, except those of large objects that keep changing.
@@ -81,15 +81,15 @@ public:
 
     [[nodiscard]] key_sketch sketch(const name_range& of) const;
 
-    /// Returns the names and states of all objects with content in a range, ascending by name.
+    /// Returns the names and states of the objects in a range, sorted by name. Omits objects without content.
     [[nodiscard]] std::vector<std::pair<field_element, field_element>> list(const name_range& of) const;
 
-    /// Returns the sum of the states in each of `count` ranges. Their prefixes have `bits` bits and ascend
-    /// from `first`.
+    /// Returns the sum of the states in each of `count` ranges. The ranges have consecutive prefixes of `bits` bits,
+    /// starting at `first`.
     [[nodiscard]] std::vector<field_element> sums(unsigned bits, std::uint64_t first,
                                                   std::size_t count) const;
 
-    /// Returns an object's place (store/object_table.hpp), even if it has no content; nothing if the name is unknown.
+    /// Returns the place (store/object_table.hpp) of an object, even an empty one; nothing if the name is unknown.
     [[nodiscard]] std::optional<std::size_t> find(field_element name) const noexcept;
 
     [[nodiscard]] field_element name(std::size_t place) const noexcept { return rows_[place].name; }
@@ -103,7 +103,7 @@ public:
         return place ? state(*place) : field_element();
     }
 
-    /// Returns the value of stored_object::changed() when the object was hashed.
+    /// Returns the value that stored_object::changed() had when the object was hashed.
     [[nodiscard]] std::uint64_t changed(std::size_t place) const noexcept { return rows_[place].changed; }
 
     /// Returns the size of the object's encoded content.
@@ -114,15 +114,15 @@ public:
         return rows_[place].name != field_element();
     }
 
-    /// Hashes the present content of an object, without changing the index. Returns 0 if it has none.
+    /// Hashes the present content of an object, without changing the index. Returns 0 if the object has no content.
     [[nodiscard]] field_element hash(const stored_object& object);
 
     /// Checks the memory of an object. Returns true if the hash of its content has changed, although the object was not
-    /// written. A corrupt object counts as one without content until set_replaced(). If its key is damaged, the object
+    /// written. A corrupt object is treated as empty until set_replaced(). If its key is damaged, the object
     /// stays corrupt and find() no longer returns it. A repair then creates a new object with the original key.
     [[nodiscard]] bool is_corrupt(std::size_t place);
 
-    /// Returns the places of the objects whose keys update() has found damaged since the last call.
+    /// Returns the places of the objects with damaged keys that update() has found since the last call.
     [[nodiscard]] std::vector<std::size_t> take_damaged_keys() noexcept {
         return std::exchange(damaged_keys_, {});
     }
@@ -142,7 +142,7 @@ private:
         bool is_deferred = false;
     };
 
-    /// An object of a group. find() compares `name_end`, the last bits of its name, to avoid reading most of the rows.
+    /// An object in a group. `name_end` holds the last bits of the object's name, so find() can skip most rows.
     struct member {
         std::uint32_t name_end;
         std::uint32_t place;
@@ -168,14 +168,14 @@ private:
     /// Hashes the large objects that have stopped changing. Returns false if the budget is spent.
     bool hash_deferred(budget& left);
     [[nodiscard]] bool is_busy(std::size_t place) const noexcept;
-    /// Excludes an object whose key is damaged from all comparisons, for good.
+    /// Permanently excludes an object from all comparisons. Called when the object's key is damaged.
     void abandon(std::size_t place);
     void hash_object(std::size_t place, budget& left);
     [[nodiscard]] hashed_content hash_content(const stored_object& object, field_element name);
     [[nodiscard]] field_element find_name(const stored_object& object);
     void set_state(std::size_t place, field_element state) noexcept;
     void add_state(field_element name, field_element state) noexcept;
-    /// Adds an object to its group, or removes it. Objects from place `linked_` on are in no group.
+    /// Adds an object to its group, or removes it. Objects at or after place `linked_` are in no group.
     void link(std::size_t place);
     void unlink(std::size_t place) noexcept;
     /// Adds objects to their groups. Returns false if there are more than the budget allows.
@@ -214,7 +214,7 @@ private:
     std::uint64_t covered_ = 0;
     std::uint64_t next_covered_ = 0;
     std::size_t place_ = 0;
-    /// Large objects that were not hashed since their last change.
+    /// Large objects that have not been hashed since their last change.
     std::vector<std::size_t> deferred_;
     std::vector<std::size_t> damaged_keys_;
     /// The number of the last change before the present round.

@@ -1,8 +1,8 @@
 // Answers the questions of a visitor: a process that is not a node, but compares the objects of nodes (comparison.hpp).
 //
-// A visitor first sends an empty state_digest, and gets the digest of the node's present objects. It then sends
-// range_sketches and object_request frames, whose answers may include later changes. One question is answered before
-// the next. Not thread-safe.
+// A visitor first sends an empty `state_digest`, and gets the digest of the node's present objects. It then sends
+// `range_sketches` and `object_request` frames. The answers may include changes made after the digest. The visitor must
+// wait for each answer before it asks again. Not thread-safe.
 #pragma once
 
 #include <phoenix/codec/frame.hpp>
@@ -29,7 +29,7 @@ public:
     /// The index must cover the changes up to this number before serve() is called.
     [[nodiscard]] std::uint64_t changes_asked_for() const noexcept { return changes_; }
 
-    /// Answers a question. Returns when to call again.
+    /// Answers a question. Returns the time for the next call.
     net::monotonic_time serve(net::monotonic_time now, protocol_output& out);
 
 private:

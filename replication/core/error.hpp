@@ -1,6 +1,6 @@
 // Errors of replication: one std::error_category, `phoenix.replication`.
 //
-// Invalid bytes are reported with the errors of codec and crdt, and broken connections with those of net.
+// Invalid bytes are reported with the error codes of `codec` and `crdt`. Broken connections use the codes of `net`.
 #pragma once
 
 #include <string>
@@ -26,9 +26,9 @@ enum class errc : int {
     storage_full,        ///< there is no disk space for a change that must be durable
     storage_in_use,      ///< another process uses the folder
     unavailable, ///< a Raft group has no leader or no quorum, or this node is not ready to take part in it
-    invalid_request, ///< a Raft group cannot do this in its present state, such as removing its last voter
+    invalid_request, ///< the present state of a Raft group forbids the request, e.g. to remove the last voter
     compacted,       ///< the entries of a Raft group were replaced by a snapshot
-    reloading, ///< the node must reload its data, and accepts no writes until a peer has its earlier ones
+    reloading, ///< the node must reload its data, and refuses writes until a peer has its earlier writes
 };
 
 [[nodiscard]] const std::error_category& category() noexcept;

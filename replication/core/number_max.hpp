@@ -5,7 +5,7 @@
 
 namespace phoenix::replication {
 
-/// The highest valid batch number, incarnation and time (in microseconds). The sum of two of them fits into 64 bits.
+/// The highest valid batch number, incarnation and time (in microseconds). The sum of two such values fits in 64 bits.
 inline constexpr std::uint64_t number_max = std::uint64_t{1} << 62;
 
 } // namespace phoenix::replication

@@ -10,9 +10,9 @@
 //   here.add(own_pinger);                           // `here` is a node whose run() was not called yet
 //
 // A protocol is a pure state machine: it has no socket, no clock and no random device, so tests can drive it with any
-// schedule. A node passes each frame to the protocol whose kinds() contains the frame's kind. Each link, an
-// authenticated connection to a peer, has a lane for control frames and one for bulk frames. Frames of one lane arrive
-// in order, but control frames can overtake bulk frames. All functions are called on the thread of the event loop.
+// schedule. A node passes each frame to the protocol whose kinds() contains the frame's kind. A link is an
+// authenticated connection to a peer. It has a control lane and a bulk lane. Frames of one lane arrive in order, but
+// control frames can overtake bulk frames. All functions are called on the thread of the event loop.
 #pragma once
 
 #include <phoenix/codec/frame.hpp>
@@ -34,7 +34,7 @@
 
 namespace phoenix::replication {
 
-/// Identifies a link of a node to a peer. A running node never reuses an id.
+/// Identifies a link between this node and a peer. A running node never reuses an id.
 enum class link_id : std::uint64_t {};
 
 /// The process at the other end of a link.
@@ -73,10 +73,10 @@ public:
         std::string text;
     };
 
-    /// Sends a frame after all earlier ones of its lane. Frames wait in memory until the peer reads them, so
-    /// a protocol that sends many must limit the number of unacknowledged ones. Frames of an optional kind
-    /// (codec/frame.hpp) are not sent to peers of the previous release, which would refuse them. A frame that is larger
-    /// than link_peer::abilities.frame_bytes_max is not sent either: the node logs an error instead.
+    /// Queues a frame behind all earlier frames of its lane. Frames wait in memory until the peer reads them, so a
+    /// protocol must limit the number of its unacknowledged frames. Frames of an optional kind (codec/frame.hpp) are
+    /// not sent to peers of the previous release, which would refuse them. A frame that is larger than
+    /// link_peer::abilities.frame_bytes_max is not sent either: the node logs an error instead.
     void send(link_id link, codec::frame frame) { frames.push_back({link, std::move(frame)}); }
 
     /// Closes a link because the peer is too slow, or because it violated the protocol. The node then calls
@@ -133,14 +133,14 @@ public:
     /// any time. If tick() throws, the node logs the exception, and calls tick() again within a second.
     virtual void tick(net::monotonic_time now, protocol_output& out) = 0;
 
-    /// Returns when to call tick() if no event comes earlier; net::no_deadline for never.
+    /// Returns the latest time for the next tick(); net::no_deadline if the protocol only waits for events.
     [[nodiscard]] virtual net::monotonic_time next_tick() const noexcept { return net::no_deadline; }
 
     /// True if this protocol also gets links to visitors. A visitor (visitor.hpp) is a process that inspects a node's
     /// objects without joining the cluster.
     [[nodiscard]] virtual bool serves_visitors() const noexcept { return false; }
 
-    /// True while this protocol has to finish something over its links. A stopping node waits up to a second for the
+    /// True while this protocol still needs its links to finish its work. A stopping node waits up to a second for the
     /// protocol to finish.
     [[nodiscard]] virtual bool delays_stop() const noexcept { return false; }
 

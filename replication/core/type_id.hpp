@@ -1,4 +1,4 @@
-// Numbers that stand for object types on the wire.
+// Numeric ids of object types, as sent on the wire.
 #pragma once
 
 #include <phoenix/crdt/bytes.hpp>

@@ -12,7 +12,7 @@
 namespace phoenix::replication {
 
 bool are_intact(std::span<const codec::frame> frames, std::size_t bytes) noexcept {
-    // The lengths are checked first, since a damaged one could cause a read past the end of its frame.
+    // The lengths are checked first, since a damaged length could cause a read past the end of its frame.
     std::size_t found = 0;
     for (const codec::frame& each : frames) {
         found += each.bytes().size();

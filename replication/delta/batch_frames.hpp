@@ -1,4 +1,4 @@
-// Joins the changes of a batch, or of a group of batches, from its frames.
+// Reads the frames of a batch, or of a group of batches, and joins their changes into the store.
 //
 //   std::vector<std::size_t> changed;
 //   join_frames(objects, frames, limits, changed);

@@ -1,4 +1,4 @@
-// A bounded log of the latest batches of all nodes, for peers that lack them. Batches are kept as encoded frames, which
+// A bounded log of all nodes' latest batches, kept for peers that lack them. Batches are kept as encoded frames, which
 // are forwarded unchanged. When the log exceeds a limit, it evicts the oldest batches, even if a peer still needs them.
 // The newest batch is never evicted. trim() evicts batches that no peer needs, even before a limit is reached.
 // Not thread-safe.
@@ -31,15 +31,15 @@ public:
     batch_log(std::size_t bytes_max, std::size_t batches_max) noexcept
         : bytes_max_(bytes_max), batches_max_(batches_max) {}
 
-    /// Appends a batch, whose number must exceed all logged numbers of its origin. Gaps are allowed.
+    /// Appends a batch. Its number must exceed that of every logged batch from the same origin. Gaps are allowed.
     void append(const crdt::replica_id& origin, logged_batch batch);
 
     /// Returns the entry that contains the batch with this number; null if there is none. An entry is a
     /// batch, or a group of batches (own_batches.hpp). The result is valid until the next append() or trim().
     [[nodiscard]] const logged_batch* find(const crdt::replica_id& origin, std::uint64_t number) const;
 
-    /// Evicts the oldest batches while the log is larger than `bytes_kept` and `is_unneeded(origin, last number)`
-    /// returns true for them.
+    /// Evicts the oldest batch repeatedly, as long as the log is larger than `bytes_kept` and
+    /// `is_unneeded(origin, last number)` returns true for that batch.
     template <class Predicate>
     void trim(std::size_t bytes_kept, Predicate is_unneeded) {
         while (bytes_ > bytes_kept && arrivals_.size() > 1 &&

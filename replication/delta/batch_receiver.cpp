@@ -36,8 +36,8 @@ void batch_receiver::receive_batch(net::monotonic_time now, const codec::receive
 void batch_receiver::join_batch(net::monotonic_time now, const codec::batch_view& batch,
                                 const codec::received_frame& frame) {
     std::vector<std::size_t> touched;
-    // Later local writes must get later timestamps than these entries. The clock advances before the join, because the
-    // first entries stay joined even if a later one is invalid.
+    // Future local writes must get higher timestamps than the entries of this batch. The clock advances before the
+    // join, because an invalid entry throws while the entries before it stay joined.
     with_.reports.receive_timestamp({batch.head().latest.wall_us, batch.head().latest.logical});
     try {
         join_entries(with_.objects, batch, touched);
@@ -82,7 +82,7 @@ void batch_receiver::log(net::monotonic_time now, const codec::batch_head& head,
     ++with_.counters.batches_joined;
     with_.reports.schedule(net::later(now, with_.options.reports.interval));
     if (origin != from_.peer) {
-        // Report at once: the origin's writers may be waiting, and it cannot request reports for forwarded batches.
+        // Report at once: writers on the origin may be waiting, but the origin cannot request this report directly.
         with_.reports.schedule(now, origin);
     }
 }
@@ -159,7 +159,7 @@ bool batch_receiver::begin_batch(net::monotonic_time now, const codec::batch_hea
     }
     if (!group_) {
         if (head.last >= head.group_last) {
-            // A group in a single frame would make batch_ack wrong: the receiver would count the frame as part of a
+            // A group in a single frame would make `batch_ack` wrong: the receiver would count the frame as part of a
             // group, but the sender never counts a batch that fits into one frame.
             throw_error(errc::protocol_violation,
                         "expected a group of several batches, found one that ends with its first batch");

@@ -33,14 +33,14 @@ public:
                    peer_link& from) noexcept
         : with_(with), sender_(sender), uncovered_(uncovered), from_(from) {}
 
-    /// Receives a batch in one frame. Throws std::system_error if the peer violated the protocol. Changes
-    /// that were joined before the error stay.
+    /// Receives a single-frame batch. Throws std::system_error if the peer violated the protocol. Joins made before the
+    /// error are not undone.
     void receive_batch(net::monotonic_time now, const codec::received_frame& frame);
     /// Like receive_batch(), for one part of a batch that spans several frames.
     void receive_part(net::monotonic_time now, const codec::received_frame& frame);
 
-    /// Acknowledges the frames received so far of a group or of a multi-part batch, so that the sender sees progress
-    /// before the group or batch is complete.
+    /// Acknowledges the frames of a group or multi-part batch that have arrived so far, so that the sender sees
+    /// progress before the group or batch is complete.
     void acknowledge();
 
     [[nodiscard]] std::size_t held_bytes() const noexcept {

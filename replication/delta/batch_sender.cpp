@@ -13,7 +13,7 @@ namespace phoenix::replication {
 
 namespace {
 
-/// Size of the unacknowledged batches at which a report is requested.
+/// A report is requested once the unacknowledged batches reach this total size.
 /// A report costs little compared with joining this many bytes.
 constexpr std::uint64_t unrequested_bytes_max = 16UL * 1024;
 
@@ -42,13 +42,13 @@ net::monotonic_time batch_sender::serve(net::monotonic_time now) {
     if (unsent_revision_ == with_.joined.vector.revision() && next_due_ > now && !to_.lacks_watermark) {
         return next_due_;
     }
-    // If this call throws, the next one must not return early.
+    // Reset first, so that the next call does not return early if this call throws.
     next_due_ = {};
     find_unsent();
     net::monotonic_time due = net::no_deadline;
-    // A peer that lacks a watermark gets no batches: they could contain data whose removal this node has forgotten.
+    // A peer that lacks a watermark gets no batches, since they could hold data that was removed and then forgotten.
     is_peer_behind_ = to_.lacks_watermark;
-    // The first round serves the origins after the one that was served last, and the second round serves the others.
+    // The first pass serves the origins that sort after `served_last`, and the second pass serves the other origins.
     // This way, a busy origin does not monopolize the window.
     const crdt::replica_id served_last = served_last_;
     bool has_room = true;
@@ -106,12 +106,12 @@ void batch_sender::send(net::monotonic_time now, const crdt::replica_id& origin,
         with_.out.send(to_.id, each);
     }
     window_.sent(origin, batch.last, batch.bytes);
-    // A peer without feature::delayed_reports reports at once, and is never asked.
+    // A peer without feature::delayed_reports reports at once, so no report is ever requested from it.
     unrequested_bytes_ += to_.requests_reports ? batch.bytes : 0;
     sent_.advance(origin, batch.last);
     served_last_ = origin;
     if (to_.awaits_report) {
-        // Acknowledge the peer's batches along with this one, so that the peer need not delay its next batch.
+        // Send an acknowledgement together with this batch, so that the peer need not delay its own next batch.
         to_.is_acknowledgement_due = true;
     }
     ++with_.counters.batches_sent;
@@ -138,7 +138,7 @@ net::monotonic_time batch_sender::earliest(const crdt::replica_id& origin, const
 }
 
 bool batch_sender::is_damaged(net::monotonic_time now, const logged_batch& batch) const {
-    // To save time, new batches are not checked. A damaged one is refused by the peer, and detected on a later retry.
+    // To save time, new batches are not checked. If one is damaged, the peer refuses it, and a later retry checks it.
     constexpr net::nanoseconds unchecked_max = std::chrono::seconds(1);
     if (now - batch.arrived <= unchecked_max || are_intact(batch.frames, batch.bytes)) {
         return false;
@@ -154,7 +154,7 @@ bool batch_sender::is_accepted(const logged_batch& batch) const {
         return true;
     }
     // A group of batches spans several numbers. Its receiver buffers all frames until the last one arrives, and accepts
-    // at most object_bytes_max bytes in total.
+    // at most `object_bytes_max` bytes in total.
     return (batch.first == batch.last || batch.bytes <= accepted_.object_bytes_max) &&
            std::ranges::all_of(batch.frames, [&](const codec::frame& each) { return is_accepted(each); });
 }

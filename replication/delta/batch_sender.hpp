@@ -5,8 +5,8 @@
 //   sender.apply_peer_vector(now, reported);            // the peer has reported these batches
 //
 // Each batch is sent at most once on a link, and never to its origin (the node that made it) or to the node that
-// delivered it. A peer that is linked to one of these two nodes probably gets the batch from that node. The batch is
-// then sent only after a delay, and only if the peer has not reported it by then.
+// delivered it. A peer that is linked to one of these two nodes probably gets the batch from that node. Such a peer is
+// sent the batch only after a delay, and only if it has not reported the batch by then.
 //
 // An acknowledgement costs about as much as a small batch, so the peer delays its reports. The sender requests an
 // immediate report if a caller waits for one, or if many bytes are unacknowledged. The ACK frequency extension of QUIC
@@ -34,7 +34,7 @@ public:
     batch_sender(delta_context& with, peer_link& to, std::uint64_t window_bytes,
                  const codec::member& abilities = {});
 
-    /// Sends batches that the peer lacks, within the send window. Returns when to call again if no event comes earlier.
+    /// Sends batches that the peer lacks, as far as the send window allows. Returns the latest time for the next call.
     net::monotonic_time serve(net::monotonic_time now);
 
     /// Records that the peer has joined these batches. They are not sent any more, and leave the send window.
@@ -46,7 +46,7 @@ public:
         recheck();
     }
 
-    /// True if the peer is expected to report some of the batches in flight immediately.
+    /// True if an immediate report is expected from the peer for some of the batches in flight.
     [[nodiscard]] bool awaits_report() const noexcept { return window_.bytes() > unrequested_bytes_; }
 
     /// Makes the next serve() check all batches again.
@@ -56,22 +56,22 @@ public:
     /// (membership/watermarks.hpp), exceeds the peer's limits, or uses a version of a type that the peer cannot read.
     [[nodiscard]] bool is_peer_behind() const noexcept { return is_peer_behind_; }
 
-    /// Records how many frames of groups and of multi-part batches the peer has received so far (see batch_ack in
-    /// codec/WIRE.md). Throws errc::protocol_violation if fewer were sent.
+    /// Records how many frames of groups and of multi-part batches the peer has received so far (see `batch_ack` in
+    /// codec/WIRE.md). Throws errc::protocol_violation if `parts` exceeds the number of such frames sent.
     void acknowledge_parts(net::monotonic_time now, std::uint64_t parts);
 
     [[nodiscard]] const send_window& window() const noexcept { return window_; }
 
     [[nodiscard]] const readable_types& readable() const noexcept { return readable_; }
 
-    /// When the peer last acknowledged something, or when the first batch in flight was sent, whichever was later.
+    /// The time of the peer's last acknowledgement, or the time when the window became non-empty, whichever is later.
     [[nodiscard]] net::monotonic_time last_progress() const noexcept { return progress_; }
 
     void set_progress(net::monotonic_time now) noexcept { progress_ = now; }
 
 private:
     void find_unsent();
-    /// Sends batches of one origin. Returns false if the window is full. Lowers `due` to the time of a delayed batch.
+    /// Sends batches of one origin. Returns false if the window is full. A delayed batch lowers `due` to its send time.
     [[nodiscard]] bool send_batches_of(net::monotonic_time now, const crdt::replica_id& origin,
                                        net::monotonic_time& due);
     void send(net::monotonic_time now, const crdt::replica_id& origin, const logged_batch& batch);
@@ -96,12 +96,12 @@ private:
     std::vector<crdt::replica_id> unsent_;
     /// The revision of this node's vector at the last update of `unsent_`.
     std::uint64_t unsent_revision_ = 0;
-    /// When the next delayed batch may be sent. Until then, only recheck() and new batches cause another check.
+    /// The send time of the next delayed batch. Only recheck() or a new batch makes serve() check earlier.
     net::monotonic_time next_due_{};
     send_window window_;
     /// The size of the batches in `window_` that were sent after the last request for a report.
     std::size_t unrequested_bytes_ = 0;
-    /// True at first, since a caller may have been waiting before the link came up.
+    /// Initially true, since a caller may have begun to wait for a report before the link came up.
     bool is_report_wanted_ = true;
     net::monotonic_time progress_{};
     bool is_peer_behind_ = false;

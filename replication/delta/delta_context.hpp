@@ -1,4 +1,4 @@
-// The state that the parts of the delta machine share.
+// The state shared by the parts of the delta machine.
 #pragma once
 
 #include <phoenix/replication/core/protocol.hpp>
@@ -13,19 +13,19 @@
 
 namespace phoenix::replication {
 
-/// Each part keeps a reference to the context. The delta machine owns everything in it except the store.
+/// Each part keeps a reference to the context. The delta machine owns all referenced objects except the store.
 struct delta_context {
     object_store& objects;
     /// `options.frames` holds this node's own limits, which apply to decoding.
     const delta_options& options;
-    /// The lowest limits of all members, which apply to encoding.
+    /// The lowest limits among all members. These limits apply to encoding.
     const codec::limits& lowest;
     joined_batches& joined;
     report_exchange& reports;
     const watermarks& marks;
     protocol_output& out;
     delta_counters& counters;
-    /// Returns true if the memory of an object is damaged. May be empty.
+    /// Returns true if the memory of an object is damaged. This function may be unset.
     std::function<bool(const stored_object&)> is_corrupt = {};
 };
 

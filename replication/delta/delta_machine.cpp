@@ -135,7 +135,7 @@ void delta_machine::receive_report(net::monotonic_time now, link_state& link,
 
 void delta_machine::receive_report_request(link_state& from) {
     from.peer.is_acknowledgement_due = true;
-    // The peer may also be waiting for the nodes that it reaches only through this one.
+    // The peer may also be waiting for reports from nodes that it reaches only through this node.
     const known_peer* const asking = reports_.peers().find(from.peer.peer);
     for (auto& [id, link] : links_) {
         if (&link != &from && asking != nullptr && !asking->is_neighbour(link.peer.peer.node)) {
@@ -170,8 +170,8 @@ void delta_machine::tick(net::monotonic_time now, protocol_output& out) {
             // Part of the output may be missing, so the link must be closed.
             out_.fail(id, e.what());
             if (own_.is_open()) {
-                // A report with the current time must not be sent while changes are pending. serve_transfer() may have
-                // added new pending changes before it failed, so the other links must wait for the next tick.
+                // A report must not carry the current time while changes are pending. serve_transfer() may have added
+                // pending changes before it threw, so the remaining links get their reports in the next tick.
                 wake_at(now);
                 break;
             }
@@ -192,7 +192,7 @@ net::monotonic_time delta_machine::next_tick() const noexcept {
 }
 
 net::monotonic_time delta_machine::note_changes(net::monotonic_time now) {
-    // True if the batches in this node's version vector contain all changes of its objects.
+    // True if the batches in this node's version vector contain every change in the store.
     const bool is_in_batches = !own_.is_open() && !incoming_.is_active() && uncovered_.is_empty();
     if (!is_in_batches || objects_.changes() == reports_.history().last()) {
         return net::no_deadline;
@@ -206,7 +206,7 @@ net::monotonic_time delta_machine::note_changes(net::monotonic_time now) {
 }
 
 void delta_machine::trim_log() {
-    // Skipped changes, such as those of unknown types, are not in the store, so the log may hold their last copy.
+    // Skipped changes, such as those of unknown types, are not in the store, so the log may hold their only copy.
     if (!objects_.skipped_types().empty()) {
         return;
     }
@@ -259,8 +259,8 @@ void delta_machine::serve(net::monotonic_time now, link_state& link) {
 
 void delta_machine::serve_transfer(net::monotonic_time now, link_state& link) {
     if (link.transfer.has_room()) {
-        // The peer must know which batches cover the transferred objects. So this node first puts all changes into
-        // batches, even those that arrived without a batch, and reports these batches to the peer.
+        // The peer must know which batches cover the transferred objects. So this node first puts every change into a
+        // batch, including changes that arrived without one. It then reports these batches to the peer.
         const bool is_ready = (!objects_.may_have_unsent() &&
                                uncovered_.is_held_by(link.peer, incoming_.is_active_beside(link.peer))) ||
                               (uncovered_.publish_some(incoming_.is_active()) && !objects_.may_have_unsent());

@@ -95,7 +95,7 @@ public:
 
     std::uint64_t close_batch(net::monotonic_time now) { return own_.close(now); }
 
-    /// Asks all peers to report the batches made so far without delay, because a caller waits for them.
+    /// Asks all peers for an immediate report on the batches made so far, because a caller is waiting for the reports.
     void request_reports() noexcept;
 
     /// True if some changes are not sent because they are larger than a member accepts.
@@ -117,8 +117,8 @@ public:
     /// Returns the watermark protocol, which must be added to the node before this machine.
     [[nodiscard]] watermarks& marks() noexcept { return marks_; }
 
-    /// Puts changes that no peer has into batches. Returns true once the relevant peers have everything that this node
-    /// has. A peer is relevant if it is in the phase `open` and has a watermark that this node lacks.
+    /// Makes batches of the changes that no peer has. Returns true once the relevant peers have everything that this
+    /// node has. A peer is relevant if it is in the phase `open` and has a watermark that this node lacks.
     [[nodiscard]] bool hand_over(net::monotonic_time now);
 
     /// Drops all objects and batches. Preconditions: there are no links, and this incarnation has written nothing.
@@ -130,8 +130,8 @@ public:
     void restore_vector(const crdt::version_vector& has);
 
     /// Joins a batch or a group of batches that this node had joined or made before its restart. If an earlier batch of
-    /// its origin is missing, the changes are joined, but the batch does not count as joined. Unless a peer sends both
-    /// batches, this node sends the changes in a new batch. Throws std::system_error if a frame is invalid.
+    /// its origin is missing, the changes are joined, but the batch does not count as joined. They go into a new batch,
+    /// unless a peer sends this batch and the missing one. Throws std::system_error if a frame is invalid.
     void restore_batch(net::monotonic_time now, std::vector<codec::frame> frames);
 
     /// Records that these objects contain changes whose batches are not restored. `has` must cover those batches.
@@ -192,8 +192,8 @@ public:
     }
 
 private:
-    /// Records in the change_history which batches contain the changes made so far, at most once a second. Returns when
-    /// to call again.
+    /// Adds the store's change count and joined() to the change_history, at most once a second. Returns the time at
+    /// which to call it again.
     net::monotonic_time note_changes(net::monotonic_time now);
     void trim_log();
     void apply_members();

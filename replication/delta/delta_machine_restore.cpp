@@ -1,4 +1,4 @@
-// The functions of delta_machine that restore a node's state from disk, or drop it.
+// The functions of delta_machine that restore a node's state from disk, or drop that state.
 #include <phoenix/config.hpp>
 #include <phoenix/replication/core/identity.hpp>
 #include <phoenix/replication/delta/batch_frames.hpp>
@@ -43,8 +43,8 @@ void delta_machine::restore_leftovers(net::monotonic_time now, const std::vector
 }
 
 void delta_machine::end_restore(std::uint64_t changes, const crdt::version_vector& has) {
-    // A history entry asserts that the batches in its version vector contain all changes up to its change number. That
-    // is not true while a batch is open, or while some changes have arrived without their batches (`uncovered_`).
+    // A history entry is a promise: the batches in its version vector contain all changes up to its change number. That
+    // does not hold while a batch is open, or while some changes have arrived without their batches (`uncovered_`).
     if (uncovered_.is_empty() && !own_.is_open() && changes > 0) {
         reports_.history().add(changes, has);
         if (objects_.changes() > changes) {

@@ -14,9 +14,9 @@ struct delta_options {
     std::size_t buffer_bytes_max = 64UL * 1024 * 1024;
     std::size_t buffer_batches_max = 64UL * 1024;
 
-    /// Above this size, the log evicts the batches that all members have joined. Only a new or restarted node could
-    /// still need them. A node with data on disk ignores this size: its peers probably have disks too, and after a
-    /// crash they need the batches that they had not yet saved.
+    /// When it exceeds this size, the log evicts batches that all members have joined. Only a new or restarted node
+    /// could still need them. A node with data on disk ignores this size: its peers probably have disks too, and a peer
+    /// that crashes needs the batches that it had joined but not yet saved.
     std::size_t buffer_bytes_kept = 4UL * 1024 * 1024;
 
     /// Maximum number of unacknowledged batch bytes on one link. A larger batch is sent alone.
@@ -25,41 +25,41 @@ struct delta_options {
     /// A state transfer pauses while this many of its bytes are in flight.
     std::size_t transfer_window_bytes = 1024UL * 1024;
 
-    /// Minimum time between two batches of this node while the earlier one is unacknowledged. node::mark does not wait.
+    /// Minimum time between two batches of this node while the earlier one is unacknowledged. node::mark() ignores it.
     /// Zero gives the lowest latency, but costs more processor time above about 4,000 changes per second.
     net::nanoseconds batch_interval_min = std::chrono::microseconds(250);
 
-    /// Maximum time for which changes are collected in a batch while a peer has a backlog of earlier batches.
+    /// Maximum time that a batch stays open to collect changes. Reached when a peer has a backlog of earlier batches.
     net::nanoseconds batch_interval_max = std::chrono::milliseconds(5);
 
     /// Number of changes after which a batch is always closed. Larger batches would not fit into the inner CPU caches.
     std::size_t batch_changes_max = 1024;
 
-    /// Maximum total size of changes that other nodes apply in one step (object_store::keep_together). The lowest
-    /// frames.object_bytes_max in the cluster is a further limit. If the total exceeds either limit, the changes are
-    /// applied batch by batch, so that a single step does not block a node for long.
+    /// Maximum total size of a group of changes, which other nodes apply in one step (object_store::keep_together). The
+    /// lowest `frames.object_bytes_max` in the cluster is a further limit. If the total exceeds either limit, the
+    /// changes are applied batch by batch, so that a single step does not block a node for long.
     std::size_t group_bytes_max = 16UL * 1024 * 1024;
 
     /// Delay before a batch is forwarded to a peer that probably gets it from another node (batch_sender.hpp). If the
-    /// delay is shorter than the time until the peer's report arrives, the peer gets such batches twice.
+    /// peer's report of the batch takes longer than this to arrive, the peer gets the batch twice.
     net::nanoseconds forward_delay = std::chrono::milliseconds(50);
 
-    /// A link is closed if data is in flight and nothing is acknowledged for this time. A transfer without progress
-    /// for this time is cancelled.
+    /// A link is closed if data is in flight and nothing is acknowledged for this long. A transfer is cancelled if it
+    /// makes no progress for this long.
     net::nanoseconds stall_max = std::chrono::seconds(10);
 
     report_options reports;
 
     /// Limits of frames and objects that this node accepts. This node's own batches stay within the lowest limits of
     /// all members, since batches are forwarded unchanged. Limits can therefore be raised one node at a time. Lower
-    /// them only while no object or key exceeds the new limits.
+    /// them only if no object or key exceeds the new limits.
     codec::limits frames;
 
-    /// Maximum size of frames with changes or objects. A lower frames.frame_bytes_max takes precedence. A frame must be
-    /// transmitted within stall_max, which requires 13 KB/s with the defaults.
+    /// Maximum size of frames that carry changes or objects. A lower `frames.frame_bytes_max` takes precedence. A frame
+    /// must be transmitted within `stall_max`, so with the defaults a link needs at least 13 KB/s.
     std::uint32_t filled_frame_bytes = 128 * 1024;
 
-    /// Returns `bounds` with frame_bytes_max lowered to at most `filled_frame_bytes`.
+    /// Returns `bounds` with `frame_bytes_max` lowered to at most `filled_frame_bytes`.
     [[nodiscard]] codec::limits filled(const codec::limits& bounds) const noexcept;
 
     /// Throws errc::invalid_options with the name of the invalid field.

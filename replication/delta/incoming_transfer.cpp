@@ -121,7 +121,7 @@ void incoming_transfer::receive_begin(net::monotonic_time now, const peer_link& 
     if (transfer_target* const target = find(from, message.transfer)) {
         with_.reports.guard().check_vector(from.peer, message.has, with_.joined.vector.entries());
         if (incomplete_due_ == net::no_deadline && !with_.reports.is_complete(from)) {
-            // The peer has become incomplete since it was asked.
+            // The peer was complete when this node requested the transfer, but is incomplete now.
             return cancel(now, from);
         }
         target->begin(message);
@@ -155,14 +155,14 @@ void incoming_transfer::receive_end(net::monotonic_time now, const peer_link& fr
     if (transfer_target* const target = find(from, message.transfer)) {
         const crdt::version_vector& has = target->finish(message);
         if (!with_.marks.accepts_transfer(from.id)) {
-            // Another peer has sent old batches meanwhile. Their data may have been removed, which the transfer omits.
+            // Old batches from another peer have made this node stale. The transfer may lack removals of their data.
             return cancel(now, from);
         }
         const auto& members = with_.reports.members().rows();
         if (const auto source = members.find(from.peer.node); source != members.end()) {
-            // The peer had skipped changes of these types, so this node now lacks them, too. Mark only the types that
-            // are unknown here. If known types were marked, and no node had the changes any more, all nodes would stay
-            // incomplete forever.
+            // The peer had skipped changes of these types, so this node now lacks them, too. Mark a type as skipped
+            // only if it is unknown here. Marking a known type would make this node incomplete. If no node had the
+            // changes any more, all nodes would then stay incomplete forever.
             for (const std::uint64_t type : source->second.skipped) {
                 if (with_.objects.types().find(type) == nullptr) {
                     with_.objects.skip_type(type);
@@ -175,7 +175,7 @@ void incoming_transfer::receive_end(net::monotonic_time now, const peer_link& fr
         lacks_objects_ = !with_.reports.is_complete(from);
         advance_vector(has);
         // A peer that lacks this node's watermark may be stale, and should then send batches rather than objects. So
-        // its offer of a transfer is dropped. The peer repeats the offer if this node still needs a transfer.
+        // its `behind` frame is dropped. The peer repeats that frame if this node still needs a transfer.
         const crdt::version_vector marks = with_.marks.with_marks_of(from.id, {});
         std::erase_if(announced_, [&](const auto& each) {
             const peer_link& other = with_.reports.links().at(each.first);

@@ -1,4 +1,4 @@
-// Receives state transfers, one at a time, if this node lacks batches that its peers no longer keep.
+// Receives state transfers, one at a time. This node needs one if it lacks batches that its peers no longer keep.
 //
 //   incoming_transfer transfers(context, uncovered);
 //   transfers.receive(now, peer, frame);
@@ -7,8 +7,8 @@
 // A peer that no longer keeps such a batch announces this in a `behind` frame. This node then requests a transfer from
 // one of the peers that sent such a frame. A peer is incomplete if it has skipped objects or changes that this node can
 // read (report_exchange::is_complete). An incomplete peer is asked only if no other peer provides the missing data in
-// time. An incomplete transfer is then better than none, since that data may no longer exist on any node.
-// Not thread-safe.
+// time. An incomplete transfer is then better than none, since the skipped data may no longer exist on any node. Not
+// thread-safe.
 #pragma once
 
 #include <phoenix/codec/frame.hpp>
@@ -42,8 +42,8 @@ public:
     /// ignored. Throws std::system_error if the peer violated the protocol.
     void receive(net::monotonic_time now, const peer_link& from, const codec::received_frame& frame);
 
-    /// Requests a transfer if this node needs one, and cancels one that makes no progress. Returns when to call again
-    /// if no event comes earlier.
+    /// Requests a transfer if this node needs one, and cancels a transfer that makes no progress. Returns the latest
+    /// time for the next call.
     net::monotonic_time serve(net::monotonic_time now);
 
     /// Makes the next request to each peer ask for all objects. Call it after this node has dropped its state.
@@ -73,8 +73,8 @@ private:
     void advance_vector(const crdt::version_vector& has);
     void cancel(net::monotonic_time now, const peer_link& from);
     void end(net::monotonic_time now, const peer_link& from);
-    /// Requests a transfer from a peer whose `behind` frame lists batches that this node lacks. Returns when to call
-    /// serve() again.
+    /// Requests a transfer from a peer whose `behind` frame lists batches that this node lacks. Returns the time for
+    /// the next call of serve().
     net::monotonic_time request(net::monotonic_time now);
     void check() const noexcept;
 
@@ -87,8 +87,8 @@ private:
     /// True if the last completed transfer came from an incomplete peer. The version vector then covers changes that
     /// this node lacks, so the next transfer from a complete peer must contain all objects.
     bool lacks_objects_ = false;
-    /// When an incomplete peer may be asked; no_deadline if there is no need to ask one. During a transfer,
-    /// no_deadline means that the sender was complete when it was asked.
+    /// The earliest time to ask an incomplete peer for a transfer; `no_deadline` if there is no need to ask one. During
+    /// a transfer, `no_deadline` means that the sender was complete when it was asked.
     net::monotonic_time incomplete_due_ = net::no_deadline;
 };
 

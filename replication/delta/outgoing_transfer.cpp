@@ -66,7 +66,7 @@ void outgoing_transfer::receive(net::monotonic_time now, const codec::transfer_r
     sender_.set_progress(now);
     ++with_.counters.transfers_sent;
     const crdt::timestamp& latest = objects.timestamps().last();
-    // The vector is captured before the first object is encoded, so the objects contain all batches that it covers.
+    // The vector is captured before the first object is encoded, so the objects contain every batch in the vector.
     const codec::transfer_begin begin{
         message.transfer, missing_at_peer(), {latest.wall_us, latest.logical}, objects.size()};
     brings_ = from_wire(begin.has);
@@ -117,7 +117,7 @@ bool outgoing_transfer::serve() {
     }
     source_.reset();
     interrupted_.erase(to_.peer.node);
-    // Batches after those in the transfer may have been evicted, so the peer may need another transfer.
+    // Batches that are newer than the transfer may have been evicted already, so the peer may need another transfer.
     next_announcement_ = {};
     sender_.recheck();
     return true;

@@ -1,4 +1,4 @@
-// Sends state transfers to one peer that lacks batches which this node cannot send (batch_sender::is_peer_behind).
+// Sends state transfers to one peer, when the batches that it lacks cannot be sent (batch_sender::is_peer_behind).
 //
 //   outgoing_transfer to(context, sender, link, progress);
 //   to.announce(now);                               // the peer needs a transfer
@@ -60,7 +60,7 @@ public:
 
     [[nodiscard]] bool is_active() const noexcept { return source_.has_value(); }
 
-    /// Tells the peer at intervals that it needs a transfer, unless one is active. Returns when to call again.
+    /// Periodically tells the peer to request a transfer, unless one is active. Returns the time for the next call.
     net::monotonic_time announce(net::monotonic_time now);
 
     /// Throws errc::protocol_violation if another transfer to the peer is active.
@@ -68,14 +68,14 @@ public:
     void receive(net::monotonic_time now, const codec::transfer_ack& message);
     void receive(net::monotonic_time now, const codec::transfer_cancel& message);
 
-    /// Returns true if objects can be sent now. Before sending them, the caller must put all changes into batches and
-    /// report these, since the peer must know which batches cover the transferred objects.
+    /// Returns true if objects can be sent now. Before calling serve(), the caller must put all changes into batches
+    /// and report these batches, since the peer must know which batches cover the transferred objects.
     [[nodiscard]] bool has_room() const noexcept;
 
     /// Sends objects within the limit of the window. Returns true if the transfer has ended.
     bool serve();
 
-    /// Keeps the progress for the next transfer to this peer.
+    /// Saves the progress of the active transfer, so that the next transfer to this peer can resume from there.
     void interrupt();
 
 private:

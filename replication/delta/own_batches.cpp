@@ -86,7 +86,7 @@ void own_batches::add(net::monotonic_time now, closing& run, std::size_t place) 
     delta_.clear();
     const std::uint64_t type = with_.objects.write_pending(object, delta_);
     if (!is_accepted(key.size(), delta_.size(), writer_.bounds())) {
-        // Another node would refuse the change. It is not sent, so that it does not block other changes.
+        // Another node would refuse the change. The change is held back, so that it does not block other changes.
         with_.out.log(net::log_level::error, "too large",
                       "a change is not sent: " + describe_too_large(object, delta_.size(), with_.lowest));
         run.too_large.push_back(place);
@@ -132,7 +132,7 @@ void own_batches::add_large(net::monotonic_time now, closing& run, std::uint64_t
 void own_batches::add_to_group(net::monotonic_time now, closing& run, group_member added, std::size_t bytes) {
     run.group.push_back(std::move(added));
     run.group_bytes += bytes;
-    // Receivers keep a whole group in memory until its last frame has arrived, so its size is limited.
+    // Receivers keep a whole group in memory until its last frame has arrived, so a group's size is limited.
     if (run.group_bytes >
         std::min<std::size_t>(with_.options.group_bytes_max, with_.lowest.object_bytes_max)) {
         run.is_to_group = false;

@@ -8,9 +8,9 @@
 // event loop's turn if no earlier batch of this node is in flight. Otherwise, batches are paced: they are at least
 // delta_options::batch_interval_min apart, and farther apart if a peer has a backlog.
 //
-// Changes kept together (object_store::keep_together) form a group if they fill several batches. Each batch of a group
-// has a number of its own, but the batch log stores the whole group as one entry. A group is therefore sent, forwarded
-// and evicted as a whole, and no version vector contains only a part of it. Not thread-safe.
+// If changes that are kept together (object_store::keep_together) fill several batches, these batches form a group.
+// Each batch of a group has a number of its own, but the batch log stores the whole group as one entry. A group is
+// therefore sent, forwarded and evicted as a whole, and no version vector covers only part of a group. Not thread-safe.
 #pragma once
 
 #include <phoenix/codec/batch.hpp>
@@ -34,7 +34,7 @@ enum class in_flight : std::uint8_t {
     nothing,
     /// Some batches are unacknowledged, but possibly only because the peers delay their reports.
     little,
-    /// A peer has not sent a report that it was asked for, or there is no peer.
+    /// A report that was requested from a peer has not arrived yet, or there is no peer.
     backlog,
 };
 
@@ -50,7 +50,7 @@ public:
 
     /// Closes the open batch, if there is one, and returns the number of the last batch. A node that has joined that
     /// batch has all local changes made until now. Changes that a member would refuse as too large are an exception:
-    /// they are logged as an error, and wait until the object or the limits of the members change.
+    /// an error is logged, and they are held back until the object changes again or the members' limits change.
     std::uint64_t close(net::monotonic_time now);
 
     /// Must be called when delta_context::lowest has changed.
@@ -60,7 +60,7 @@ public:
     [[nodiscard]] bool has_set_aside() const noexcept { return !set_aside_.empty(); }
 
 private:
-    /// A batch of a group, not numbered yet. It holds either changes that fit into one frame, or one larger change.
+    /// A batch of a group, not numbered yet. It holds either one frame's worth of changes, or one larger change.
     struct group_member {
         std::optional<codec::entries_writer> entries;
         std::uint64_t type = 0;
@@ -84,15 +84,15 @@ private:
     };
 
     void add(net::monotonic_time now, closing& run, std::size_t place);
-    /// Ends the batch in the writer. The next batch begins with the change at index `end` of closing::all.
+    /// Ends the batch that `writer_` holds. The next batch begins with the change at index `end` of closing::all.
     void end_batch(net::monotonic_time now, closing& run, std::size_t end);
-    /// Makes a batch of one change that is too large for the writer.
+    /// Makes a multi-part batch for a single change that does not fit into one frame.
     void add_large(net::monotonic_time now, closing& run, std::uint64_t type, std::size_t place);
     void add_to_group(net::monotonic_time now, closing& run, group_member added, std::size_t bytes);
-    /// Appends the collected batches to the batch log: as a group, or separately if there is only one or if they exceed
-    /// a limit.
+    /// Appends the collected batches to the batch log as one group. Appends them as ordinary batches instead if there
+    /// is only one, or if their total size exceeds the limit for a group.
     void end_group(net::monotonic_time now, closing& run);
-    /// Clears the pending changes of the objects before index `end`, since batches contain them now. Changes
+    /// Clears the pending changes of the objects before index `end`, since these changes are now in batches. Changes
     /// that are too large are set aside instead.
     void settle(closing& run, std::size_t end);
     /// Returns the head of the next batch, with its number increased by `batches`.
@@ -112,7 +112,7 @@ private:
     crdt::byte_writer delta_;
     /// Store indexes of the objects whose changes were set aside because they were too large.
     std::set<std::size_t> set_aside_;
-    /// When the first of the pending changes was seen.
+    /// The time at which the first of the pending changes was seen.
     net::monotonic_time open_since_ = net::no_deadline;
     net::monotonic_time last_made_{};
 };

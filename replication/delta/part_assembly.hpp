@@ -15,7 +15,7 @@
 
 namespace phoenix::replication {
 
-/// Minimum size of each part but the last, in bytes.
+/// Minimum size in bytes of every part except the last one.
 inline constexpr std::size_t part_bytes_min = 128;
 
 class part_assembly {
@@ -44,7 +44,7 @@ private:
 [[nodiscard]] bool is_accepted(std::size_t key_bytes, std::size_t object_bytes,
                                const codec::limits& filled) noexcept;
 
-/// Returns a message about an object or change that is too large: its name, its size `bytes`, and the limits.
+/// Describes an object or change that is too large. The text gives its type, key and size (`bytes`), and the limits.
 [[nodiscard]] std::string describe_too_large(const stored_object& object, std::size_t bytes,
                                              const codec::limits& filled);
 

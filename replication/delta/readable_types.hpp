@@ -16,7 +16,7 @@ class readable_types {
 public:
     readable_types() = default;
 
-    /// `ids` lists all versions that the peer can read, ascending; empty if unknown.
+    /// `ids` lists all type versions that the peer can read, in ascending order. It is empty if they are unknown.
     readable_types(const type_registry& own, const std::vector<std::uint64_t>& ids);
 
     /// True if the peer cannot read the version with this id, but can read another version of the same type.

@@ -1,4 +1,4 @@
-// Repeats the removals of a node that returns after it was removed from the members.
+// Sends a node's removals again when the node returns to the cluster after it was taken off the member list.
 //
 // A removal can reach the other nodes before the addition that it removes. If the only node with that addition is then
 // removed from the members, the others forget the removal, and the addition would come back with that node. The node
@@ -21,7 +21,7 @@ public:
     /// Must be called when the member list has changed.
     void members_changed() noexcept;
 
-    /// True if the node has peers, and has not made all removals pending yet.
+    /// True if the node has peers, and some removals have not been queued for sending yet.
     [[nodiscard]] bool is_due() const noexcept { return next_ != no_place && !with_.reports.links().empty(); }
 
     /// Must be called in each tick before batches are sent, since it notes which changes the peers lack. Makes the
@@ -35,7 +35,7 @@ private:
     std::size_t repeat(std::size_t place);
 
     delta_context& with_;
-    /// The last seen value of codec::member::listing in the row of this node.
+    /// The last seen value of codec::member::listing in this node's row of the member list.
     std::uint64_t listing_ = 0;
     /// The search continues at the place `next_`, with the objects that have changed after change number `since_`.
     std::size_t next_ = no_place;

@@ -1,6 +1,6 @@
 // Encodes the frames of one state transfer. At the start of a transfer, the sender records its own version vector. Each
 // object is then sent in its current state, which contains all changes that the vector covers, and possibly later ones.
-// Changes during the transfer are sent in batches, so writes never wait for it. A peer that has completed an earlier
+// Writes never wait for the transfer: their changes are sent in batches. A peer that has completed an earlier
 // transfer from this process gets only the objects that have changed since then. Not thread-safe.
 #pragma once
 
@@ -36,12 +36,12 @@ struct transfer_mark {
 class transfer_source {
 public:
     /// Sends the objects that changed after change number `since`. The peer already has the objects at places
-    /// below `reached.place`, so these are sent only if they changed after `reached.until`. Each object is encoded in
-    /// the latest version of its type that the peer can read, according to `readable`.
+    /// below `reached.place`, so those objects are sent only if they changed after `reached.until`. Each object is
+    /// encoded in the latest version of its type that the peer can read, according to `readable`.
     transfer_source(std::uint64_t id, const object_store& objects, std::uint64_t since,
                     const transfer_mark& reached = {}, readable_types readable = {});
 
-    /// Sends only the live data that these replicas have written, and all removals (stored_object::part_of).
+    /// Restricts the transfer to all removals, plus the live data written by `writers` (stored_object::part_of).
     void keep_only(std::vector<crdt::replica_id> writers) noexcept { writers_ = std::move(writers); }
 
     [[nodiscard]] std::uint64_t id() const noexcept { return id_; }
@@ -50,13 +50,13 @@ public:
 
     /// Returns the next frame: whole objects, a part of a large object, or the final `transfer_end`. Must not be called
     /// after that. Objects that exceed `limits` are left out and logged, since the peer would refuse the whole
-    /// transfer. The final frame lists their types, and also the types whose state the peer's version cannot fully
-    /// express. Objects for which `is_corrupt` returns true are left out, too: the peer gets them in a later repair.
+    /// transfer. The final frame lists their types, and any type whose older version on the peer cannot hold the whole
+    /// state. Objects for which `is_corrupt` returns true are left out, too: the peer gets them in a later repair.
     [[nodiscard]] codec::frame next(const object_store& objects, const codec::limits& limits,
                                     protocol_output& out,
                                     const std::function<bool(const stored_object&)>& is_corrupt = {});
 
-    /// Returns the progress that the peer has acknowledged, in this transfer or in the one that it resumes.
+    /// Returns the progress that the peer has acknowledged, in this transfer or in the interrupted transfer before it.
     [[nodiscard]] transfer_mark reached() const;
 
     [[nodiscard]] bool is_over() const noexcept { return is_over_; }
@@ -86,13 +86,13 @@ private:
     readable_types readable_;
     std::optional<std::vector<crdt::replica_id>> writers_;
     transfer_mark before_;
-    /// The store's last change and its number of places when the transfer began.
+    /// The store's last change number and its number of places, both as of the start of the transfer.
     std::uint64_t until_;
     std::size_t places_;
     std::size_t place_ = 0;
     std::uint64_t messages_ = 0;
     std::uint64_t objects_ = 0;
-    /// transfer_mark::left_out, including the types of the interrupted transfer that this one resumes.
+    /// The types that were left out (transfer_mark::left_out), in this transfer or in the interrupted one before it.
     std::set<std::uint64_t> left_out_;
     bool is_over_ = false;
 

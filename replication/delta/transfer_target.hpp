@@ -1,4 +1,4 @@
-// Joins the objects of one state transfer. Each object is joined as soon as it is complete, and stays even if the
+// Joins the objects of one state transfer. Each object is joined as soon as it is complete, and is kept even if the
 // transfer is interrupted. This node adopts the sender's version vector only after the last object. Not thread-safe.
 #pragma once
 
@@ -48,7 +48,7 @@ public:
     /// The latest timestamp that the sender knew at the start of the transfer.
     [[nodiscard]] const crdt::timestamp& latest() const noexcept { return latest_; }
 
-    /// When a frame last arrived.
+    /// The arrival time of the last frame.
     net::monotonic_time progress;
 
 private:

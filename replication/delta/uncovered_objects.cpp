@@ -33,7 +33,7 @@ void uncovered_objects::cover_by(const crdt::version_vector& has, net::monotonic
 }
 
 net::monotonic_time uncovered_objects::serve(net::monotonic_time now, bool is_receiving, bool is_under_way) {
-    // The next objects are published only when peers have the previous batch. Otherwise, the log could evict
+    // More objects are published only once the peers have last_batch(). Otherwise, the log could evict
     // batches that were not sent yet.
     net::monotonic_time due = refused_.empty() ? net::no_deadline : retry_refused(now);
     if (!is_under_way) {
@@ -153,7 +153,7 @@ std::size_t uncovered_objects::publish(std::size_t place) {
     with_.objects.write_state(object, state);
     const codec::limits accepted = with_.options.filled(with_.lowest);
     if (!is_accepted(object.key().size(), state.size(), accepted)) {
-        // An oversized pending delta cannot be sent. Later small changes would be joined into it, and be stuck too.
+        // If published, the state would be an unsendable pending delta, and block later small changes joined into it.
         with_.out.log(net::log_level::error, "too large",
                       "the state of an object is not sent: " +
                           describe_too_large(object, state.size(), accepted));

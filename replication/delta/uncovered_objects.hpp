@@ -4,8 +4,8 @@
 // changes. So if the batches do not arrive in time, this node publishes the changes: it sends them in a batch of its
 // own.
 //
-// If this node already has all batches that a peer has reported, and the peer still transfers new changes, then these
-// changes are in no batch. This node then publishes them at once.
+// A transfer may bring new changes even though this node already has all batches that the sender has reported. Such
+// changes belong to no batch, so this node publishes them at once.
 //
 // Once all members know a new version of a type, this node also publishes the state that the previous version could not
 // express (object_store::find_unsent). Not thread-safe.
@@ -26,33 +26,33 @@ class uncovered_objects {
 public:
     explicit uncovered_objects(delta_context& with) noexcept : with_(with) {}
 
-    /// Returns the list to which the caller appends the store indexes of objects changed by a transfer from this peer.
+    /// Returns a list of store indexes. The caller appends each object that a transfer from this peer has changed.
     [[nodiscard]] std::vector<std::size_t>& changed_by(const peer_link& from) noexcept;
 
     void add(const std::vector<std::size_t>& places);
 
     [[nodiscard]] bool is_empty() const noexcept { return places_.empty() && unnumbered_.empty(); }
 
-    /// The batch with the most recently published objects; the first one if they filled several batches.
+    /// The batch with the most recently published objects. If they filled several batches, the first of these batches.
     [[nodiscard]] const crdt::version_vector& last_batch() const noexcept { return last_batch_; }
 
-    /// Records that the batches in `has` contain all changes that were added.
+    /// Records that the batches in `has` contain all changes of the tracked objects.
     void cover_by(const crdt::version_vector& has, net::monotonic_time now);
 
     /// Batches that contain all changes of the tracked objects.
     [[nodiscard]] const crdt::version_vector& covered_by() const noexcept { return covered_by_; }
 
-    /// Publishes the objects if the wait is over, or stops tracking them if batches with their changes have arrived.
-    /// `is_receiving` is true during a transfer to this node, and `is_under_way` is true until the peers have
-    /// last_batch(). Returns when to call again if no event comes earlier.
+    /// Stops tracking the objects if batches with their changes have arrived. Otherwise, publishes them after a
+    /// timeout. `is_receiving` is true during a transfer to this node, and `is_under_way` is true until the peers have
+    /// last_batch(). Returns the latest time for the next call.
     net::monotonic_time serve(net::monotonic_time now, bool is_receiving, bool is_under_way);
 
-    /// Publishes some of the objects, unless batches with their changes have arrived. Returns true if none are left.
+    /// Publishes some objects, unless batches with their changes have arrived. Returns true if no objects remain.
     bool publish_some(bool is_receiving);
 
     /// True if all changes of the tracked objects are in batches that the peer is known to have. Set `is_fed_elsewhere`
-    /// while another peer transfers state to this node. The batches that contain the transferred changes are unknown
-    /// until that transfer ends.
+    /// while another peer transfers state to this node. Until that transfer ends, it is unknown which batches contain
+    /// its changes.
     [[nodiscard]] bool is_held_by(const peer_link& peer, bool is_fed_elsewhere) const;
 
     /// True if publishing is unnecessary, because a peer that is not stopping has all changes of the tracked objects.
@@ -64,11 +64,11 @@ public:
     /// Must be called when delta_context::lowest has changed.
     void update_limits();
 
-    /// Stops tracking all objects, after this node has dropped its state.
+    /// Stops tracking all objects. Call it after this node has dropped its state.
     void reset();
 
 private:
-    /// Returns when to call again if no event comes earlier.
+    /// Returns the latest time for the next call.
     net::monotonic_time retry_refused(net::monotonic_time now);
     void publish_unnumbered();
     /// Removes objects from the end of `places`, and publishes them. Stops after delta_options::batch_changes_max
@@ -93,7 +93,7 @@ private:
     /// Objects from `unnumbered_` and `places_` that a member would refuse. Publishing is retried once the objects or
     /// the limits have changed.
     std::vector<std::size_t> refused_;
-    /// The store's change number when the first object was added to `refused_`, and the earliest time of a retry.
+    /// The store's change number at the time `refused_` became non-empty, and the earliest time for a retry.
     std::uint64_t refused_at_ = 0;
     net::monotonic_time retry_due_{};
 };

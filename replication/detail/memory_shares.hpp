@@ -9,7 +9,7 @@ namespace phoenix::replication::detail {
 /// Returns the options with the limit of each buffer lowered to its share of node_options::memory_max.
 [[nodiscard]] node_options with_memory_shares(node_options how);
 
-/// Returns the share of each buffer, given options that with_memory_shares() has returned.
+/// Returns the share of each buffer. `how` must be a result of with_memory_shares().
 [[nodiscard]] memory_status memory_shares_of(const node_options& how) noexcept;
 
 } // namespace phoenix::replication::detail

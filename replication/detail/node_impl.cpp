@@ -28,8 +28,8 @@ std::uint64_t wall_us(net::loop& of) noexcept {
 
 namespace {
 
-/// Returns the identity of this process. By default, its incarnation is the start time, which is higher than
-/// all earlier ones unless the clock was set back.
+/// Returns the identity of this process. By default, its incarnation is the start time, which is higher than all
+/// earlier incarnations unless the clock was set back.
 [[nodiscard]] crdt::replica_id begin_life(net::loop& owner, const node_options& how) {
     how.validate();
     if (PHOENIX_PLANTED(batch_numbers_reused)) {
@@ -38,7 +38,7 @@ namespace {
     return {how.id, how.incarnation != 0 ? how.incarnation : wall_us(owner)};
 }
 
-/// A guard that keeps a flag set while run() is active. Afterwards it freezes the store: changes would never be sent.
+/// A guard that keeps a flag set while run() is active. Its destructor freezes the store: nothing is sent later.
 class running_mark {
 public:
     running_mark(bool& mark, object_store& objects) noexcept : mark_(mark), objects_(objects) {
@@ -208,7 +208,7 @@ net::task<> node_impl::serve(net::scope& children, node_impl* self) {
 }
 
 net::task<> node_impl::caught_up() {
-    // The node may have begun to load again before this task resumes.
+    // Check again after waking up: the node may have begun a reload before this task resumed.
     do {
         co_await has_loaded_.wait();
     } while (!has_loaded_.is_set());

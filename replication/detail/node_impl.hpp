@@ -83,11 +83,11 @@ public:
     [[nodiscard]] node_status status() const;
 
 private:
-    /// Restores the data on disk.
+    /// Restores the node's data from disk.
     [[nodiscard]] net::task<> recover();
-    /// Continues in an incarnation above `highest`, which another process of this node has used.
+    /// Switches to an incarnation above `highest`. Another process with this node's id has already used `highest`.
     void overtake(std::uint64_t highest);
-    /// Continues in a later incarnation, and ends all links.
+    /// Switches to a later incarnation, and closes all links.
     void begin_incarnation(std::uint64_t incarnation);
 
     /// A guard whose destructor wakes the tasks that wait for this node, even if run() ends with an error.
@@ -111,7 +111,7 @@ private:
     [[nodiscard]] net::task<> synchronize();
     void tick();
     void advance_life();
-    /// Makes this node reload its data if it is stale (membership/watermarks.hpp).
+    /// If this node is stale, makes it reload its data (membership/watermarks.hpp).
     void advance_reload();
     void begin_handover(std::uint64_t to);
     void reload();
@@ -165,16 +165,16 @@ private:
     /// Set when tick() is to be called.
     net::event work_;
     net::event_timer next_tick_;
-    /// Set when the node has finished loading, or begins to stop before that.
+    /// Set when the node has finished loading, or when it begins to stop while still loading.
     net::event has_loaded_;
     net::event stop_requested_;
     net::event is_over_;
-    /// The number of object_store::skipped_types() when this node last announced them to the members.
+    /// The size that object_store::skipped_types() had when this node last announced its skipped types.
     std::size_t skipped_types_ = 0;
     /// The share of each buffer. The `used` fields stay 0: status() fills them in.
     memory_status memory_;
     std::uint64_t reloads_ = 0;
-    /// True while this node is stale, and waits until a peer has all of its changes.
+    /// True while this node is stale and is waiting for a peer to receive all of this node's changes.
     bool is_handing_over_ = false;
     bool is_overtaken_ = false;
     bool is_running_ = false;

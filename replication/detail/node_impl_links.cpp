@@ -71,7 +71,7 @@ std::uint64_t node_impl::highest_incarnation(std::uint64_t node) const {
     if (const known_peer* const known = delta_.reports().peers().find(node)) {
         highest = known->replica.incarnation;
     }
-    // Batches of an incarnation that was never linked here may have arrived through other nodes.
+    // Even if an incarnation never had a link to this node, its batches may have arrived through other nodes.
     for (const auto& [origin, number] : delta_.joined()) {
         if (origin.node == node) {
             highest = std::max(highest, origin.incarnation);
@@ -131,7 +131,7 @@ std::uint64_t node_impl::kept_time() const {
 }
 
 void node_impl::overtaken(std::uint64_t highest) {
-    // Despite its lower incarnation, this process may be the newer of the two, if its clock was behind at its start.
+    // Despite its lower incarnation, this process may have started after the other one, if its clock was behind.
     const bool is_latest = life_.shared_clock().was_behind(loop_.now(), wall_us(loop_)) &&
                            life_.shared_clock().began_by(loop_.now(), wall_us(loop_)) > highest;
     if ((delta_.reports().has_opened() && !is_latest) || is_overtaken_) {

@@ -1,5 +1,5 @@
-// Reloading of a stale node, which has missed removals that its peers have since forgotten. The node hands over its
-// changes, drops its state, and loads again (membership/watermarks.hpp).
+// Reloads a stale node. A node is stale if it has missed removals that its peers have since forgotten. Such a node
+// hands over its changes, drops its state, and loads again (membership/watermarks.hpp).
 #include <phoenix/replication/detail/node_impl.hpp>
 
 #include <algorithm>
@@ -21,8 +21,8 @@ void node_impl::advance_reload() {
         begin_handover(source->peer.node);
     }
     // A process that was overtaken by a newer one with the same node id keeps its state: a new incarnation would
-    // overtake the newer process in turn. A snapshot in progress delays the reload, since it must contain all batches
-    // that the node had when the snapshot began.
+    // overtake the newer process in turn. A snapshot in progress delays the reload, since the snapshot must contain all
+    // batches that the node had when writing began.
     if (delta_.hand_over(loop_.now()) && !is_overtaken_ && !(disk_ && disk_->is_writing_snapshot())) {
         reload();
     }

@@ -34,7 +34,7 @@ net::task<> notifier::run() {
     for (;;) {
         co_await is_due_.wait();
         is_due_.reset();
-        // Waits until the kernel has taken the frames, but at most three turns: a slow peer must not delay callbacks.
+        // Waits for the kernel to take the frames. Gives up after three turns, so a slow peer cannot delay callbacks.
         for (int turns = 3; turns > 0 && frames_.has_unsent(); --turns) {
             co_await net::sleep_for(net::nanoseconds(1));
         }
@@ -49,7 +49,7 @@ void notifier::deliver() {
                   "a subscriber's callback failed: " + net::message_of(thrown));
     };
     const net::monotonic_time begun = loop_.backend().now();
-    // The clock is read only once for up to 16 objects, because reading it takes longer than most callbacks.
+    // Up to 16 objects are handled between two clock reads, because a read takes longer than most callbacks.
     constexpr std::size_t objects_max = 16;
     std::size_t objects = 1;
     do {

@@ -1,4 +1,4 @@
-// Notifies the subscribers of a node, without delaying its frames.
+// Notifies a node's subscribers without delaying the node's outgoing frames.
 //
 //   notifier subscribers(loop, objects, protocols);
 //   children.spawn(subscribers.run());
@@ -6,7 +6,7 @@
 //
 // Frames are sent at the end of the event loop's turn. If a turn has frames to send, callbacks run only in a later
 // turn. Reports and acknowledgements are an exception: callbacks may delay them, so that subscribers see changes of
-// other nodes sooner. Use it only on the loop's thread.
+// other nodes sooner. Use the notifier only on the loop's thread.
 #pragma once
 
 #include <phoenix/net/event.hpp>
@@ -32,7 +32,7 @@ public:
     /// Calls the subscribers now, or in a later turn if this turn sends frames that must not wait (`has_sent`).
     void notify(bool has_sent);
 
-    /// Delivers postponed notifications until it is cancelled.
+    /// Delivers postponed notifications. Runs until the task is cancelled.
     [[nodiscard]] net::task<> run();
 
 private:

@@ -11,10 +11,10 @@ namespace phoenix::replication::detail {
 
 namespace {
 
-/// Frame kinds below this one are handled by the session, not by protocols.
+/// Frame kinds below this value are handled by the session, not by protocols.
 constexpr auto first_kind = static_cast<std::uint8_t>(codec::frame_kind::report);
 
-/// Kinds from this one on are for protocols that are not part of Phoenix.
+/// Kinds at or above this value are for protocols that are not part of Phoenix.
 constexpr std::uint8_t first_own_kind = 192;
 
 constexpr net::nanoseconds retry_pause = std::chrono::seconds(1);

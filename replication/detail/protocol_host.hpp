@@ -42,10 +42,10 @@ public:
     /// is in use already, or would be refused by peers.
     void add(protocol& added);
 
-    /// Adds a session to all protocols. If a protocol throws, removes the session from all, and rethrows the exception.
+    /// Adds a session to all protocols. If one of them throws, removes the session from every protocol and rethrows.
     void link_up(net::monotonic_time now, session& added);
 
-    /// Removes a session from all protocols. Does nothing if it is not up.
+    /// Removes a session from all protocols. Does nothing if the session is not up.
     void link_down(net::monotonic_time now, const session& gone) noexcept;
 
     /// Passes a frame to its protocol. Propagates the protocol's exceptions. Throws errc::protocol_violation if a
@@ -62,7 +62,7 @@ public:
     /// True if delays_stop() is true for any protocol.
     [[nodiscard]] bool delays_stop() const noexcept;
 
-    /// True if the kernel has not taken all frames yet.
+    /// True if some outgoing frames have not been handed to the kernel yet.
     [[nodiscard]] bool has_unsent() const noexcept;
 
     /// Returns null if the link is not up.
@@ -75,7 +75,7 @@ public:
 private:
     struct hosted {
         protocol* self;
-        /// When to call tick() again after an exception; no_deadline if there was none.
+        /// The time to call tick() again after an exception; `no_deadline` if there was no exception.
         net::monotonic_time retry = net::no_deadline;
     };
 

@@ -42,8 +42,8 @@ std::vector<peer_status> peer_rows(const delta_machine& delta, const mesh& sessi
         row.is_linked = sessions.find(id) != nullptr;
         row.is_cut = sessions.is_cut(id);
         row.is_member = delta.reports().members().is_listed(id);
-        // Subtract the peer's own batches, and then those in its vector. Iterating over the peer's vector is faster
-        // than over this node's, since an absent peer's vector has only a few entries.
+        // From this node's total, subtract the batches that the peer made, and then the others that it has joined. The
+        // loop runs over the peer's vector rather than this node's, since an absent peer's vector is much shorter.
         row.batches_behind = batches - delta.joined().at(known.replica);
         for (const auto& [origin, number] : known.has.entries()) {
             if (origin != known.replica) {

@@ -14,7 +14,7 @@ namespace phoenix::replication::detail {
 /// Returns a row for each link, sorted by peer.
 [[nodiscard]] std::vector<link_status> link_rows(const delta_machine& delta, const protocol_host& protocols);
 
-/// Returns a row for every other node that this one has heard of, sorted by id.
+/// Returns a row for each known node except this one, sorted by id.
 [[nodiscard]] std::vector<peer_status> peer_rows(const delta_machine& delta, const mesh& sessions);
 
 /// Returns the addresses at which a peer is expected but not linked, with the reasons; empty if there are none.

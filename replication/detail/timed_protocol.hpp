@@ -1,4 +1,4 @@
-// A wrapper that measures the time that another protocol spends in tick().
+// A wrapper that measures how long another protocol spends in tick().
 #pragma once
 
 #include <phoenix/net/loop.hpp>

@@ -1,4 +1,4 @@
-// Marks the writes of this node, and counts the other nodes that have received them.
+// Marks this node's writes, and counts how many other nodes have received these writes.
 //
 //   const write_mark mark = writes.mark();
 //   const std::size_t nodes = co_await writes.wait_for_holders(mark, 2, seconds(1));
@@ -25,8 +25,8 @@ public:
     write_tracker(net::loop& owner, delta_machine& sync, const durable_vectors& on_disk) noexcept
         : loop_(owner), delta_(sync), on_disk_(on_disk) {}
 
-    /// Puts all local writes into batches, asks the peers to report them at once, and returns a mark for them. Also
-    /// call it right before this process changes its incarnation, so that later marks cover the earlier writes, too.
+    /// Puts all local writes into batches, requests immediate reports, and returns a mark for these writes. Also call
+    /// this function right before this process changes its incarnation, so that later marks cover earlier writes.
     [[nodiscard]] write_mark mark();
 
     [[nodiscard]] std::size_t holders(const write_mark& mark, copy_kind kind) const;
@@ -46,7 +46,7 @@ private:
     /// The last batch of each incarnation of this process.
     crdt::version_vector written_;
     std::uint64_t reports_seen_ = 0;
-    /// Set and at once reset after new reports, to wake the waiting coroutines.
+    /// An event that wakes the waiting coroutines after new reports. It is set and then immediately reset.
     net::event reported_;
 };
 

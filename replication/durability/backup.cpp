@@ -24,7 +24,7 @@ namespace phoenix::replication {
 namespace {
 
 constexpr std::size_t copied_at_once = 1024UL * 1024;
-/// The last record of a backup. Its payload is the number of the other records.
+/// The last record of a backup. Its payload is the count of the records before it.
 constexpr auto end_record = record_kind{0x454E44};
 
 [[nodiscard]] net::file_options writing(bool truncates) noexcept {
@@ -35,7 +35,7 @@ constexpr auto end_record = record_kind{0x454E44};
     return how;
 }
 
-/// Copies a part of a file. Returns the number of bytes, which is smaller than `bytes` if the file ends earlier.
+/// Copies a part of a file. Returns the number of bytes copied, which is less than `bytes` if `from` ends early.
 [[nodiscard]] net::task<std::uint64_t> copy(const net::file& from, std::uint64_t offset, net::file& to,
                                             std::uint64_t at, std::uint64_t bytes) {
     std::vector<std::byte> buffer(std::min<std::uint64_t>(bytes, copied_at_once));
@@ -52,7 +52,7 @@ constexpr auto end_record = record_kind{0x454E44};
     co_return copied;
 }
 
-/// Writes a snapshot without objects, for a node that has not written one yet.
+/// Writes an empty snapshot. Used for a node that has no snapshot yet.
 [[nodiscard]] net::task<snapshot_head> write_empty_snapshot(std::string path, journal_owner owner) {
     const type_registry types;
     const object_store nothing(types, {1, 1});
@@ -70,7 +70,7 @@ constexpr auto end_record = record_kind{0x454E44};
     co_return head;
 }
 
-/// Appends the journal's records to a backup, and a last record with their number.
+/// Appends the journal's records to a backup, followed by a final record that holds their count.
 class record_file {
 public:
     record_file(net::file& to, std::uint64_t at) noexcept : file_(to), end_(at) {}
@@ -140,7 +140,7 @@ private:
     co_return co_await records.finish();
 }
 
-/// Prefix that restored files carry until all of them are complete.
+/// The name prefix of restored files. The files are renamed once all of them are complete.
 constexpr std::string_view is_unfinished = "restoring-";
 
 /// Removes the files of a failed restore.
@@ -198,7 +198,7 @@ private:
 
     static constexpr std::size_t segment_bytes = 16UL * 1024 * 1024;
 
-    /// Returns the size of the complete records at the start of `bytes`. Sets `count_` when it reads the end_record.
+    /// Returns the size of the complete records at the start of `bytes`. Sets `count_` on reaching the `end_record`.
     [[nodiscard]] std::size_t whole_records(std::span<const std::byte> bytes) {
         std::size_t used = 0;
         begin_ = next_;

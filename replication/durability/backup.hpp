@@ -3,7 +3,7 @@
 //   co_await write_backup("/var/lib/tea", "/backup/monday");        // while the node runs, in any process
 //   co_await restore_backup("/backup/monday", "/var/lib/tea");      // before a node starts with this directory
 //
-// A backup is the node's latest snapshot, followed by the records of the journal that the snapshot lacks. A restored
+// A backup is the node's latest snapshot, followed by the journal records that the snapshot does not cover. A restored
 // node gets a new incarnation, and receives later changes from its peers. Changes made after the backup are lost only
 // if no running node has them.
 #pragma once
@@ -21,8 +21,8 @@ struct backup_size {
     std::uint64_t records = 0;
 };
 
-/// Replaces the file `to` with a backup of a node's directory. It contains all changes that were durable at the time of
-/// the call. Throws errc::unreadable_data if the directory is damaged, or if its journal has a gap.
+/// Replaces the file `to` with a backup of a node's directory. The backup contains all changes that were durable when
+/// the call began. Throws errc::unreadable_data if the directory is damaged or its journal has a gap.
 [[nodiscard]] net::task<backup_size> write_backup(std::string directory, std::string to);
 
 /// Creates the data of a node from a backup. `directory` must exist. Throws std::errc::directory_not_empty if it

@@ -16,12 +16,12 @@ namespace phoenix::replication {
 /// snapshot is never overwritten.
 [[nodiscard]] std::string snapshot_path(const std::string& directory, std::uint64_t id);
 
-/// Returns the path of the file that marks the directory as damaged. It is removed once the damage is repaired.
+/// Returns the path of the file that marks the directory as damaged. The file is removed after the repair.
 [[nodiscard]] std::string damage_mark(const std::string& directory);
 
 [[nodiscard]] net::task<bool> exists(std::string path);
 
-/// Locks a node's directory until the result is destroyed. Throws errc::storage_in_use if another process uses it.
+/// Locks a node's directory until the result is destroyed. Throws errc::storage_in_use if it is locked already.
 [[nodiscard]] net::task<net::file> lock_directory(std::string directory);
 
 } // namespace phoenix::replication

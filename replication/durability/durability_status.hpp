@@ -13,7 +13,7 @@ struct durability_status {
     /// Number of times that the journal was interrupted (journal.hpp): by a disk error, or because too many changes
     /// were waiting for a full or slow disk.
     std::uint64_t interruptions = 0;
-    /// False while the disk is full or has failed, so changes that must be durable are refused.
+    /// False while the disk is full or has failed. The node then refuses changes that must be durable.
     bool accepts_changes = false;
     /// True if a part of the data could not be read when the node started, and no peer has replaced it yet.
     bool is_damaged = false;

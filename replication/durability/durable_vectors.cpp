@@ -11,7 +11,7 @@ namespace phoenix::replication {
 
 namespace {
 
-/// Minimum interval between messages, since the disk may be synchronized thousands of times per second.
+/// Minimum interval between messages, since each of thousands of disk syncs per second can change the vector.
 constexpr net::nanoseconds between_messages = std::chrono::microseconds(200);
 
 } // namespace

@@ -23,7 +23,7 @@ namespace {
 /// The readable part of a snapshot.
 class snapshot_frames {
 public:
-    /// `id` is the id of the repaired snapshot, into which the kept frames will be written.
+    /// `id` identifies the new snapshot that a repair will write from the kept frames.
     explicit snapshot_frames(std::uint64_t id) noexcept : id_(id) { begin.transfer = id; }
 
     /// Keeps the content of the frame if `keeps` is set; otherwise only counts its objects.
@@ -230,7 +230,7 @@ namespace {
     const std::uint64_t from = found.snapshot ? found.snapshot->next_record : 1;
     found.journal = co_await read_journal(directory, from, std::move(visit));
     if (!found.journal.damaged.empty()) {
-        // Records that a running node appends during the scan can look like damage. Real damage shows in both scans.
+        // Records that a running node appends during the scan can look like damage. Real damage survives a rescan.
         const std::function<void(const record&)> ignore = [](const record&) {
         };
         journal_content again = co_await read_journal(directory, from, ignore);

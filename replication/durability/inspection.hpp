@@ -22,7 +22,7 @@ namespace phoenix::replication {
 struct directory_report {
     /// The latest snapshot; empty if there is none.
     std::optional<snapshot_head> snapshot;
-    /// Number of objects in the snapshot that can be read.
+    /// Number of readable objects in the snapshot.
     std::uint64_t objects = 0;
     /// False if a part of the snapshot cannot be read.
     bool is_snapshot_intact = true;
@@ -39,8 +39,8 @@ struct directory_report {
 /// Describes a record of a node's journal, such as "batch 1/1700000000000000:7..7, 3 objects".
 [[nodiscard]] std::string describe(const record& each);
 
-/// Calls visit(record) for each record after the snapshot. Changes nothing. If a running node replaces some of the data
-/// meanwhile, starts again, and may visit records twice. Throws the errors of net::file, and errc::unsupported_format.
+/// Calls visit(record) for each record after the snapshot. Changes nothing. Starts over if a running node replaces data
+/// meanwhile, so records may be visited twice. Throws the errors of net::file, and errc::unsupported_format.
 [[nodiscard]] net::task<directory_report> inspect_directory(std::string directory,
                                                             std::function<void(const record&)> visit);
 

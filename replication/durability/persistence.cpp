@@ -68,7 +68,7 @@ net::task<> persistence::recover(bool has_peers) {
 }
 
 bool persistence::is_healed() const {
-    // The damaged data counts as replaced once this node has all batches of at least one peer.
+    // The damage is considered repaired once this node has every batch that one of its peers has.
     return delta_.covered().leq(delta_.joined()) &&
            std::ranges::any_of(delta_.links(), [&](const auto& each) {
                const crdt::version_vector& has = each.second.peer.has;

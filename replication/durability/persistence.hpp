@@ -7,8 +7,8 @@
 //   co_await disk.until_durable();                      // all changes made here so far
 //
 // Every batch is appended to a journal in its encoded form. When the journal has grown enough, a snapshot of all
-// objects is written, and the journal releases the batches before it. After a restart, the node joins (merges) the
-// objects of the snapshot, and then the batches of the journal. It then exchanges only missing changes with its peers.
+// objects is written, and the journal releases the older batches. After a restart, the node joins (merges) the
+// objects of the snapshot, and then the batches of the journal. Peers then need to exchange only the missing changes.
 //
 // The node's durable vector contains the batches that it would have after a crash. If the journal has a gap, this
 // vector does not advance past the gap until the next snapshot is complete. Gaps occur when a state transfer brings
@@ -57,8 +57,8 @@ public:
     persistence& operator=(const persistence&) = delete;
     ~persistence() override;
 
-    /// Restores the state that the node had on disk. If a part of the data is damaged, the peers replace it. Without
-    /// peers, throws errc::unreadable_data. Throws errc::storage_in_use if another process uses the directory.
+    /// Restores the state that the node had on disk. The peers replace any damaged data; if there is damage but no
+    /// peer, throws errc::unreadable_data. Throws errc::storage_in_use if another process uses the directory.
     [[nodiscard]] net::task<> recover(bool has_peers);
 
     /// Writes the journal and snapshots until the task is cancelled. Call it after recover().
@@ -71,7 +71,7 @@ public:
     /// during the wait, or was interrupted since the last snapshot.
     [[nodiscard]] net::task<> until_durable();
 
-    /// False if the disk is full or has failed, so that changes might not become durable soon.
+    /// False if the disk is full or has failed. Changes might then not become durable soon.
     [[nodiscard]] bool accepts_changes() const noexcept;
 
     /// True if many changes are waiting for a slow disk. Writers should then await until_durable().
@@ -79,7 +79,7 @@ public:
         return journal_ && !is_interrupted_ && !journal_->is_full() && journal_->is_behind();
     }
 
-    /// Makes all changes durable before the process ends. Gives up after a few seconds, and logs an error.
+    /// Makes all changes durable before the process ends. If that takes over a few seconds, logs an error and gives up.
     [[nodiscard]] net::task<> finish();
 
     /// Makes all pending and future calls of until_durable() throw.
@@ -91,7 +91,7 @@ public:
         std::uint64_t record = 0;
     };
 
-    /// Makes the present batches and the member list durable as soon as possible. Call it after recover().
+    /// Makes all batches so far and the member list durable as soon as possible. Call it after recover().
     [[nodiscard]] position save();
 
     [[nodiscard]] bool has_saved(const position& saved) const noexcept {
@@ -138,7 +138,7 @@ private:
     /// The batches that a snapshot and the journal contain without a gap.
     struct coverage {
         crdt::version_vector journaled;
-        /// Batches in the journal that were not added to `durable_` yet.
+        /// Batches that are in the journal but not yet in `durable_`.
         std::deque<journaled_batch> waiting;
 
         void add(const journaled_batch& added, std::uint64_t first);
@@ -157,7 +157,7 @@ private:
     [[nodiscard]] net::task<> write_snapshots();
     [[nodiscard]] net::task<> write_snapshot();
     [[nodiscard]] net::task<crdt::version_vector> end_snapshot();
-    /// Allocates space for the next snapshot, so that it can be written even when the disk is full.
+    /// Allocates space for the next snapshot, so that the snapshot can be written even when the disk is full.
     [[nodiscard]] net::task<> reserve_snapshot();
 
     net::loop& loop_;

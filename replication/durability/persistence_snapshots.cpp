@@ -127,11 +127,11 @@ net::task<crdt::version_vector> persistence::end_snapshot() {
     const crdt::version_vector covered = delta_.covered();
     journal_->use_reserve(true);
     if (journal_->is_full() && !journal_->fits_reserve()) {
-        // Avoids a deadlock: the snapshot waits for the journal, and the journal for space that the snapshot will free.
+        // Avoids a deadlock: the snapshot would wait for the journal, which needs space that the snapshot will free.
         journal_->interrupt("the disk is full");
     }
     if (is_interrupted_) {
-        // The journal may have dropped its last record. Without a new record, until_durable() would never return.
+        // The journal may have dropped its last record, and until_durable() would wait for it forever. Add a new one.
         append_members();
     }
     if (!PHOENIX_PLANTED(snapshot_ahead_of_journal)) {

@@ -3,9 +3,9 @@
 //   recovery before(loop, objects, delta, members, directory, cluster, has_peers);
 //   const recovered_data found = co_await before.run();
 //
-// Joins (merges) the objects of the latest snapshot, and then the later batches of the journal. If a part of the data
-// is damaged, the rest is joined, and the node's peers supply the missing part. Without peers, run() throws. Use it
-// only on the loop's thread.
+// Joins (merges) the objects of the latest snapshot, and then the later batches of the journal. If some data is
+// damaged, the intact data is joined, and the node's peers supply the missing part. If there is damage but no peer,
+// run() throws. Use the class only on the loop's thread.
 #pragma once
 
 #include <phoenix/codec/member_messages.hpp>
@@ -25,7 +25,7 @@
 
 namespace phoenix::replication {
 
-/// The kinds of records in a node's journal: the frames of a batch or of a group of batches, or a `members` frame.
+/// Record kinds of a node's journal. A record holds the frames of a batch (or group of batches), or a `members` frame.
 inline constexpr auto batch_record = record_kind{1};
 inline constexpr auto members_record = record_kind{2};
 
@@ -34,7 +34,7 @@ struct recovered_data {
     /// The id of the latest snapshot; 0 if there is none.
     std::uint64_t snapshot_id = 0;
     std::uint64_t snapshot_bytes = 0;
-    /// True if snapshot and journal lack some batches, so a new snapshot must be written soon.
+    /// True if some batches are in neither the snapshot nor the journal. A new snapshot must then be written soon.
     bool has_gap = false;
     /// True if a part of the data cannot be read, and no peer has replaced it yet.
     bool is_damaged = false;
@@ -58,8 +58,8 @@ private:
     /// batches.
     void restore_leftovers(const crdt::version_vector& covered);
     void report_damage(const std::string& what);
-    /// Creates a file that marks the directory as damaged. The file is removed by the first complete snapshot after the
-    /// peers have replaced the damaged data.
+    /// Creates a file that marks the directory as damaged. Once the peers have replaced the damaged data, the next
+    /// complete snapshot removes the file.
     [[nodiscard]] net::task<> mark_damage();
     void expect_own(const journal_owner& before) const;
     void expect_known_types() const;

@@ -231,7 +231,7 @@ public:
             const auto begin = codec::decode<codec::transfer_begin>(frame, limits_);
             target_.begin(begin);
             total_ = begin.objects;
-            // A fallback, in case the `behind` frame at the end of the snapshot, with the exact value, is unreadable.
+            // A fallback: the exact value is in the snapshot's last frame (`behind`), which may be unreadable.
             content.covered = target_.has();
             content.latest = target_.latest();
             return;

@@ -9,8 +9,8 @@
 //
 // A snapshot is a state transfer in a file: a head of 4 KiB, followed by the frames of a transfer (codec/WIRE.md).
 // Objects can change while the snapshot is written, so it may contain changes made after its start. These changes are
-// also in the journal. The head is written last, once the journal has made them durable. So a snapshot with a head is
-// complete, and never contains a change whose batch could be lost.
+// also in the journal. The head is written last, once they are durable there. So a snapshot with a head is complete,
+// and never contains a change whose batch could be lost.
 #pragma once
 
 #include <phoenix/codec/frame_reader.hpp>
@@ -35,7 +35,7 @@ namespace phoenix::replication {
 struct snapshot_head {
     /// The snapshot's number, higher than that of any earlier snapshot of the node.
     std::uint64_t id = 0;
-    /// The first record of the journal with changes that the snapshot may lack.
+    /// The first journal record whose changes may be missing from the snapshot.
     std::uint64_t next_record = 0;
     /// Size of the content, in bytes.
     std::uint64_t bytes = 0;
@@ -51,13 +51,13 @@ struct snapshot_content {
     /// The batches whose removals the node may have forgotten (membership/watermarks.hpp).
     std::vector<crdt::version_vector> watermarks;
     /// A version vector that covers every change in the objects. It exceeds `has` if some changes arrived without their
-    /// batches, or while the snapshot was written.
+    /// batches, or while the snapshot was being written.
     crdt::version_vector covered;
     /// False if a part of the snapshot cannot be read. The objects before that part were still joined.
     bool is_complete = false;
 };
 
-/// Called after all objects were written. Waits until the journal has made all of their changes durable. Returns
+/// Called after all objects were written. Waits until every change in them is durable in the journal. Returns
 /// snapshot_content::covered.
 using snapshot_gate = std::function<net::task<crdt::version_vector>()>;
 

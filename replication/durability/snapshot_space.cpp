@@ -53,7 +53,7 @@ namespace {
     for (std::uint64_t bytes = wanted / 2; bytes > present; bytes /= 2) {
         const std::string failure = co_await extend(file, bytes);
         if (failure.empty()) {
-            // Leaves half of the space beyond `usual` bytes to the journal.
+            // Of the space beyond `usual` bytes, give half back so that the journal can use it.
             co_await file.resize(bytes > usual ? std::max(present, usual + (bytes - usual) / 2) : bytes);
             co_return;
         }

@@ -8,8 +8,8 @@
 
 namespace phoenix::replication {
 
-/// Allocates space for a snapshot of `usual` + `growth` bytes, so that it can be written even when the disk is full. If
-/// the disk has too little space, allocates less and returns an error message. Returns an empty string after success.
+/// Allocates `usual + growth` bytes, so that a snapshot can be written even if the disk fills up later. Returns an
+/// empty string on success. If the disk has too little space, allocates fewer bytes and returns an error message.
 [[nodiscard]] net::task<std::string> reserve_snapshot(std::string path, std::uint64_t usual,
                                                       std::uint64_t growth);
 

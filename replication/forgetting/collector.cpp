@@ -117,7 +117,7 @@ bool collector::search(net::monotonic_time now) {
     if (search_place_ != no_place && copied_bytes_ < with_.options.copies_bytes_max) {
         return false;
     }
-    // Idle time in the last search interval counts towards the pause, so a few searches can run back to back.
+    // Up to one `search_interval` of past idle time is deducted from the pause, so a few searches can run back to back.
     const net::monotonic_time rested_from = std::max(rest_until_, now - with_.options.search_interval);
     rest_until_ = net::later(rested_from, pause_per_search * std::exchange(search_time_, {}) +
                                               static_cast<std::int64_t>(copied_bytes_) * pause_per_byte);
@@ -145,8 +145,8 @@ bool collector::is_known_to_all() const {
 }
 
 bool collector::may_erase() const {
-    // A copy of an object that predates a removal must not arrive after the removal was forgotten. Likewise, a snapshot
-    // must keep its removals, since replaying the journal on top of it could otherwise restore removed data.
+    // An object copied before a removal must not arrive after the removal was forgotten. Likewise, a snapshot in
+    // progress must keep its removals, or replaying the journal on top of the snapshot could restore removed data.
     return !with_.delta.is_transferring() && !with_.is_copying();
 }
 
@@ -166,7 +166,7 @@ bool collector::erase(net::monotonic_time now) {
     }
     copies_.shrink_to_fit();
     copied_bytes_ = 0;
-    // Subscribers may not have been notified of some removals yet. The next collection erases those objects.
+    // Subscribers may not have been notified of some removals yet. Leave those objects to the next collection.
     changes_ = std::min(changes_, objects.first_change_in_use() - 1);
     for (std::size_t left = objects_per_turn; left > 0; --left, ++erased_until_) {
         erased_until_ = objects.table().find_removed(erased_until_);

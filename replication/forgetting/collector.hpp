@@ -1,13 +1,13 @@
 // Forgets removed objects, and the records of removed data inside other objects.
 //
 // A collection records the number of the latest change, and then waits for two barriers (membership/barriers.hpp).
-// After the first, all members have the removals, and this node has all writes that are concurrent with them. After the
-// second, all members have these writes too. This node's version vector at the end of the first barrier becomes its
-// watermark (membership/watermarks.hpp). The node then erases the removed objects that have not changed since the
-// collection began.
+// After the first, all members have the removals so far, and this node has all writes concurrent with those removals.
+// After the second, all members have these writes too. This node's version vector at the end of the first barrier
+// becomes its watermark (membership/watermarks.hpp). The node then erases the removed objects that have not changed
+// since the collection began.
 //
-// An object that still exists may change at any time. The collector therefore copies its state before the first
-// barrier, and later forgets only the removal records that are in the copy. Not thread-safe.
+// An object that still exists may change at any time. The collector therefore copies the object's state before the
+// first barrier, and later forgets only the removal records that are in the copy. Not thread-safe.
 #pragma once
 
 #include <phoenix/crdt/version_vector.hpp>
@@ -25,7 +25,7 @@ class collector {
 public:
     explicit collector(forgetting_context& with) noexcept : with_(with) {}
 
-    /// Does a small part of the work. Returns the time of the next call, unless an event occurs first.
+    /// Does a small part of the work. Returns the time at which to call it again if no event occurs earlier.
     net::monotonic_time serve(net::monotonic_time now);
 
     /// Abandons the present collection.
@@ -67,8 +67,8 @@ private:
     crdt::version_vector stable_;
     /// The next place that erase() visits.
     std::size_t erased_until_ = 0;
-    /// Usually the member with the lowest id retires removed objects (crdt::retiring) on behalf of all members. If
-    /// objects with change numbers up to `left_until_` still remain at `revisit_due_`, this node retires them itself.
+    /// Usually the member with the lowest id retires removed objects (crdt::retiring) on behalf of all members. At
+    /// `revisit_due_`, this node itself retires any remaining ones whose change number is at most `left_until_`.
     std::uint64_t left_until_ = 0;
     net::monotonic_time revisit_due_ = net::no_deadline;
     bool has_left_any_ = false;
@@ -79,7 +79,7 @@ private:
     net::monotonic_time rest_until_{};
     net::nanoseconds search_time_{0};
     /// The place that the current search has reached; no_place if no search is in progress. The search checks objects
-    /// that have changed after change number `searched_`. `search_changes_` was the latest change number when it began.
+    /// whose change number exceeds `searched_`. `search_changes_` is the latest change number as of the search's start.
     std::size_t search_place_ = no_place;
     std::uint64_t searched_ = 0;
     std::uint64_t search_changes_ = 0;

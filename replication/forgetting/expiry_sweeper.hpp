@@ -20,7 +20,7 @@ public:
     expiry_sweeper& operator=(const expiry_sweeper&) = delete;
     ~expiry_sweeper() override;
 
-    /// Removes some objects. Returns the time of the next call, unless an event occurs first.
+    /// Removes some objects. Returns the time at which to call it again if no event occurs earlier.
     net::monotonic_time serve(net::monotonic_time now);
 
 private:

@@ -84,7 +84,7 @@ void folder::complete_some() {
     const net::monotonic_time end = with_.clock() + with_.turn_max;
     for (std::size_t left = folds_per_turn; left > 0 && !prepared_.empty() && with_.clock() < end;
          --left, prepared_.pop_back()) {
-        // The object may have been forgotten. Another object at its place has no prepared fold.
+        // The object may have been forgotten. If another object has taken its place, fold() finds nothing prepared.
         const bool exists = with_.objects.table().find_at(prepared_.back()) != nullptr;
         folded_ += exists && with_.objects.fold(prepared_.back(), fold_step::complete) ? 1 : 0;
     }

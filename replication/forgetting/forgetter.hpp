@@ -1,13 +1,13 @@
-// Forgets removed data (collector.hpp), the counter shares of former incarnations (folder.hpp), and
-// expired objects (expiry_sweeper.hpp).
+// Forgets three kinds of data: removed data (collector.hpp), the counter shares of former incarnations (folder.hpp),
+// and expired objects (expiry_sweeper.hpp).
 //
 //   forgetter forgetting({objects, delta, barrier, options, is_copying, clock});
 //   self.add(forgetting);                           // after the other protocols of the context
 //
 // The forgetter sends no frames of its own. It makes the barrier protocol answer the requests of other nodes, once all
-// changes of this node are in batches and on its disk. Nothing is forgotten merely because it is old, so an absent
-// member delays forgetting, folding and the removal of expired objects. tests/models/forgetting.py is a model of the
-// rules. Not thread-safe.
+// changes of this node are in batches and on its disk. Forgetting depends on every member's answer, not on age, so an
+// absent member delays forgetting, folding and the removal of expired objects. tests/models/forgetting.py is a model of
+// the rules. Not thread-safe.
 #pragma once
 
 #include <phoenix/codec/delta_messages.hpp>
@@ -59,8 +59,8 @@ public:
 private:
     /// Seals and publishes this node's barrier row (membership/barriers.hpp).
     void answer(net::monotonic_time now);
-    /// True if this node has skipped changes of a type that it knows. Its objects may then lack removals from batches
-    /// that count as joined.
+    /// True if this node has skipped changes of a type that it knows. Some batches may then count as joined although
+    /// their removals were not applied.
     [[nodiscard]] bool has_skipped_changes() const;
 
     forgetting_context with_;

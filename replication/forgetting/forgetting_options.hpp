@@ -15,7 +15,7 @@ struct forgetting_options {
     /// Minimum time between two collections of removed objects.
     net::nanoseconds interval = std::chrono::seconds(1);
 
-    /// Time between two searches for records of removed data inside objects that still exist. A search also runs after
+    /// Time between two searches of existing objects for records of removed data. A search also runs after
     /// counters were folded. Each search checks only the objects that have changed since the previous search.
     net::nanoseconds search_interval = std::chrono::seconds(60);
 

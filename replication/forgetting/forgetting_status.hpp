@@ -12,8 +12,8 @@ namespace phoenix::replication {
 struct forgetting_status {
     /// The batches whose removals may have been forgotten. A node that lacks any of them may have to reload its data.
     crdt::version_vector watermark;
-    /// The number of objects that are removed but not yet forgotten. `pinned_bytes` is a lower bound on their memory,
-    /// plus the size of the states that the current collection has copied.
+    /// The number of objects that are removed but not yet forgotten. `pinned_bytes` is a lower bound on the memory used
+    /// by these objects and by the states that the current collection has copied.
     std::size_t removed_objects = 0;
     std::size_t pinned_bytes = 0;
     /// The node for which the present collection waits; 0 if there is none. This is the local node's own id while it

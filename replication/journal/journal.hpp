@@ -8,8 +8,8 @@
 //
 // Records are written immediately. They are synced (flushed to disk) together when a caller waits for one of them, and
 // at least once per journal_options::sync_interval. Records are kept in segments: preallocated files of a fixed size. A
-// segment is reused once forget_before() has released its records. So an append neither changes the size of a file nor
-// allocates disk space.
+// segment is reused once forget_before() has released its records. Appending thus neither changes the size of a file
+// nor allocates disk space.
 //
 // If the disk is full, records wait in memory, and has_room() returns false until a new segment can be allocated. If
 // too many records wait, the journal is interrupted: it drops them, and continues in a new segment. A failed write or
@@ -76,7 +76,7 @@ public:
     /// Throws like until_durable().
     [[nodiscard]] net::task<> finish();
 
-    /// False if the disk is full, so that records of `bytes` bytes might not become durable soon.
+    /// False if records of `bytes` bytes might not become durable soon because the disk is full.
     [[nodiscard]] bool has_room(std::size_t bytes) const noexcept;
 
     /// True if so many records are waiting to be written that appending more may soon interrupt the journal.
@@ -85,7 +85,7 @@ public:
     /// The size of the records that are not written yet.
     [[nodiscard]] std::size_t backlog_bytes() const noexcept { return queued_bytes_; }
 
-    /// True if no segment can be allocated, and no suitable one is free. The reserved segment does not count as free.
+    /// True if no segment can be allocated, and no suitable one is free apart from the reserved segment.
     [[nodiscard]] bool is_full() const noexcept { return segments_.is_full(); }
 
     /// Sets whether the reserved segment may be used. While the disk is full, this segment is kept for records that
@@ -108,7 +108,7 @@ public:
     void set_owner(const journal_owner& who);
 
 private:
-    /// Consecutive records of one segment that were not written yet.
+    /// Consecutive unwritten records that belong to one segment.
     struct chunk {
         std::vector<std::byte> bytes;
         std::uint64_t first = 0;
@@ -123,7 +123,7 @@ private:
     [[nodiscard]] net::task<> synchronize();
     /// Marks all records written so far as durable.
     void note_durable();
-    /// True if the last record is durable, but no all_durable record says so yet.
+    /// True if the last record is durable, but no `all_durable` record says so yet.
     [[nodiscard]] bool needs_mark() const noexcept;
     void append_mark();
     /// Appends a record even if the backlog is full.
@@ -143,7 +143,7 @@ private:
     std::uint64_t next_;
     std::uint64_t durable_;
     std::uint64_t written_;
-    /// The number of the last record of kind all_durable.
+    /// The number of the last record of kind `all_durable`.
     std::uint64_t marked_ = 0;
     std::uint64_t interruptions_ = 0;
     /// The number of the last record that must become durable without delay.

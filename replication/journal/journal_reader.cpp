@@ -43,8 +43,8 @@ struct segment_file {
     co_return co_await read_file(from, bytes);
 }
 
-/// Reconstructs the damaged first record of a segment from the later ones. Returns nothing if the segment is not
-/// needed, because its records are older than `from` or were not written completely.
+/// Reconstructs the damaged first record of a segment from the later records. Returns nothing if the segment's records
+/// are older than `from` or were not written completely; such a segment is not needed.
 [[nodiscard]] std::optional<segment_begin> find_damaged_begin(std::span<const std::byte> content,
                                                               std::uint64_t from) {
     std::optional<segment_begin> guess;
@@ -81,7 +81,7 @@ struct segment_file {
     return true;
 }
 
-/// Sorts the segments. Removes those whose records were all replaced by later segments, and adds them to `free`.
+/// Sorts the segments. Moves a segment to `free` if later segments have replaced all of its records.
 void put_in_order(std::vector<segment_file>& all, std::vector<journal_file>& free) {
     std::ranges::sort(all, {}, [](const segment_file& each) { return each.begin.generation; });
     std::vector<segment_file> kept;
@@ -95,7 +95,7 @@ void put_in_order(std::vector<segment_file>& all, std::vector<journal_file>& fre
     all = std::move(kept);
 }
 
-/// True if a segment contains all records from its first one up to number `until` - 1. Sets `durable` if the segment's
+/// True if a segment contains all records from its first one up to number `until - 1`. Sets `durable` if the segment's
 /// content proves that these records are durable.
 [[nodiscard]] net::task<bool> has_records_until(const segment_file& which, std::uint64_t until,
                                                 bool* durable) {
@@ -110,8 +110,8 @@ void put_in_order(std::vector<segment_file>& all, std::vector<journal_file>& fre
 }
 
 /// Removes redundant segments. After a restart, the journal copies its last records to a new segment. If the copy is
-/// complete, the old segments are added to `found.free`, or to `found.repeated` if the copy might not be durable. If
-/// the copy is incomplete, but the old segment still has all of the records, the new segment is added to `found.free`.
+/// complete, the old segments go to `found.free` (to `found.repeated` if the copy might not be durable). If the copy is
+/// incomplete, but the old segment still has all of the records, the new segment goes to `found.free`.
 [[nodiscard]] net::task<> remove_repeated(std::vector<segment_file>& all, journal_content& found) {
     std::uint64_t durable = 0;
     for (std::size_t latest = all.size(); latest-- > 0;) {
@@ -151,7 +151,7 @@ void put_in_order(std::vector<segment_file>& all, std::vector<journal_file>& fre
             all[latest].begin.replaces_from = begin.first; // it has all records from this number on
             all[latest].is_durable = is_durable;
         }
-        // For the records before a gap, only the `durable` field of the first segment after the gap is reliable.
+        // Only the first segment after a gap tells reliably which records before the gap are durable.
         durable = begin.follows_gap ? begin.durable : std::max(durable, begin.durable);
     }
 }
@@ -260,7 +260,7 @@ private:
     std::uint64_t keep_bytes_ = 0;
 };
 
-/// Adds the damaged records of a segment, from number `from` on.
+/// Adds a segment's damaged records to `found`, except those numbered below `from`.
 void add_damage(const segment_walk& walk, std::uint64_t from, journal_content& found) {
     for (const record_range& each : walk.damaged()) {
         if (each.last >= from) {
@@ -362,7 +362,7 @@ net::task<journal_content> read_journal(std::string folder, std::uint64_t from,
     tail.move_to(found);
     if (!found.tail.empty() && found.is_tail_contiguous &&
         found.next - found.tail.size() == all.back().begin.first) {
-        // A new segment will replace the last one, and must not declare more records durable than the replaced one.
+        // A new segment will replace the last one, so its `durable` field must not exceed that of the last one.
         found.durable = std::min(found.durable, all.back().begin.durable);
         found.does_tail_follow_gap = all.back().begin.follows_gap;
     }

@@ -48,13 +48,13 @@ struct journal_content {
     std::uint64_t next = 1;
     /// All records up to this number are known to be durable.
     std::uint64_t durable = 0;
-    /// The records that may exist only in the page cache, and all records of the last segment unless it is nearly full.
-    /// The journal appends them again, under their old numbers, and then reuses their segments. Frequent restarts
+    /// The records that may exist only in the page cache, plus all records of the last segment if it is not nearly
+    /// full. The journal appends them again, under their old numbers, and then reuses their segments. Frequent restarts
     /// therefore need no additional space.
     std::vector<kept_record> tail;
     /// False if records are missing within the tail. The journal then gives the tail new numbers.
     bool is_tail_contiguous = true;
-    /// True if the tail follows records that are missing because the journal was interrupted.
+    /// True if an interruption of the journal has left a gap just before the tail.
     bool does_tail_follow_gap = false;
     std::uint32_t generation = 0;
     /// The last process that wrote the journal; all fields are 0 if there was none.

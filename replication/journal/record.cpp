@@ -77,7 +77,7 @@ std::optional<record> read_record(std::span<const std::byte> segment, std::size_
     }
     header found;
     std::memcpy(&found, segment.data() + at, sizeof(found));
-    // A fast check for unused space, which a search for intact records reads a lot of. The checksum would also fail.
+    // A search for intact records scans a lot of unused space. This check rejects it faster than the checksum would.
     const bool is_unused = found.header_crc == 0 && found.length == 0 && found.number == 0;
     if (is_unused || found.header_crc != crc_of(found) || record_bytes(found.length) > segment.size() - at) {
         return std::nullopt;

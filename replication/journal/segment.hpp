@@ -37,7 +37,7 @@ struct journal_owner {
 struct segment_begin {
     /// The number of the first record that follows.
     std::uint64_t first = 0;
-    /// In earlier segments, records from this number on are ignored, since their write was interrupted. The number
+    /// Records of earlier segments are ignored from this number on, since writing them was interrupted. The number
     /// exceeds `first` if this segment begins with copies of records that an earlier process may not have synced.
     std::uint64_t replaces_from = 0;
     /// All records up to this number are durable in earlier segments.
@@ -81,7 +81,7 @@ public:
 
     static constexpr std::uint64_t no_limit = std::numeric_limits<std::uint64_t>::max();
 
-    /// Returns the next intact record; nothing after the last one, or before one whose write was interrupted.
+    /// Returns the next intact record. Returns nothing at the end, or on reaching a record whose write was interrupted.
     [[nodiscard]] std::optional<record> next();
 
     /// The number of the record that next() expects.
@@ -98,7 +98,7 @@ private:
 
     /// Returns the record at this position; nothing if it is damaged or stale.
     [[nodiscard]] std::optional<record> read(std::size_t at) const noexcept;
-    /// Returns the first intact record after the current position that is not stale.
+    /// Returns the first record after the current position that is neither damaged nor stale.
     [[nodiscard]] std::optional<found_record> find_later() const noexcept;
     /// True if the expected record was durable.
     [[nodiscard]] bool was_durable() const noexcept;

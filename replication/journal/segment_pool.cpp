@@ -60,7 +60,7 @@ segment_pool::segment_pool(net::loop& owner, std::string folder, std::uint64_t s
     const auto first_repeated =
         std::ranges::find_if(used_, [&](const journal_file& each) { return each.first >= first; });
     if (first < before.next && first_repeated != used_.end()) {
-        // If several files are moved to `repeated_` here, the last one may lack records of the others.
+        // If several files are moved to `repeated_` here, the last file may lack records that the others have.
         may_free_duplicates_ = used_.end() - first_repeated == 1;
         std::move(first_repeated, used_.end(), std::back_inserter(repeated_));
         used_.erase(first_repeated, used_.end());

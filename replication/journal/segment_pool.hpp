@@ -43,8 +43,8 @@ public:
     /// nothing if interrupt() is called while it waits.
     [[nodiscard]] net::task<std::optional<segment_writer>> enter(std::uint64_t bytes, std::uint64_t first);
 
-    /// Must be called when the journal drops records. Ends a waiting enter(). Old files whose records were being
-    /// appended again stay in use, since the copies may be lost.
+    /// Must be called when the journal drops records. Makes a waiting enter() return. If the records of old files were
+    /// being appended again, those files stay in use, since the copies may be lost.
     void interrupt();
 
     /// Must be called after a failed write or sync of the last file, which is then never reused.
@@ -71,12 +71,12 @@ public:
 private:
     /// Returns the number of free files of at least `bytes` bytes.
     [[nodiscard]] std::size_t spares(std::uint64_t bytes) const noexcept;
-    /// True if enter() may take a free file now. While the disk is full, the last one is reserved.
+    /// True if enter() may take a free file now. While the disk is full, the last free file is reserved.
     [[nodiscard]] bool may_enter(std::uint64_t bytes) const noexcept;
     /// Reuses or deletes a file whose records are no longer needed.
     void release(journal_file&& unneeded);
-    /// Releases the files of `repeated_` whose records are also in its last file. Each restart copies records to a free
-    /// file, so several restarts on a full disk can use up all free files.
+    /// Releases the files whose records are also in `repeated_.back()`. Each restart copies records to a free file, so
+    /// without this step, several restarts on a full disk could use up all free files.
     [[nodiscard]] net::task<> free_duplicates();
     /// Allocates files until there are enough free ones.
     [[nodiscard]] net::task<> keep_spares();
@@ -94,8 +94,8 @@ private:
     /// Files whose records this process appends again. They are released once record `repeated_until_` is durable.
     std::deque<journal_file> repeated_;
     std::uint64_t repeated_until_;
-    /// True if free_duplicates() is safe: the last file of `repeated_` has all records of each other file in that list
-    /// that begins at or after its own first record.
+    /// True if free_duplicates() is safe: if a file of `repeated_` begins at or after `repeated_.back().first`, all of
+    /// its records are also in `repeated_.back()`.
     bool may_free_duplicates_ = false;
     std::vector<std::string> unwanted_;
     std::uint64_t files_made_;

@@ -22,7 +22,7 @@ net::task<segment_writer> segment_writer::open(std::string path, std::uint64_t c
         made.direct_ = co_await net::file::open(path, how);
         made.buffer_ = std::make_unique_for_overwrite<blocks>();
     } catch (const std::system_error& e) {
-        // Other errors are ignored: without direct_, all writes use the page cache.
+        // Only cancellation is an error here: without `direct_`, all writes use the page cache.
         if (net::is_canceled(e.code())) {
             throw;
         }

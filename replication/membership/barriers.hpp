@@ -10,11 +10,11 @@
 //   if (all.has_passed(request)) { ... }
 //
 // A request passes once two conditions hold. First, every member has joined everything that this node had when it
-// asked. Second, this node has joined everything that each member had when that member answered. Nodes that are linked
-// to this one count as members.
+// asked. Second, this node has joined everything that each member had when that member answered. Any node that is
+// linked to this node counts as a member.
 //
 // Each node publishes a row: a message with its latest request and its answers to the requests of other nodes. A node
-// accepts a row, and relays it, only after it has joined all batches of the peer that sent it. Rows are not
+// accepts a row, and relays it, only after joining all batches that the sending peer had. Rows are not
 // retransmitted. Instead, a waiting node repeats its request at intervals. Not thread-safe.
 #pragma once
 
@@ -54,7 +54,7 @@ public:
     /// Once true for a request, this stays true even if the members change.
     [[nodiscard]] bool has_passed(std::uint64_t request) const noexcept { return request <= passed_; }
 
-    /// Returns the first node that has not answered the request, or this node if the request is not published yet.
+    /// Returns the first node that has not answered the request. Returns this node if the request is not published yet.
     /// Returns 0 if the request has passed.
     [[nodiscard]] std::uint64_t find_blocker(std::uint64_t request) const;
 
@@ -90,7 +90,7 @@ private:
 
     struct link_state {
         /// The rows in `claimed` are accepted once this node has joined the batches in `until`. Later rows queue in
-        /// `waiting`. Raising `until` for each new row instead would starve all rows under constant load.
+        /// `waiting`. If each new row raised `until` instead, no row would ever be accepted under constant load.
         rows claimed = {};
         crdt::version_vector until = {};
         rows waiting = {};
@@ -103,7 +103,7 @@ private:
     void send_rows(net::monotonic_time now, const peer_link& to, link_state& link, protocol_output& out);
     /// True unless a later incarnation of the node is known.
     [[nodiscard]] bool is_current(const codec::identity& replica) const noexcept;
-    /// Returns the last request of this node that another node has answered.
+    /// Returns the number of the latest local request that `node` has answered.
     [[nodiscard]] std::uint64_t answer_of(std::uint64_t node) const noexcept;
     void update_passed(net::monotonic_time now);
 
@@ -115,7 +115,7 @@ private:
     std::map<std::uint64_t, accepted_row> others_;
     /// The last published row of this node.
     codec::barrier own_;
-    /// passed_ <= own_.asks <= asked_. Callers wait for requests up to `awaited_`; later ones are repetitions.
+    /// `passed_ <= own_.asks <= asked_`. Callers wait for requests up to `awaited_`; later requests are repetitions.
     std::uint64_t passed_ = 0;
     std::uint64_t asked_ = 0;
     std::uint64_t awaited_ = 0;

@@ -16,7 +16,7 @@ void change_history::add(std::uint64_t changes, const crdt::version_vector& batc
 }
 
 void change_history::thin_out() {
-    // Removing a mark affects only peers whose vectors lie between its two neighbours. Such a peer needs at least
+    // Removing a mark affects only peers whose vectors lie between the two adjacent marks. Such a peer needs at least
     // `lacking` changes, and would get up to `gap` redundant ones. The cost is the ratio of redundant to needed
     // changes.
     const auto cost_of = [this](std::size_t at) {

@@ -1,11 +1,11 @@
-// Determines from a peer's version vector which changes of the local object store the peer lacks.
+// Uses a peer's version vector to determine which changes of the local object store the peer lacks.
 //
 //   change_history history;
 //   history.add(objects.changes(), joined);      // only while the batches in `joined` contain all changes
 //   const std::uint64_t last = history.find(peer.has);      // the peer has all changes up to number `last`
 //
 // Each call of add() sets a mark. At most 64 marks are kept: many recent ones, and few old ones. A peer whose vector
-// lies between two marks is considered to have only the changes up to the earlier one. A state transfer to a returning
+// lies between two marks is considered to have only the changes up to the earlier mark. A state transfer to a returning
 // node therefore contains a few percent more changes than necessary. Not thread-safe.
 #pragma once
 

@@ -1,4 +1,4 @@
-// A log of the changed keys of a table, so that a reader that knows an earlier state can get just the changes.
+// A log of the changed keys of a table. A reader that knows an earlier state uses it to get just the changes.
 //
 //   change_log<crdt::replica_id> changes;
 //   changes.note(origin);
@@ -84,7 +84,7 @@ private:
 
     /// The keys that changed last, in the order of their last changes.
     std::vector<change> recent_;
-    /// Starts at 1, so that visit_since(0, visit) always returns false: a new reader must read the whole table.
+    /// Starts at 1, so that `visit_since(0, visit)` always returns false: a new reader must read the whole table.
     std::uint64_t count_ = 1;
     /// Changes up to this count may be missing from `recent_`.
     std::uint64_t forgotten_ = 1;

@@ -5,14 +5,14 @@
 //   clock.agree({a_is_ahead, b_is_ahead});        // if all peers are starting, too: the median of all clocks
 //   clock.at(now);                                // microseconds since 1970
 //
-// The clock starts at the machine's wall time, and advances with the machine's steady clock. So changing a wall clock
-// does not affect a running cluster. A node whose machine was suspended, or whose steady clock is slow, moves its clock
-// forward to match peers that are ahead (L. Lamport, Time, Clocks, and the Ordering of Events, 1978). If a peer is
-// ahead by more than jump_min, the node follows that peer only after a suspension. The node detects a suspension by
-// comparing its own two clocks: the wall clock must have run ahead of the steady clock by about the peer's lead.
-// Without this rule, a single peer with a wrong time could make every key expire. A node that started alone adopts any
-// correction of its wall clock when it meets its first peer. Each `ahead` is a difference between two clocks, positive
-// if the peer is ahead.
+// The clock starts at the machine's wall time, and advances with the machine's steady clock. A change to a wall clock
+// thus has no effect on a running cluster. A node whose machine was suspended, or whose steady clock is slow, moves its
+// clock forward to match peers that are ahead (L. Lamport, Time, Clocks, and the Ordering of Events, 1978). If a peer
+// is ahead by more than `jump_min`, the node follows only if its own machine was suspended. The node detects a
+// suspension by comparing its own two clocks: the wall clock must have run ahead of the steady clock by about the
+// peer's lead. Without this rule, a single peer with a wrong time could make every key expire. When a node that started
+// alone meets its first peer, it adopts any correction made to its own wall clock. Each `ahead` is a difference between
+// two clocks, positive if the peer is ahead.
 #pragma once
 
 #include <phoenix/net/time.hpp>
@@ -42,25 +42,25 @@ public:
     /// Adopts the cluster time of a peer.
     void take_over(std::chrono::microseconds ahead) noexcept;
 
-    /// Adopts the median of this clock and the clocks of other starting nodes. Of two clocks, the earlier one wins.
+    /// Adopts the median of this clock and the clocks of other starting nodes. With just two clocks, the earlier wins.
     void agree(std::vector<std::chrono::microseconds> ahead);
 
     /// Follows a peer that is ahead, as described above. `wall_us` is the machine's wall clock at `now`.
     void follow(std::chrono::microseconds ahead, net::monotonic_time now, std::uint64_t wall_us) noexcept;
 
     /// Returns the time at which this clock was created, according to the wall clock's current setting. The result
-    /// differs from `wall_us_` if the wall clock was changed, or the machine suspended, in the meantime.
+    /// differs from `wall_us_` if the wall clock was changed or the machine was suspended in the meantime.
     [[nodiscard]] std::uint64_t began_by(net::monotonic_time now, std::uint64_t wall_us) const noexcept {
         return wall_us - static_cast<std::uint64_t>(
                              std::chrono::duration_cast<std::chrono::microseconds>(now - since_).count());
     }
 
-    /// True if the wall clock has gained more than jump_min on the steady clock since this clock was created.
+    /// True if the wall clock has gained more than `jump_min` on the steady clock since this clock was created.
     [[nodiscard]] bool was_behind(net::monotonic_time now, std::uint64_t wall_us) const noexcept {
         return began_by(now, wall_us) > wall_us_ + static_cast<std::uint64_t>(jump_min.count());
     }
 
-    /// True if the wall clock has gained or lost more than jump_min since this clock was created.
+    /// True if the wall clock has gained or lost more than `jump_min` since this clock was created.
     [[nodiscard]] bool was_wrong(net::monotonic_time now, std::uint64_t wall_us) const noexcept {
         return was_behind(now, wall_us) ||
                began_by(now, wall_us) + static_cast<std::uint64_t>(jump_min.count()) < wall_us_;

@@ -4,8 +4,8 @@
 //   if (stop.is_done(now, named)) { ... }          // after each tick, and at the time next()
 //
 // The process may end once a peer that is not stopping has everything that this node had when the handover began.
-// Without such a peer, the node waits for one, up to a limit. It does not wait if no node is left to take over, that
-// is, if all configured peers and all nodes that it has been linked to are stopping as well. Not thread-safe.
+// The node waits a limited time for such a peer. It does not wait if no node is left to take over: that is the case if
+// all configured peers and all nodes that it has ever been linked to are stopping as well. Not thread-safe.
 #pragma once
 
 #include <phoenix/crdt/version_vector.hpp>
@@ -38,7 +38,7 @@ public:
     /// Returns the number of batches that this node had, and that no linked node is known to have.
     [[nodiscard]] std::uint64_t undelivered() const;
 
-    /// The time of the next is_done() call if no event comes earlier.
+    /// The time at which to call is_done() again if no event occurs earlier.
     [[nodiscard]] net::monotonic_time next() const noexcept { return due_; }
 
 private:

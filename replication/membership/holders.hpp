@@ -14,7 +14,7 @@
 namespace phoenix::replication {
 
 /// Returns the number of nodes that have joined all of `batches`. A node does not count if it has skipped changes of a
-/// type in `types` of which it knows no version.
+/// type in `types` and knows no version of that type.
 [[nodiscard]] std::size_t count_holders(const peer_table& peers, const member_list& members,
                                         const type_registry& types,
                                         const crdt::version_vector& batches) noexcept;
@@ -26,8 +26,8 @@ namespace phoenix::replication {
 /// Returns the ids of all other members, ascending.
 [[nodiscard]] std::vector<std::uint64_t> other_members(const peer_table& peers, const member_list& members);
 
-/// Returns the minimum of the field `time` over all other members, or 2^64 - 1 if there are none. Returns 0 if a
-/// configured member was never heard of, since it may have changes that no other node knows of.
+/// Returns the minimum of the field `time` over all other members, or `2^64 - 1` if there are none. Returns 0 if
+/// nothing is known about a configured member, since that member may have changes that no other node knows of.
 [[nodiscard]] std::uint64_t earliest_time(const peer_table& peers, const member_list& members,
                                           std::uint64_t known_peer::* time) noexcept;
 

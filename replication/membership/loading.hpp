@@ -4,10 +4,10 @@
 //   if (start.is_done(now, named)) { ... }          // after each tick, and at the time next()
 //
 // A node has caught up once it is linked with all of its configured peers and has joined everything that they had when
-// the last of them was linked. Peers that are still loading count as well, so nodes that start together finish loading
-// at about the same time. The wait is limited if a peer is unreachable, or if its link breaks before this node has
-// joined everything that the peer had. A node without configured peers waits for an incoming link, with a shorter
-// timeout. Not thread-safe.
+// the last link came up. Peers that are still loading count as well, so nodes that start together finish loading at
+// about the same time. The wait is limited if a peer is unreachable, or if its link breaks before this node has joined
+// everything that the peer had. A node without configured peers waits for an incoming link, with a shorter timeout. Not
+// thread-safe.
 #pragma once
 
 #include <phoenix/crdt/replica.hpp>
@@ -34,7 +34,7 @@ public:
 
     void link_down(const peer_link& gone);
 
-    /// The time of the next is_done() call if no event comes earlier.
+    /// The time at which to call is_done() again if no event occurs earlier.
     [[nodiscard]] net::monotonic_time next() const noexcept { return next_; }
 
 private:
@@ -42,8 +42,8 @@ private:
     /// True if this node and its linked peers together have everything that the peers with broken links had.
     [[nodiscard]] bool is_promise_kept() const;
     void ask();
-    /// Asks the linked peers for their batches again if the links have changed. Restarts the wait for links after a
-    /// link has broken, and ends the wait on timeout.
+    /// If the links have changed, asks the linked peers again which batches they have. Restarts the wait for links
+    /// after a link has broken, and ends the wait on timeout.
     void update_links(net::monotonic_time now, const named_peers& named);
     void check() const noexcept;
 

@@ -20,7 +20,7 @@ constexpr std::size_t page_words = 64;
     return 8 + row.types.size() + row.skipped.size();
 }
 
-/// Returns the limits in a row. Limits that the row leaves at 0 get their defaults.
+/// Returns the limits that a row specifies. A limit of 0 is replaced by its default.
 [[nodiscard]] codec::limits limits_of(const codec::member& row) noexcept {
     codec::limits all;
     all.object_bytes_max = row.object_bytes_max != 0 ? row.object_bytes_max : all.object_bytes_max;

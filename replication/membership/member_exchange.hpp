@@ -34,9 +34,9 @@ public:
 
     void merge(const codec::member& row) { apply({&row, 1}); }
 
-    /// Like member_list::forget(), but also returns false if the node is linked to this one. Set `is_reported` if a
-    /// peer has reported the node. The node can then be forgotten even without a row in the member list; peers of the
-    /// previous release send no rows.
+    /// Like member_list::forget(), but also returns false if the node is linked to this one. Set `is_reported` if the
+    /// node appears in a peer's report. The node can then be forgotten even without a row in the member list; peers of
+    /// the previous release send no rows.
     bool forget(std::uint64_t node, bool is_reported = false, bool is_for_good = false);
 
 private:

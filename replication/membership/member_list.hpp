@@ -6,7 +6,7 @@
 //
 // New types and higher limits are used only once every listed node supports them, whether it is linked or not. A node
 // whose types are unknown is assumed to support all types, and the same holds for limits. A node of the previous
-// release announces its types only to its peers, and newer peers pass them on to the other members.
+// release announces its types only to its peers; peers of a newer release relay them to the other members.
 //
 // Each row describes one node. Rows form a lattice: nodes that have received the same rows, in any order, have
 // equal lists. A long absence alone never removes a node. Not thread-safe.
@@ -23,12 +23,12 @@
 
 namespace phoenix::replication {
 
-/// Returns `own` with its limits for frames, entries, keys and objects lowered to the known limits of the node `to`.
+/// Returns a copy of `own` whose limits for frames, entries, keys and objects do not exceed the known limits of `to`.
 [[nodiscard]] codec::limits lowered(codec::limits own, const codec::member& to) noexcept;
 
 class member_list {
 public:
-    /// `configured` contains all members' ids. If it is empty, every node heard of is a member until it is forgotten.
+    /// `configured` contains all members' ids. If it is empty, every known node is a member until it is forgotten.
     member_list(std::uint64_t self, std::vector<std::uint64_t> configured);
 
     /// Joins a row. Returns true if it contained anything new.

@@ -29,15 +29,15 @@ public:
     [[nodiscard]] virtual const member_list& members() const noexcept = 0;
 
     /// Returns how many other nodes have joined all batches in `batches`. A node counts even if it lacks objects that
-    /// exceed its limits. It does not count if it has skipped changes of a type that this node knows and it does not.
+    /// exceed its limits. A node does not count if it skipped changes of a type unknown to it but known here.
     [[nodiscard]] virtual std::size_t holders(const crdt::version_vector& batches) const noexcept = 0;
 
     /// Returns a cluster time, in microseconds since 1970, such that all earlier changes have reached every member.
     /// Returns 0 if unknown, for example while a member restarts.
     [[nodiscard]] virtual std::uint64_t settled_until() const noexcept = 0;
 
-    /// Returns the number of the last change (object_store::changes) that `peer` is known to have. It may also have
-    /// later changes, since this node records their numbers only about once a second.
+    /// Returns the number of the last change (object_store::changes) that `peer` is known to have. The peer may also
+    /// have later changes, since this node records change numbers only about once a second.
     [[nodiscard]] virtual std::uint64_t last_change_at(const crdt::replica_id& peer) const noexcept = 0;
 };
 

@@ -10,8 +10,7 @@ namespace phoenix::replication {
 
 namespace {
 
-/// A node that is linked neither to this node nor to its peers counts as absent once no peer has reported anything new
-/// about it for this long.
+/// A node more than two hops away counts as absent once no peer has reported anything new about it for this long.
 constexpr net::nanoseconds absent_after = std::chrono::seconds(30);
 
 } // namespace

@@ -61,7 +61,7 @@ struct peer_link {
     relay others;
     /// True once the peer was told of every node that was known when its link came up.
     bool has_told_all = false;
-    /// True if the peer asks for a report when it needs one at once (codec::feature::delayed_reports).
+    /// True if reports may be delayed, because the peer requests urgent ones (codec::feature::delayed_reports).
     bool requests_reports = false;
     /// True if the peer has sent a batch since the last report to it.
     bool awaits_report = false;

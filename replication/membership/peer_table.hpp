@@ -1,7 +1,7 @@
 // Everything that this node knows about other nodes: the batches that they have joined, and their links.
 // Only the latest incarnation of a node counts, since a restart can lose batches. Within an incarnation, a node's
-// version vector only grows, so reports may arrive late, repeatedly and on several routes. To save memory, the links of
-// an absent node are forgotten, and its vector keeps only the entries for this node's own batches. Not thread-safe.
+// version vector only grows, so late or duplicate reports do no harm, whatever their route. To save memory, the links
+// of an absent node are forgotten, and its vector keeps only the entries for the local node's batches. Not thread-safe.
 #pragma once
 
 #include <phoenix/crdt/replica.hpp>
@@ -26,7 +26,7 @@ struct known_peer {
     std::uint64_t joined_us = 0;
     /// This peer has joined everything that any member had at this cluster time.
     std::uint64_t settled_us = 0;
-    /// When another peer last relayed news about this peer; empty if there was none since the last retire().
+    /// The time at which another peer last relayed news about this peer; empty if none has since the last retire().
     std::optional<net::monotonic_time> relayed;
     /// True after peer_table::retire(), until there is news of the node or it can be reached again.
     bool is_retired = false;
@@ -63,7 +63,7 @@ public:
     /// Records that a node can be reached again. Its vector is relayed only while it can be reached.
     void set_present(std::uint64_t node);
 
-    /// Forgets the links of an absent node and most of its vector. If the node returns, it reports them again.
+    /// Forgets an absent node's links and most of its vector. If the node returns, it reports them again.
     void retire(std::uint64_t node);
 
     [[nodiscard]] const map& all() const noexcept { return peers_; }

@@ -12,7 +12,7 @@ namespace phoenix::replication {
 void relay::add_rows(net::monotonic_time now, question_log& questions,
                      std::vector<codec::peer_report>& rows) {
     const auto add_changed = [&](const crdt::replica_id& changed) {
-        // Skip a node that was not sent yet if a later page will contain it anyway.
+        // Skip a node if no row about it was sent yet and a later page will contain one anyway.
         const bool has_page = next_ && changed.node >= *next_ && !sent_.contains(changed.node);
         if (!has_page) {
             add_row(now, *peers_.find(changed.node), rows);
@@ -57,7 +57,7 @@ void relay::add_row(net::monotonic_time now, const known_peer& known, std::vecto
     if (has_times && (known.is_retired || sent.revision == known.has.revision())) {
         return;
     }
-    // The vector of an absent node is left out, since the node reports it itself if it returns.
+    // The vector of an absent node is left out, since the node will report its own vector if it returns.
     const bool has_vector = node != to_.node && around_.is_present(now, known);
     if (has_times && !has_vector) {
         return;

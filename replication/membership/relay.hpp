@@ -1,7 +1,7 @@
 // Relays reports about other nodes to one peer. Each node is described by one row. Nodes with a link to the peer are
-// left out, since they report to it directly. Each change is sent once. If the peer is new or its links have changed,
-// the relay goes through all nodes, page by page, and sends the reports that the peer still lacks. The next page is
-// sent once the peer has acknowledged the previous one. Not thread-safe.
+// left out, since they report to the peer directly. Each change is sent once. If the peer is new or its links have
+// changed, the relay goes through all nodes, page by page, and sends the reports that the peer still lacks. The next
+// page is sent once the peer has acknowledged the previous one. Not thread-safe.
 #pragma once
 
 #include <phoenix/codec/delta_messages.hpp>
@@ -31,7 +31,7 @@ public:
         : to_(to), peers_(peers), around_(around) {}
 
     /// Adds the rows of the next report to `rows`. If another page follows, also asks the peer a question
-    /// (question_log.hpp), whose answer shows that this page has arrived.
+    /// (question_log.hpp). The answer shows that the current page has arrived.
     void add_rows(net::monotonic_time now, question_log& questions, std::vector<codec::peer_report>& rows);
 
     /// True if another page follows.
@@ -57,7 +57,7 @@ public:
 private:
     struct sent_state {
         std::uint64_t incarnation = 0;
-        /// Revision of the node's vector that the peer has; 0 if none was sent.
+        /// The peer has this revision of the node's vector; 0 if none was sent.
         std::uint64_t revision = 0;
         std::uint64_t joined_us = 0;
         std::uint64_t settled_us = 0;

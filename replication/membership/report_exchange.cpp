@@ -169,12 +169,12 @@ void report_exchange::send(net::monotonic_time now, peer_link& to) {
     }
     own.tells_neighbours = has_page || to.neighbours_revision != around_.revision();
     own.neighbours = own.tells_neighbours ? around_.linked() : std::vector<std::uint64_t>();
-    // A node that stops while loading sends no time: its clock may be wrong, and peers would adopt it.
+    // A node that stops while loading omits its time, since peers would adopt that time and it may be wrong.
     if (has_time && (has_opened_ || phase_ == codec::node_phase::loading)) {
         PHOENIX_ASSERT(objects_.pending() == 0,
                        "a report with a time covers everything that was written before it",
                        objects_.pending());
-        // Subtract one microsecond, since further writes can still happen in the current one.
+        // Subtract one microsecond, since further writes can still happen in the current microsecond.
         own.joined_us = std::max<std::uint64_t>(objects_.wall_time(), 2) - 1;
         own.settled_us = settled_here();
     }
@@ -217,8 +217,8 @@ void report_exchange::check_report(const peer_link& from, const codec::report& m
 
 bool report_exchange::receive(net::monotonic_time now, peer_link& from, const codec::report& message) {
     check_report(from, message);
-    // Local writes must get later timestamps than those in the objects of a state transfer. Before a peer sends
-    // such objects, it sends a report whose `latest` is not earlier than any of their timestamps.
+    // Local writes must get later timestamps than the objects of a state transfer have. So before a peer sends such
+    // objects, it sends a report whose `latest` is at least as late as every timestamp in them.
     receive_timestamp({message.latest.wall_us, message.latest.logical});
     if (from.phase != message.phase) {
         // The peer may have adopted another time when it caught up.
@@ -239,7 +239,7 @@ bool report_exchange::receive(net::monotonic_time now, peer_link& from, const co
         } else if (about != from.peer) {
             receive_relayed_row(now, from, each);
         }
-        // The time of a loading sender is not the cluster's time yet.
+        // A sender that is still loading reports its machine's time, not yet the cluster's.
         const bool has_own_time = about == from.peer && message.phase == codec::node_phase::loading;
         if (each.joined_us != 0 && about.node != objects_.self().node && !has_own_time) {
             joined_us.emplace_back(about, each.joined_us);
@@ -304,7 +304,7 @@ void report_exchange::receive_relayed_row(net::monotonic_time now, peer_link& fr
         return;
     }
     if (before != nullptr && before->replica == about && around_.is_linked(about.node)) {
-        // The node reports to this one directly, and its own reports are more recent.
+        // That node reports to this node directly, and direct reports are more recent than relayed ones.
         return;
     }
     const bool is_new = before == nullptr || before->replica != about;

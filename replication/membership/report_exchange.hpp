@@ -13,7 +13,7 @@
 // settled_until() returns the earliest settled time of all members, so every member has all changes that were made
 // before then.
 //
-// Peers are trusted: report_guard.hpp refuses only impossible values and too many entries. Not thread-safe.
+// Peers are trusted: report_guard.hpp only rejects impossible values and limits the number of entries. Not thread-safe.
 #pragma once
 
 #include <phoenix/codec/delta_messages.hpp>
@@ -59,7 +59,7 @@ public:
     /// Precondition: the link is up.
     [[nodiscard]] peer_link& link(link_id id) { return links_.at(id); }
 
-    /// The number of links that came up or went down.
+    /// The number of times that a link came up or went down.
     [[nodiscard]] std::uint64_t link_changes() const noexcept { return around_.revision(); }
 
     // --- Incoming reports.
@@ -91,7 +91,7 @@ public:
     /// Schedules a report to the process `origin`, if it is linked.
     void schedule(net::monotonic_time due, const crdt::replica_id& origin) noexcept;
 
-    /// True if a report with the current time is due. All local changes must be put into batches before it is sent.
+    /// True if a report with the current time is due. Before that report is sent, put all local changes into batches.
     [[nodiscard]] bool needs_closed_batch(net::monotonic_time now) const noexcept;
 
     /// Sends a report to the peer if one is due. If only an acknowledgement is due, the report has nothing but the new

@@ -1,5 +1,5 @@
-// Checks reports about nodes and their batches before this node applies them. A failed check closes only the link of
-// the sender. A report can also reveal that another process runs with this node's id. Not thread-safe.
+// Validates reports about nodes and their batches before the reports are applied. A failed check closes only the link
+// of the sender. A report can also reveal that another process runs with this node's id. Not thread-safe.
 #pragma once
 
 #include <phoenix/codec/identity.hpp>
@@ -29,7 +29,7 @@ public:
     /// Checks the identity of `origin` and the number of one of its batches.
     void check_origin(const crdt::replica_id& from, const crdt::replica_id& origin, std::uint64_t number);
 
-    /// Checks that `known` plus `added` vector entries do not exceed report_options::origins_max.
+    /// Checks that the number of vector entries, `known + added`, does not exceed report_options::origins_max.
     void check_room(const crdt::replica_id& from, std::size_t known, std::size_t added) const;
 
     /// Checks the identity of a node, and that adding the node does not exceed report_options::nodes_max.

@@ -9,18 +9,18 @@
 namespace phoenix::replication {
 
 struct report_options {
-    /// Delay between joining a batch and reporting it to peers. The peer that sent the batch gets the report earlier if
-    /// it asks for one, or if this node sends it a batch.
+    /// Delay between joining a batch and reporting it to peers. The batch's sender gets the report earlier if it asks
+    /// for a report, or if this node sends a batch to it.
     net::nanoseconds interval = std::chrono::milliseconds(20);
 
     /// A node repeats its whole version vector in pages of 1024 entries. This is the interval between two pages.
     net::nanoseconds repeat_interval = std::chrono::seconds(5);
 
-    /// Maximum number of other nodes. The link to a peer that reports more is closed.
+    /// Maximum number of other nodes. If a peer reports more nodes, its link is closed.
     std::size_t nodes_max = 1024UL * 1024;
 
-    /// Maximum number of replicas (incarnations of nodes) that have ever made a batch. The link to a peer that reports
-    /// more is closed.
+    /// Maximum number of replicas (incarnations of nodes) that have ever made a batch. If a peer reports more replicas,
+    /// its link is closed.
     std::size_t origins_max = 1024UL * 1024;
 
     /// Throws errc::invalid_options with the name of the invalid field.

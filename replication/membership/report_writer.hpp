@@ -16,7 +16,7 @@
 
 namespace phoenix::replication {
 
-/// Returns a number of vector entries that always fit into one frame.
+/// Returns how many vector entries are guaranteed to fit into one frame.
 [[nodiscard]] std::size_t entries_per_frame(const codec::limits& limits) noexcept;
 
 class report_writer {

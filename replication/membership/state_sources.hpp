@@ -1,8 +1,8 @@
 // The origins of a node's data. They show whether the node may hold data that other nodes have removed and forgotten.
 //
-// A node is stale for a watermark (watermarks.hpp) if it lacks some of the watermark's batches, but holds data from
-// other batches in it. A missing batch may have removed that data, and the other nodes may have forgotten the removal.
-// Data from a state transfer is harmless if the sender had the whole watermark. Not thread-safe.
+// A node is stale for a watermark (watermarks.hpp) if it lacks some of the watermark's batches, but holds data from the
+// watermark's other batches. A missing batch may have removed that data, and the other nodes may have forgotten the
+// removal. Data from a state transfer is harmless if the sender had the whole watermark. Not thread-safe.
 #pragma once
 
 #include <phoenix/crdt/replica.hpp>
@@ -14,7 +14,7 @@ namespace phoenix::replication {
 
 class state_sources {
 public:
-    /// Records that the node may hold arbitrarily old data of this origin: from its first batch, or from disk.
+    /// Records that the node may hold arbitrarily old data of this origin, from the origin's first batch or from disk.
     void add_origin(const crdt::replica_id& origin) { origins_.advance(origin, 1); }
 
     void add_origins(const crdt::version_vector& all);
@@ -28,7 +28,7 @@ public:
     [[nodiscard]] bool is_stale_for(const crdt::version_vector& watermark,
                                     const crdt::version_vector& joined) const;
 
-    /// Returns a sorted list of the replicas from which this node may hold changes that `theirs` does not cover.
+    /// Returns, in ascending order, each replica for which this node may hold changes beyond the vector `theirs`.
     [[nodiscard]] std::vector<crdt::replica_id> writers_beyond(const crdt::version_vector& theirs,
                                                                crdt::version_vector joined) const;
 

@@ -39,7 +39,7 @@ public:
         changes_.forget();
     }
 
-    /// Increases with every change. A new reader calls visit_changes(0, visit), which visits all entries.
+    /// Increases with every change. A new reader calls `visit_changes(0, visit)`, which visits all entries.
     [[nodiscard]] std::uint64_t revision() const noexcept { return changes_.count(); }
 
     /// Calls visit(replica, number) for each entry that changed after revision `seen`, in the order of the replicas.

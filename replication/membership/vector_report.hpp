@@ -1,4 +1,4 @@
-// Records which part of this node's version vector was sent to one peer.
+// Tracks which part of this node's version vector was sent to one peer.
 // Each change is sent once. In addition, the whole vector is repeated page by page. Not thread-safe.
 #pragma once
 

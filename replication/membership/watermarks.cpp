@@ -16,7 +16,7 @@ namespace {
 /// unnecessary reloads.
 constexpr std::size_t marks_max = 8;
 
-/// Adds a watermark to a list, unless one in the list covers it. Drops those that it covers.
+/// Adds `mark` to `all`, unless a watermark in `all` covers it. Drops the watermarks that `mark` covers.
 void add_to(std::vector<crdt::version_vector>& all, crdt::version_vector mark) {
     if (mark.empty() || std::ranges::any_of(all, [&](const auto& each) { return mark.leq(each); })) {
         return;
@@ -85,7 +85,7 @@ void watermarks::tick(net::monotonic_time /*now*/, protocol_output& out) {
     }
     for (auto& [id, link] : links_) {
         // Adopt the peer's watermarks once their batches are joined. This node may have received its state from the
-        // peer, in which case it lacks the removal records that the peer has forgotten.
+        // peer, and would then lack the removal records that the peer has forgotten.
         std::erase_if(link.theirs, [this](const crdt::version_vector& mark) {
             const bool is_joined = mark.leq(reports_.joined());
             if (is_joined) {

@@ -7,11 +7,11 @@
 //
 // A watermark is a version vector that all members had joined when a node forgot removals. A peer that lacks these
 // batches is new, or was not a member at that time. Instead of batches, such a peer receives the watermark and then a
-// state transfer. A stale node (state_sources.hpp) refuses this transfer, since joining it would keep removed data
-// alive. The stale node instead hands over its own changes, drops its state, and loads again.
+// state transfer. A stale node (state_sources.hpp) refuses this transfer, since merging it into the stale state would
+// keep removed data alive. The stale node instead hands over its own changes, drops its state, and loads again.
 //
 // A node usually has one watermark. It has several after a merge of clusters that had each forgotten data
-// independently. Joining these watermarks would make the nodes on both sides look stale. Not thread-safe.
+// independently. Combining these watermarks into one would make the nodes on both sides look stale. Not thread-safe.
 #pragma once
 
 #include <phoenix/codec/delta_messages.hpp>
@@ -46,7 +46,7 @@ public:
     /// Also updates peer_link::lacks_watermark and peer_link::has_further_watermark.
     void tick(net::monotonic_time now, protocol_output& out) override;
 
-    /// Adds a watermark, and drops those that it covers. Precondition: this node has joined its batches.
+    /// Adds `mark`, and drops the watermarks that it covers. Precondition: this node has joined the batches in `mark`.
     void raise(crdt::version_vector mark);
 
     /// Drops all watermarks. Precondition: the node has no links.
@@ -61,7 +61,7 @@ public:
     /// could reload, so they exchange their changes. Removals that only one of them has forgotten are then lost.
     [[nodiscard]] bool accepts_transfer(link_id from) const;
 
-    /// Returns the watermarks of the peer that this node lacks, joined with `has`.
+    /// Returns the join of `has` and those of the peer's watermarks that this node lacks.
     [[nodiscard]] crdt::version_vector with_marks_of(link_id link, crdt::version_vector has) const;
 
     /// If this node is stale for a peer, returns the replicas whose changes the peer may lack. This node must not send
@@ -69,8 +69,8 @@ public:
     [[nodiscard]] std::optional<std::vector<crdt::replica_id>>
     writers_to_hand_over(std::optional<link_id> link = {}) const;
 
-    /// Returns a peer in the phase `open` from which this node must reload; null if there is none. No reload is needed
-    /// while another peer still has the missing removals.
+    /// Returns the peer from which this node must reload, or null. That peer is in the phase `open`. No reload is
+    /// needed while another peer still has the missing removals.
     [[nodiscard]] const peer_link* find_source() const;
 
 private:

@@ -38,7 +38,7 @@ enum class close_reason : std::uint16_t {
 /// Returns a short text; "unknown reason" for values that later releases have added.
 [[nodiscard]] std::string to_text(close_reason reason);
 
-/// The end of a session that one side closed. what() contains the reason, preceded by "the peer reports" if the peer
+/// Thrown when one side has closed a session. what() contains the reason, preceded by "the peer reports" if the peer
 /// closed the session.
 class session_closed : public std::system_error {
 public:
@@ -54,9 +54,9 @@ public:
     /// True if the peer closed the connection. The peer then needs no `bye`.
     [[nodiscard]] bool is_by_peer() const noexcept { return is_by_peer_; }
 
-    /// With close_reason::overtaken: the highest known incarnation of the refused node, which must move to a higher
-    /// incarnation or stop writing. With close_reason::own_node, if this node closed the connection: the peer's
-    /// incarnation (this node's own if it has dialled itself). Otherwise 0.
+    /// For close_reason::overtaken, this is the highest known incarnation of the refused node. That node must move to a
+    /// higher incarnation or stop writing. If this node closed the connection with close_reason::own_node, this is the
+    /// peer's incarnation (the node's own, if it dialled itself). In all other cases, it is 0.
     [[nodiscard]] std::uint64_t highest_incarnation() const noexcept { return highest_incarnation_; }
 
     /// Returns the frame that tells the peer the reason.
@@ -77,7 +77,7 @@ private:
     bool is_by_peer_;
 };
 
-/// The end of a handshake in which one side refused the other.
+/// Thrown when one side has refused the other during the handshake.
 class handshake_refused : public session_closed {
 public:
     handshake_refused(close_reason reason, const std::string& text, std::uint64_t highest_incarnation = 0)

@@ -4,9 +4,9 @@
 //   co_await one.run();                             // until it is stopped, or set_dropped() ends it
 //
 // Only a handshake tells which node is at an address. The address is dialled again when the session with that node has
-// ended. Another node may take over the address, so it is also redialled at intervals in two cases: if the session uses
-// another connection, such as one that the peer opened, or if the address led to the dialling node itself. Use only on
-// the loop's thread.
+// ended. Since another node may take over the address, the dialer also redials at intervals in two cases: if the
+// session uses another connection, such as one that the peer opened, or if the address led to the dialling node itself.
+// Use only on the loop's thread.
 #pragma once
 
 #include <phoenix/crdt/replica.hpp>
@@ -25,13 +25,13 @@ namespace phoenix::replication {
 
 /// The outcome of an attempt to open a session with the node at an address.
 struct dial_result {
-    /// The process that answered, if it proved that it belongs to the cluster; otherwise peer.node is 0.
+    /// The process that answered, if it proved that it belongs to the cluster; otherwise `peer.node` is 0.
     crdt::replica_id peer{};
     /// True if the address leads to this node itself.
     bool is_self = false;
     /// Set if there is no session because one side refused the other.
     std::optional<close_reason> refusal{};
-    /// Reason why there is no session with the peer; empty if there is one, or if is_self is set.
+    /// Reason why there is no session with the peer; empty if there is one, or if `is_self` is set.
     std::string failure{};
 };
 
@@ -72,8 +72,8 @@ private:
     void log(const dial_result& result);
     [[nodiscard]] bool is_linked() const noexcept;
     [[nodiscard]] bool carries_session() const;
-    /// Waits until the session with the peer ends. Returns after recheck_interval if another connection
-    /// carries the session, since the peer may no longer be at this address.
+    /// Waits until the session with the peer ends. If another connection carries the session, waits at most
+    /// `recheck_interval`, since the peer may no longer be at this address.
     [[nodiscard]] net::task<> while_linked();
 
     net::loop& loop_;
@@ -83,7 +83,7 @@ private:
     session_connector& connector_;
     const session_options& options_;
     dial_result last_;
-    /// The last process that answered, even if later attempts failed. peer_.node is 0 if none has answered, or if the
+    /// The last process that answered, even if later attempts failed. `peer_.node` is 0 if none has answered, or if the
     /// address leads to this node.
     crdt::replica_id peer_{};
     bool is_dropped_ = false;

@@ -42,10 +42,10 @@ public:
     /// Stops dialling the addresses of a name; sessions stay up. Returns false if the name is not present.
     bool remove(std::string_view name);
 
-    /// Returns a row for each address, and one for each name without addresses. The names are in the order of add().
+    /// Returns a row for each address, and one for each name without addresses. Names appear in the order added.
     [[nodiscard]] std::vector<target_status> status() const;
 
-    /// Dials until it is stopped. Call once.
+    /// Dials until the task is cancelled. Call once.
     [[nodiscard]] net::task<> run();
 
 private:

@@ -7,7 +7,7 @@
 //   while (!packer.empty()) { send(packer.pack(codec::compression::lz4)); }
 //
 // A frame that does not fit into a block continues in the next ones. Uncompressed control frames can be sent between
-// the blocks, but a bulk frame must not overtake the bytes that wait here. Not thread-safe.
+// the blocks, but a bulk frame must not overtake the bytes that are still in the packer. Not thread-safe.
 #pragma once
 
 #include <phoenix/codec/compressor.hpp>
@@ -63,9 +63,9 @@ private:
     std::size_t block_bytes_;
     codec::compression method_ = codec::compression::none;
     std::unique_ptr<codec::compressor> with_;
-    /// At most block_bytes_.
+    /// Holds at most `block_bytes_` bytes.
     std::vector<std::byte> block_;
-    /// The last frame, if it does not end in the block; otherwise empty.
+    /// The last frame, if only a part of it fitted into the block; otherwise empty.
     codec::frame rest_;
     std::size_t rest_packed_ = 0;
 };

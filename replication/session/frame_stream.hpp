@@ -70,7 +70,7 @@ private:
     std::unique_ptr<transport> transport_;
     codec::limits bounds_;
     codec::frame_reader reader_;
-    /// Data that was read, but not returned yet. It belongs to the transport, and is valid until its next read.
+    /// Data that was read, but not returned yet. The transport owns it, and keeps it valid until the next read.
     std::span<const std::byte> arrived_;
     /// Null until accept_packed().
     std::unique_ptr<codec::unpacker> unpacker_;

@@ -14,8 +14,8 @@ namespace phoenix::replication {
 
 namespace {
 
-/// Maximum size of a frame from an unauthenticated peer. Hello, proof and bye are smaller, unless the cluster name has
-/// thousands of bytes. With such a name, all handshakes fail.
+/// Maximum size of a frame from an unauthenticated peer. `hello`, `proof` and `bye` frames are smaller, unless the
+/// cluster name has thousands of bytes. With such a name, all handshakes fail.
 constexpr std::uint32_t stranger_frame_bytes_max = 4096;
 
 [[nodiscard]] codec::limits stranger_limits(codec::limits bounds) {
@@ -23,7 +23,7 @@ constexpr std::uint32_t stranger_frame_bytes_max = 4096;
     return bounds;
 }
 
-/// Returns the last frames for the peer of a failed handshake; none if the peer refused this node or has gone.
+/// Returns the final frames to send after a failed handshake; none if the peer refused this node or has gone.
 [[nodiscard]] std::vector<codec::frame> parting_after(const handshake& state,
                                                       const std::exception_ptr& failure) {
     if (const auto refusal = failure_as<handshake_refused>(failure)) {
@@ -70,7 +70,7 @@ net::task<greeting> greeter::greet(frame_stream& frames, handshake::side side, s
     }
     if (met.failure) {
         for (const codec::frame& each : parting_after(state, met.failure)) {
-            // The frame fits into the send buffer, which is still sent after the transport is destroyed.
+            // The frame fits into the send buffer. Buffered data is still sent after the transport is destroyed.
             static_cast<void>(frames.try_write(each));
         }
     }

@@ -1,4 +1,4 @@
-// Runs the handshake on new connections, and limits strangers: peers that have not proved that they know the secret.
+// Runs the handshake on new connections, and limits strangers (peers that have not yet proved they know the secret).
 //
 //   greeter doorman(loop, handshake_options, session_options, view, counters);
 //   const greeting met = co_await doorman.greet(frames, handshake::side::acceptor, 0, admit);
@@ -41,7 +41,7 @@ public:
 };
 
 struct greeting {
-    /// The identity that the peer claimed; peer.node is 0 if the peer sent none.
+    /// The identity that the peer claimed; `peer.node` is 0 if the peer sent none.
     crdt::replica_id peer{};
     /// True if the peer has proved that it knows the secret.
     bool is_proven = false;
@@ -69,7 +69,7 @@ public:
     greeter& operator=(const greeter&) = delete;
 
     /// Runs a handshake, and tells a refused peer the reason. `secret` selects the secret with which a dialer proves
-    /// itself: 0 for handshake_options::secret, n for secret_fallbacks[n - 1]. `frames` must live until the await
+    /// itself: 0 for `handshake_options::secret`, `n` for `secret_fallbacks[n - 1]`. `frames` must live until the await
     /// returns. Throws only errc::canceled.
     [[nodiscard]] net::task<greeting> greet(frame_stream& frames, handshake::side side, std::size_t secret,
                                             admission admit);

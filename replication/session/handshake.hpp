@@ -7,10 +7,10 @@
 //   }
 //   ... state.peer() ...
 //
-// Both sides begin with a hello. Then the dialer proves that it knows the cluster's secret, then the acceptor does, and
-// each side welcomes the other. A proof is an HMAC over both hellos, and thus over both nonces, identities and
-// incarnations. The secret is never sent, and a recorded proof is useless on any other connection. Until a peer has
-// proved itself, it is called a stranger, and can neither read nor change objects. codec/WIRE.md specifies the bytes.
+// Both sides send a hello. Then each side proves that it knows the cluster's secret, the dialer first. Finally, each
+// side sends a welcome. A proof is an HMAC over both hellos, and thus over both nonces, identities and incarnations.
+// The secret is never sent, and a recorded proof is useless on any other connection. Until a peer has proved itself, it
+// is called a stranger, and can neither read nor change objects. codec/WIRE.md specifies the bytes.
 //
 // If receive() refuses the peer, send parting() before you close the connection. Not thread-safe.
 #pragma once
@@ -35,7 +35,7 @@
 
 namespace phoenix::replication {
 
-/// Maximum number of fallback secrets. It is low because an acceptor computes an HMAC for each, even for a stranger.
+/// Maximum number of fallback secrets. It is low because any stranger can make an acceptor compute one HMAC per secret.
 inline constexpr std::size_t secret_fallbacks_max = 15;
 
 struct handshake_options {
@@ -46,10 +46,10 @@ struct handshake_options {
     /// Secret that all nodes of the cluster share: at least 16 bytes, preferably 32 random ones.
     std::string secret;
     /// Additional secrets, used while the cluster rotates its secret. Peers may authenticate with them, and this node
-    /// tries them if a peer rejects `secret`. At most secret_fallbacks_max.
+    /// tries them if a peer rejects `secret`. The list has at most `secret_fallbacks_max` entries.
     std::vector<std::string> secret_fallbacks;
-    /// Maximum difference between the cluster times of two nodes that meet for the first time. Not checked if
-    /// one of them is loading, which means that it has just started and is still catching up with its peers.
+    /// Maximum difference between the cluster times of two nodes that meet for the first time. Not checked if either
+    /// node is loading, that is, has just started and is still catching up with its peers.
     std::chrono::microseconds clock_skew_max = std::chrono::seconds(30);
     /// The types of this node (type_registry), sorted by name.
     std::vector<codec::type_entry> types;
@@ -62,7 +62,7 @@ struct handshake_options {
     std::uint32_t compressions = codec::supported_compressions();
     /// The largest compression window that this node accepts for `packed` frames (codec/compressor.hpp).
     std::uint32_t packing_window_bytes = 64 * 1024;
-    /// Name and version of the program, which peers show in their status.
+    /// Name and version of this program. Peers show this text in their status.
     std::string software = "phoenix";
     /// True if this process is not a node, and only asks nodes about their objects (visitor.hpp).
     bool is_visitor = false;
@@ -95,8 +95,8 @@ public:
         std::uint64_t time_us = 0;
         /// Random, unpredictable and never reused.
         std::array<std::byte, 32> nonce{};
-        /// Index of the secret with which a dialer proves itself: 0 for handshake_options::secret, n for
-        /// secret_fallbacks[n - 1]. A peer that rejects one secret may accept another.
+        /// Index of the secret with which a dialer proves itself: 0 for `handshake_options::secret`, `n` for
+        /// `secret_fallbacks[n - 1]`. A peer that rejects one secret may accept another.
         std::size_t secret = 0;
     };
 
@@ -113,8 +113,8 @@ public:
     /// with a codec error for a malformed payload. Must not be called after an exception or after completion.
     [[nodiscard]] std::vector<codec::frame> receive(const codec::frame& frame);
 
-    /// Returns the last frames for a peer that receive() refused. They contain the reason. If the peer is authenticated
-    /// but has not got this side's proof yet, the proof comes first, so that the peer can trust the reason.
+    /// Returns the frames that tell the peer why receive() refused it. If the peer is authenticated but has not got
+    /// this side's proof yet, the proof comes first, so that the peer can trust the reason.
     [[nodiscard]] std::vector<codec::frame> parting(const handshake_refused& why) const;
 
     /// True if both sides have proved themselves and welcomed each other.
@@ -135,7 +135,7 @@ private:
     [[nodiscard]] std::vector<codec::frame> take_hello(const codec::frame& frame);
     [[nodiscard]] std::vector<codec::frame> take_proof(const codec::frame& frame);
     [[nodiscard]] std::vector<codec::frame> take_welcome(const codec::frame& frame);
-    /// Throws handshake_refused unless this node can share all types of a peer of the previous release.
+    /// Checks the types of a peer that runs the previous release. Throws handshake_refused if one is incompatible.
     void check_types(const std::vector<codec::type_entry>& theirs) const;
 
     [[nodiscard]] bool is_previous_release() const noexcept { return wire_version_ == 1; }
@@ -143,7 +143,7 @@ private:
     [[nodiscard]] const std::string& secret_at(std::size_t number) const;
     [[nodiscard]] codec::frame proof_of(side which) const;
     [[nodiscard]] digest256 mac_of(side which, std::size_t secret) const;
-    /// Returns true if the peer's proof is valid. An acceptor then adopts the secret with which the peer made it.
+    /// Returns true if the peer's proof is valid. An acceptor then adopts the secret that the peer used.
     [[nodiscard]] bool accept_mac(const digest256& theirs);
     /// Returns the welcome frame. A peer that runs the previous release compares `types` with its own list.
     [[nodiscard]] codec::frame welcome(const std::vector<codec::type_entry>& types) const;

@@ -15,7 +15,7 @@ namespace phoenix::replication {
 
 /// `zlib` and the values after it select a fixed method. If the peer does not support it, frames are not compressed.
 enum class link_compression : std::uint8_t {
-    automatic, ///< the method with which data arrives soonest, often none (packing_choice.hpp)
+    automatic, ///< whichever method delivers data fastest, often no compression (packing_choice.hpp)
     none,
     zlib,
     lz4,

@@ -59,15 +59,15 @@ public:
 
     [[nodiscard]] std::vector<target_status> targets() const { return directory_.status(); }
 
-    /// Returns the latest refused connection from each node that has had no session since, for at most
-    /// refusal_list::size_max nodes. Either side may have refused the other.
+    /// Returns the latest refused connection from each node, unless that node has had a session since then. Lists at
+    /// most `refusal_list::size_max` nodes. Either side may have refused the other.
     [[nodiscard]] std::vector<refusal_status> refusals() const { return state_.refusals.all(); }
 
-    /// Serves until it is stopped, then tells every peer that this node leaves. Throws if a listener fails. Call once.
+    /// Serves until cancelled, then tells every peer that this node is leaving. Throws if a listener fails. Call once.
     [[nodiscard]] net::task<> run();
 
     /// Returns the session with a node; null if there is none. If several processes with the id `node` have
-    /// sessions, returns the session with the latest of them.
+    /// sessions, returns the session with the latest process.
     [[nodiscard]] session* find(std::uint64_t node) const noexcept { return state_.sessions.find(node); }
 
     void close(session& which, close_reason reason, const std::string& text) {

@@ -7,12 +7,12 @@
 //   }
 //   send(choice.method() == codec::compression::none ? plain : packed);
 //
-// Compression pays only while the network is the bottleneck, so the automatic choice starts without it. It measures the
-// speed of the network, and the speed and ratio of each method on frames that wait to be sent. If a method looks faster
+// Compression helps only while the network is the bottleneck, so the automatic mode starts uncompressed. It measures
+// the network's speed, and compresses queued frames to find each method's speed and ratio. If a method looks faster
 // than sending uncompressed, it is tried. It stays in use only if more data gets through than the network could carry
-// uncompressed. A method that fails this test is not tried again until after a pause that grows with each failure. So a
-// wrong choice, for example because the peer is too busy to decompress, costs little. Snappy is never chosen, since lz4
-// is faster and compresses better.
+// uncompressed. A method that fails this test is retried only after a pause, which grows with each failure. So a wrong
+// choice, for example because the peer is too busy to decompress, costs little. Snappy is never chosen, since lz4 is
+// faster and compresses better.
 //
 // All times come from the caller, so a simulation makes the same choices each time. Not thread-safe.
 #pragma once
@@ -49,8 +49,8 @@ public:
     /// Returns true if the network is too slow, and try_methods() should be called.
     [[nodiscard]] bool wants_sample() const noexcept { return wants_sample_; }
 
-    /// Compresses frames that wait to be sent, and begins to use the best method if it promises a gain. `read_time`
-    /// must advance during the call. `sample` has 2 to codec::packed_bytes_max bytes.
+    /// Compresses a sample of the queued frames with each method, and switches to the best one if it promises a gain.
+    /// The clock `read_time` must advance during the call. `sample` has 2 to codec::packed_bytes_max bytes.
     void try_methods(std::span<const std::byte> sample,
                      const std::function<net::monotonic_time()>& read_time);
 
@@ -93,13 +93,13 @@ private:
     stage stage_ = stage::plain;
     bool wants_sample_ = false;
     mark begun_;
-    /// The speed of the network in bytes per second, from the last interval in which it was busy all the time.
+    /// The speed of the network in bytes per second, measured in the last interval in which the network was saturated.
     double network_speed_ = 0;
     /// The end of that interval.
     net::monotonic_time network_was_full_{};
-    /// Number of successive intervals in which the network was busy all the time.
+    /// Number of successive intervals in which the network was saturated.
     int full_intervals_ = 0;
-    /// The time at which the current method was chosen.
+    /// The time and the byte counts at which the current method was chosen.
     mark chosen_;
 };
 

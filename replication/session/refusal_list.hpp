@@ -1,4 +1,4 @@
-// The latest refused connection from each of a limited number of nodes. Either side may have refused it.
+// The latest refused connection from each node, for a limited number of nodes. Either side may have refused the other.
 //
 // A node can be refused before it proves that it belongs to the cluster, so a listed id may be false. Not thread-safe.
 #pragma once
@@ -17,9 +17,9 @@ class refusal_list {
 public:
     static constexpr std::size_t size_max = 64;
 
-    /// Adds a refusal, which replaces an earlier one of the same node. If the list is full, removes the oldest refusal,
-    /// preferring those of unauthenticated nodes. `is_proven` is true if the node has authenticated. Returns false if
-    /// the node was already listed with the same reason.
+    /// Adds a refusal, which replaces an earlier one of the same node. If the list is full, removes the oldest refusal
+    /// of an unauthenticated node, or else the oldest of all. `is_proven` is true if the node has authenticated.
+    /// Returns false if the node was already listed with the same reason.
     bool add(refusal_status refused, close_reason reason, bool is_proven);
 
     void erase(std::uint64_t node) noexcept { rows_.erase(node); }

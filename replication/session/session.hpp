@@ -7,8 +7,8 @@
 // Each frame belongs to the control lane or to the bulk lane. Control frames overtake the bulk frames in the session's
 // queue, but not those that were passed to the transport already. The session handles pings, pongs and the peer's
 // reason for closing; every other frame goes to the receiver. The session does not limit the backlog of bulk frames, so
-// their sender must do so. A backlog of control frames above session_options::control_bytes_max ends the session. Use
-// only on the loop's thread.
+// the caller of send() must limit it. A backlog of control frames above session_options::control_bytes_max ends the
+// session. Use only on the loop's thread.
 //
 // Frames can be compressed (packing_choice.hpp). Pings, pongs and the reason for closing are never compressed.
 #pragma once
@@ -42,7 +42,7 @@ class session_receiver {
 public:
     virtual ~session_receiver() = default;
 
-    /// Handles a frame, which is valid during the call. If it throws, the session ends, and what() is sent to the peer.
+    /// Handles a frame, which is valid during the call. An exception ends the session, and what() is sent to the peer.
     virtual void received(session& from, const codec::received_frame& frame) = 0;
 };
 

@@ -75,7 +75,7 @@ void session_acceptor::record_refusal(const handshake_refused& refusal, const gr
         is_news = state_.refusals.add({met.peer.node, address, refusal.what(), state_.loop.wall_now()},
                                       refusal.reason(), met.is_proven);
     }
-    // The log limits the number of messages per key, so each reason is used as a separate key.
+    // The log limits the messages per key. Each reason has its own key, so one reason cannot crowd out the others.
     state_.loop.log(is_news ? net::log_level::warning : net::log_level::debug, session_component,
                     to_text(refusal.reason()), text);
     state_.check_overtaken(refusal);

@@ -23,20 +23,20 @@ struct session_options {
 
     net::nanoseconds ping_interval = std::chrono::seconds(1);
 
-    /// A session ends if nothing arrives from the peer for this time. Must be more than ping_interval.
+    /// A session ends if nothing arrives from the peer for this time. Must be more than `ping_interval`.
     net::nanoseconds silence_max = std::chrono::seconds(5);
 
     /// Time limit for telling the peer why this node closes a session.
     net::nanoseconds close_timeout = std::chrono::seconds(1);
 
-    /// Maximum backlog of control frames. A session with a larger backlog ends. The limit must hold this node's whole
-    /// version vector, which each new peer gets: up to report_options::origins_max entries of 24 bytes.
+    /// Maximum backlog of control frames. A session with a larger backlog ends. Each new peer is sent this node's whole
+    /// version vector, so allow for `report_options::origins_max` entries of 24 bytes each.
     std::size_t control_bytes_max = 64UL * 1024 * 1024;
 
     net::nanoseconds connect_deadline = std::chrono::seconds(5);
 
-    /// Pauses between attempts to dial a peer. They start with first_pause, and double up to longest_pause. Each pause
-    /// is shortened at random, by up to a half, so that nodes do not all dial at the same time.
+    /// Pauses between attempts to dial a peer. They double from `first_pause` to `longest_pause`. Each pause is
+    /// shortened at random, by up to a half, so that nodes do not all dial at the same time.
     net::nanoseconds first_pause = std::chrono::milliseconds(50);
     net::nanoseconds longest_pause = std::chrono::seconds(2);
 
@@ -44,15 +44,15 @@ struct session_options {
     /// over another connection. The address may have been reassigned to another node.
     net::nanoseconds recheck_interval = std::chrono::minutes(1);
 
-    /// Interval at which a name is resolved again while all its peers are linked. Otherwise, the interval is between
-    /// first_pause and longest_pause.
+    /// Interval at which a name is resolved again, as long as the peers at all its addresses are linked. Otherwise, the
+    /// interval is between `first_pause` and `longest_pause`.
     net::nanoseconds resolve_interval = std::chrono::seconds(10);
 
-    /// How this node compresses the frames that it sends. Peers decide separately about their frames.
+    /// How this node compresses the frames that it sends. Each peer chooses the compression of its own frames.
     link_compression compression = link_compression::automatic;
 
-    /// Size of the compression window: the recent data that compressed data can refer to. Must be 4 KiB to 8 MiB. Each
-    /// direction of a link has its own window. If the options of the two nodes differ, the smaller size is used.
+    /// Size of the compression window: how far back in the stream the compressor can refer. Must be 4 KiB to 8 MiB.
+    /// Each direction of a link has its own window. If the options of the two nodes differ, the smaller size is used.
     /// compressor.hpp states how much memory this needs.
     std::uint32_t packing_window_bytes = 64 * 1024;
 

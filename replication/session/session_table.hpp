@@ -5,10 +5,10 @@
 //   sessions.insert(opened);
 //   co_await sessions.until_missing(peer);           // until that session has ended
 //
-// If two nodes dial each other, both sides keep the connection that the node with the lower id dialled. If a node dials
-// the same process at two addresses, the dialer refuses the second connection. So if an acceptor gets a second
-// connection from a dialer, the dialer must have lost the first one, and the second one replaces it. If several
-// processes have the same node id, each of them has a session of its own. Use only on the loop's thread.
+// If two nodes dial each other, both sides keep the connection that the node with the lower id dialled. A node that
+// dials the same process at two addresses refuses the second connection itself. So if a second handshake from the same
+// dialer succeeds, the dialer has lost the first connection, and the acceptor replaces it. If several processes have
+// the same node id, each of them has a session of its own. Use only on the loop's thread.
 #pragma once
 
 #include <phoenix/crdt/replica.hpp>
@@ -53,8 +53,8 @@ public:
     /// Returns the reason why the last session with a node ended; empty if no session has ended.
     [[nodiscard]] std::string last_end(std::uint64_t node) const;
 
-    /// Cuts or restores the link to a node. While it is cut, check() refuses connections and until_missing() waits.
-    /// Precondition of a cut: there is no session with the node.
+    /// Cuts or restores the link to a node. While the link is cut, check() refuses connections and until_missing()
+    /// waits. Precondition for cutting: there is no session with the node.
     void set_cut(std::uint64_t node, bool is_cut);
     [[nodiscard]] bool is_cut(std::uint64_t node) const noexcept;
 
@@ -69,7 +69,7 @@ private:
         bool is_cut = false;
         std::uint64_t heals = 0;
         std::string last_end;
-        /// Wakes until_missing() when a session has ended or is_cut has changed.
+        /// Wakes until_missing() when a session has ended or `is_cut` has changed.
         net::event changed;
     };
 

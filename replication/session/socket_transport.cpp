@@ -19,8 +19,8 @@ namespace phoenix::replication {
 
 namespace {
 
-/// The part of the kernel's struct tcp_info that exists since Linux 4.10. The C library's version lacks the last
-/// fields.
+/// The layout of the kernel's `struct tcp_info` as of Linux 4.10. It is declared here because the C library's version
+/// lacks the last fields.
 struct tcp_figures {
     std::array<std::byte, 120> others;
     std::uint64_t acknowledged_bytes;
@@ -75,7 +75,7 @@ public:
         try {
             return stream_.peer_endpoint().to_string();
         } catch (const std::system_error&) {
-            // The kernel forgets the address of a connection that its peer has reset.
+            // Once the peer has reset the connection, the kernel no longer knows the peer's address.
             return "an unknown address";
         }
     }

@@ -18,8 +18,8 @@ struct target_status {
     /// True if the process that answered the last attempt has a session with this node, whichever side dialled.
     bool is_linked = false;
     /// True if there is no link to this address, but its node is presumably reached over the other IP version. This is
-    /// assumed if the name has at least as many addresses of the other IP version as of this one, and each of those is
-    /// linked or leads to the dialling node.
+    /// assumed if the name has at least as many addresses of the other IP version as of this one, and every address of
+    /// the other version is linked or leads to the dialling node.
     bool is_spare = false;
     /// Reason why there is no link; empty if there is one, and before the first failure.
     std::string failure;

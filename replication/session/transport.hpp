@@ -5,8 +5,8 @@
 //       co_await peer->write(bytes);
 //   }
 //
-// socket_transport.hpp creates transports. try_read() and try_write() never wait, which saves a coroutine in the common
-// case. At any time, one coroutine may read and one may write. Use only on the loop's thread.
+// socket_transport.hpp creates transports. try_read() and try_write() never wait, so the common case needs no
+// coroutine. At any time, one coroutine may read and one may write. Use only on the loop's thread.
 #pragma once
 
 #include <phoenix/net/task.hpp>

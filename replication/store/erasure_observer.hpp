@@ -1,4 +1,4 @@
-// Notifications about objects that are erased from a store after they were removed and forgotten.
+// Notifications about the erasure of objects. A store erases an object once it has been removed and forgotten.
 #pragma once
 
 #include <phoenix/replication/store/stored_object.hpp>

@@ -15,7 +15,7 @@ namespace phoenix::replication {
 /// A sort key for an object. The full keys of two objects are compared only if their `bytes` are equal.
 struct object_order {
     std::uint64_t type;
-    /// The first eight bytes of the key after the prefix that all keys share, as an order-preserving integer.
+    /// The eight bytes of the key that follow the common prefix of all keys, encoded as an order-preserving integer.
     std::uint64_t bytes;
     stored_object* object;
 
@@ -27,8 +27,8 @@ struct object_order {
     }
 };
 
-/// Prefetches the key of an object that a loop over `all` will reach soon; `at` is the loop's index. The objects of a
-/// large batch have left the CPU cache by the time that it is closed.
+/// Prefetches the key of an object that a loop over `all` will reach soon; `at` is the loop's index. By the time a
+/// large batch is closed, its objects are no longer in the CPU cache.
 inline void prefetch_ahead(std::span<stored_object* const> all, std::size_t at) noexcept {
     constexpr std::size_t distance = 12;
     const stored_object* const later = all[std::min(at + distance, all.size() - 1)];

@@ -24,7 +24,7 @@ std::string type_text(std::uint64_t id) {
     return text;
 }
 
-/// A delta or state in the latest version of its type, converted if it arrived in the previous one.
+/// A delta or state in the latest version of its type, converted if it arrived in the previous version.
 struct latest_version {
     latest_version(const object_type& type, std::uint64_t id, std::span<const std::byte> received)
         : bytes(received) {

@@ -6,10 +6,10 @@
 //   objects.read<crdt::or_set<std::string>>("basket").contains("tea");
 //
 // An object exists from its first change until forget() erases it. Its index in the store is called its *place*. Local
-// changes are joined into the object's state and into its pending delta, which is later sent to other nodes in a batch
-// (delta/delta_machine.hpp). Deltas from other nodes are joined only into the state. All changes, local and remote, are
-// numbered in one sequence, so that a state transfer can be limited to recent changes. References into a state are
-// valid until the next change or turn of the event loop. Use only on the thread of its node.
+// changes are joined into the object's state and into its pending delta. That delta is later sent to other nodes in a
+// batch (delta/delta_machine.hpp). Deltas from other nodes are joined only into the state. All changes, local and
+// remote, are numbered in one sequence, so that a state transfer can be limited to recent changes. References into a
+// state are valid until the next change or turn of the event loop. Use only on the thread of its node.
 #pragma once
 
 #include <phoenix/crdt/core/hash_index.hpp>
@@ -71,7 +71,7 @@ public:
         return found != nullptr ? *found : bottom;
     }
 
-    /// Calls edit(editor). The methods of the editor change the object. Throws errc::stopping, overtaken, reloading,
+    /// Calls `edit(editor)`. The methods of the editor change the object. Throws errc::stopping, overtaken, reloading,
     /// storage_full, unsupported_type or limit_exceeded if the node cannot accept a change of this object.
     template <class T, class Edit>
     void edit(std::string_view key, Edit&& edit) {
@@ -97,8 +97,8 @@ public:
         }
     }
 
-    /// Joins a received delta. Creates the object if needed, and returns its place, for at(). If the type is unknown,
-    /// adds it to skipped_types() and returns nothing. Throws crdt::decode_error without changing any object.
+    /// Joins a received delta. Creates the object if needed, and returns the object's place. If the type is unknown,
+    /// adds the type to skipped_types() and returns nothing. Throws crdt::decode_error without changing any object.
     std::optional<std::size_t> join(std::uint64_t type, std::string_view key,
                                     std::span<const std::byte> delta);
 
@@ -107,7 +107,7 @@ public:
                                           std::span<const std::byte> state);
 
     /// Replaces an object's state with one from a snapshot or a peer. Creates the object if needed. This counts as a
-    /// change, but is not sent, and observers are not notified. Pending changes are kept. Returns the object's place.
+    /// change, but nothing is sent, and no observer is called. Pending changes are kept. Returns the object's place.
     /// Throws errc::unknown_type or crdt::decode_error without changing anything. Precondition: `state` contains all
     /// that this node has written to the object in its current incarnation, except for pending changes.
     std::size_t restore(std::uint64_t type, std::string_view key, std::span<const std::byte> state);
@@ -129,12 +129,12 @@ public:
     void skip_type(std::uint64_t id);
 
     /// Selects for each type the latest version that all members know. If there is no such version, changing an object
-    /// of that type throws errc::unsupported_type. State that the selected version cannot express is not sent until all
-    /// members know the latest version; find_unsent() then finds it. Call this when the members have changed.
+    /// of that type throws errc::unsupported_type. Any data that the selected version cannot express is held back until
+    /// all members know the latest version; find_unsent() then finds it. Call this when the members have changed.
     void select_versions(const wire_versions::member_search& find_without);
 
-    /// Appends the places of objects with state that was not sent because the previously selected version could not
-    /// express it. Each call continues the search, and checks up to `count` objects. Pass the places to publish().
+    /// Appends the places of objects whose data was held back because the previously selected version could not express
+    /// it. Each call continues the search, and checks up to `count` objects. Pass the places to publish().
     void find_unsent(std::size_t count, std::vector<std::size_t>& places);
 
     /// True until find_unsent() has checked all objects.
@@ -177,11 +177,11 @@ public:
     /// Makes the changes of an object pending again after set_aside().
     void resume(std::size_t place);
 
-    /// Removes objects from sorted_pending() that were settled or set aside.
+    /// Removes from sorted_pending() the objects that were settled or set aside.
     void sweep_pending() noexcept;
 
-    /// Makes every other node apply all pending changes in one step, together with any changes that are made
-    /// before the pending ones are sent. node::change_together describes the exceptions.
+    /// Makes every other node apply all pending changes in one step. The step also includes any further changes that
+    /// are made before the batch is sent. node::change_together describes the exceptions.
     void keep_together() noexcept { is_kept_together_ = !pending_.empty(); }
 
     [[nodiscard]] bool is_kept_together() const noexcept { return is_kept_together_; }
@@ -190,7 +190,7 @@ public:
 
     [[nodiscard]] const crdt::hybrid_clock& timestamps() const noexcept { return clock_; }
 
-    /// Returns a timestamp greater than all that this node has issued or accepted, for types that order writes by time.
+    /// Returns a timestamp greater than any that this node has issued or accepted, for types that order writes by time.
     [[nodiscard]] crdt::timestamp stamp() { return clock_.now(wall_time()); }
 
     /// Sets the wall time to a fixed value, in microseconds since 1970 UTC.
@@ -215,7 +215,7 @@ public:
     /// While this is set, changing objects throws errc::storage_full, except for types with durability::memory.
     void set_disk_full(bool is_full) noexcept;
 
-    /// True after a change of an object with durability::disk, here or elsewhere, until reset_strict_changes().
+    /// True if an object with durability::disk has had a local or remote change since reset_strict_changes().
     [[nodiscard]] bool has_strict_changes() const noexcept { return has_strict_changes_; }
 
     void reset_strict_changes() noexcept { has_strict_changes_ = false; }
@@ -246,14 +246,14 @@ public:
 
     // --- Forgetting. `stable` is an encoded stable state (crdt/forgetting.hpp); empty means the current state.
 
-    /// Removes everything in an object that this node has seen. Throws like edit().
+    /// Removes all content of an object, as far as this node has seen it. Throws like edit().
     void remove(std::size_t place);
 
-    /// The number of the last change after which its object was in the removed state.
+    /// The number of the last change that left an object in the removed state.
     [[nodiscard]] std::uint64_t last_removal() const noexcept { return last_removal_; }
 
     /// Drops the object's tombstones. If `stable` is empty and nothing is left of the object, also erases it and
-    /// returns true. An empty `stable` requires that the object's last change is earlier than first_change_in_use().
+    /// returns true. If `stable` is empty, the object's last change must be earlier than first_change_in_use().
     bool forget(std::size_t place, std::span<const std::byte> stable = {});
 
     [[nodiscard]] std::uint64_t first_change_in_use() const noexcept;
@@ -273,7 +273,7 @@ public:
     /// incarnation has written nothing.
     void drop_all();
 
-    /// Notifies an observer of all later changes. Observers are called in the order of their addition. Remove
+    /// Notifies an observer of all later changes. Observers are called in the order in which they were added. Remove
     /// them before they are destroyed, but not during a notification.
     void add_observer(change_observer& added) { observers_.push_back(&added); }
 
@@ -314,7 +314,7 @@ private:
             check_change(type, key);
         }
         auto& object = static_cast<typed_object<T>&>(find_or_create(type, key));
-        // Recorded before the change: if an edit throws after some of its changes, these must still be sent.
+        // Recorded before the change: if an edit throws halfway, the changes that it has made must still be sent.
         note_pending(object);
         note_change(object);
         const notification<typed_object<T>> at_end{*this, object};
@@ -349,14 +349,14 @@ private:
 
     [[nodiscard]] stored_object& find_or_create(const object_type& type, std::string_view key);
 
-    /// Calls write(object), which returns true if it has made a pending change.
+    /// Calls `write(object)`, which returns true if it has made a pending change.
     template <class Write>
     bool write_invisibly(std::size_t place, Write&& write);
     /// Returns the type with this id. If there is none, calls skip_type() and returns null.
     [[nodiscard]] const object_type* find_or_skip(std::uint64_t id);
 
-    /// Calls change(object), which returns true if the object has changed. Returns the object in that case,
-    /// otherwise null. If change() throws, an object that was created for this call is removed.
+    /// Calls `change(object)`, which returns true if the object has changed. Returns the object in that case, otherwise
+    /// null. If `change` throws, an object that was created for this call is removed.
     template <class Change>
     stored_object* change_from_bytes(const object_type& type, std::string_view key, Change&& change);
     std::optional<std::size_t> notify_elsewhere(const stored_object* changed) const noexcept;
@@ -380,7 +380,7 @@ private:
     bool is_reloading_ = false;
     bool is_disk_full_ = false;
     bool has_strict_changes_ = false;
-    /// The maximum length of keys that this node and all members accept.
+    /// The maximum key length that is acceptable to this node and to all members.
     std::size_t key_bytes_max_;
 
     wire_versions versions_;

@@ -48,7 +48,7 @@ public:
         return is_named(recent_, type, key) ? recent_ : find(type, key, hash_of(type, key));
     }
 
-    /// Looks up an object, so that the next find() of it needs no search. Tries the place `hint` first, and updates it.
+    /// Looks up an object, so that the next find() of it needs no search. Tries place `hint` first, and updates `hint`.
     void locate(const object_type& type, std::string_view key, std::size_t& hint) const noexcept {
         recent_ = find_at(hint);
         if (const stored_object* const found = find(type, key)) {
@@ -138,7 +138,7 @@ private:
     [[nodiscard]] found_object search_or_create(const object_type& type, std::string_view key);
     void toggle_removed(stored_object& object) noexcept;
 
-    /// Returns the first place at or after `from` whose bit is set in bits_of(group), or no_place.
+    /// Returns the first place at or after `from` whose bit is set in `bits_of(group)`, or `no_place`.
     template <class Bits>
     [[nodiscard]] std::size_t find_bit(std::size_t from, Bits bits_of) const noexcept;
 

@@ -1,4 +1,4 @@
-// A replicated object in the store: its state, and its pending changes (local changes that are in no batch yet).
+// A replicated object in the store: its state, and its pending changes (local changes that are not yet in a batch).
 //
 // This interface does not depend on the C++ type of the state. The derived class typed_object holds the state.
 // Only object_store::relocate() moves an object in memory. Use them only on the store's thread.
@@ -48,8 +48,8 @@ public:
     /// Joins a state unless all of it is known already. Returns true if it was joined.
     virtual bool join_if_new(std::span<const std::byte> state, object_news* news) = 0;
 
-    /// Replaces the state with the join of `state` and the pending changes, which stay pending. Later writes of `here`
-    /// never reuse a dot or a counter total of the replaced state.
+    /// Replaces the state with the join of `state` and the pending changes, which stay pending. Later writes by the
+    /// replica `here` never reuse a dot or a counter total of the replaced state.
     virtual void restore(std::span<const std::byte> state, const crdt::replica_id& here) = 0;
 
     /// Drops data that is kept only for nodes that lag behind. object_store::compact() describes `stable`.
@@ -58,14 +58,14 @@ public:
     /// Like the overload above, with the object's current state as `stable`.
     virtual void compact() = 0;
 
-    /// Replaces the bytes in `out` with the data that compact() never drops. Returns false if there is none.
+    /// Clears `out`, and writes the part of the state that compact() never drops. Returns false if that part is empty.
     virtual bool write_content(crdt::byte_writer& out) const = 0;
 
     /// Writes the whole state, including its causal context.
     virtual void write_state(crdt::byte_writer& out) const = 0;
 
-    /// Writes a digest of the state (crdt::decomposable), from which another node can tell what this one lacks. `seed`
-    /// determines its hashes. Returns false and writes nothing if the type has no digests.
+    /// Writes a digest of the state (crdt::decomposable), from which another node can tell what this node lacks. `seed`
+    /// determines the digest's hashes. Returns false and writes nothing if the type has no digests.
     virtual bool write_digest(std::uint64_t seed, crdt::byte_writer& out) const = 0;
 
     /// Writes a delta with everything that another node's state lacks, according to its `digest`. Both nodes must have
@@ -101,7 +101,7 @@ public:
     /// Adds the change to `news` if that is not null.
     virtual void remove_all(const crdt::replica_id& here, object_news* news) = 0;
 
-    /// Returns a copy that has all removals, but only the live data written by `writers`, and no pending changes.
+    /// Returns a copy with all removals, and with only the live data that `writers` wrote. It has no pending changes.
     /// Returns null if the type is not removable.
     [[nodiscard]] virtual std::unique_ptr<stored_object>
     part_of(std::span<const crdt::replica_id> writers) const = 0;
@@ -117,7 +117,7 @@ public:
 
     // --- The entry in the store.
 
-    /// True if readers see nothing. The object exists until the node has forgotten it.
+    /// True if readers see nothing. A removed object stays in the store until the node has forgotten it.
     [[nodiscard]] bool is_removed() const noexcept { return is_removed_; }
 
     /// The object's index in the store, for object_store::at().

@@ -5,17 +5,17 @@
 //   types.add<cart, old_cart>("cart", 2);     // version 2 of a type of your own; it also reads version 1
 //
 // All nodes must use the same type for a name, and the same encoding for each version of a type. Raise the version when
-// the encoding changes. Nodes can have different types: objects of a type can be changed as soon as all members know
-// the type (membership/member_list.hpp), so a rolling upgrade can add types. Each type must satisfy the concept
-// delta_crdt (crdt/lattice.hpp).
+// the encoding changes. Nodes may register different sets of types, so a rolling upgrade can add a type. Objects of a
+// type can be changed only once all members know the type (membership/member_list.hpp). Each type must satisfy the
+// concept `delta_crdt` (crdt/lattice.hpp).
 //
 // A new version can read and write the previous one if the C++ types of both versions convert to each other. The
 // conversions must preserve joins: converting a join gives the join of the converted states. Nodes send the previous
 // version as long as a member cannot read the new one. State that the previous version cannot express is not sent until
 // all members know the new one.
 //
-// Register all types before you create a store with the registry. Any thread may then read the registry. Its copies
-// share the same object_type instances.
+// Register all types before you create a store with the registry. Any thread may then read the registry. Copies of a
+// registry share the same `object_type` instances.
 #pragma once
 
 #include <phoenix/crdt/lattice.hpp>
@@ -63,7 +63,7 @@ public:
 
     [[nodiscard]] durability kept() const noexcept { return kept_; }
 
-    /// The size of an object in memory, without its key and the parts of its state that are on the heap.
+    /// The size of an object in memory, not counting its key or any state on the heap.
     [[nodiscard]] std::size_t object_bytes() const noexcept { return traits_.object_bytes; }
 
     [[nodiscard]] bool is_foldable() const noexcept { return traits_.is_foldable; }
@@ -73,10 +73,10 @@ public:
     /// The type's number on the wire (core/type_id.hpp).
     [[nodiscard]] std::uint64_t id() const noexcept { return id_; }
 
-    /// The id of the previous version; 0 if this version cannot read it.
+    /// The id of the previous version; 0 if this version cannot read the previous one.
     [[nodiscard]] std::uint64_t previous_id() const noexcept { return previous_id_; }
 
-    /// The type's number in the handshake of earlier releases.
+    /// The number by which earlier releases of Phoenix identify the type in the handshake.
     [[nodiscard]] std::uint64_t fingerprint() const noexcept { return fingerprint_; }
 
     /// Converts an encoded delta or state from the previous version, which must exist. Throws crdt::decode_error.
@@ -89,7 +89,7 @@ public:
 
     [[nodiscard]] virtual std::unique_ptr<stored_object> create(std::string_view key) const = 0;
 
-    /// Returns an empty typed_news, which collects the changes of an object of this type.
+    /// Returns an empty `typed_news`, in which the changes to an object of this type can be collected.
     [[nodiscard]] virtual std::unique_ptr<object_news> create_news() const = 0;
 
 private:

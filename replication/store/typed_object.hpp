@@ -23,7 +23,7 @@ struct typed_news final : object_news {
     T delta;
 };
 
-/// True if T has digests (crdt::decomposable) other than plain copies of the state, which would save nothing.
+/// True if T has digests (crdt::decomposable). A digest that is just a copy of the state does not count.
 template <class T>
 inline constexpr bool has_digests = [] {
     if constexpr (crdt::decomposable<T>) {
@@ -46,8 +46,8 @@ public:
 
     [[nodiscard]] const T& state() const noexcept { return state_; }
 
-    /// Calls change(state, pending), which changes the state and joins the effect into `pending`. If change()
-    /// throws, other nodes get whatever `pending` contains by then. Adds the effect to `news`, unless that is null.
+    /// Calls `change(state, pending)`, which changes the state and joins the effect into `pending`. If `change` throws,
+    /// other nodes get whatever `pending` contains by then. If `news` is not null, also adds the effect to `news`.
     template <class Change>
     void change(Change&& change, object_news* news) {
         pending_state* earlier = nullptr;
@@ -88,12 +88,12 @@ public:
         }
         crdt::used_numbers used;
         if constexpr (crdt::removable<T>) {
-            // Keep new dots above those of the old state: `state` may lack some that other nodes remember as removed.
+            // Don't reuse the old state's dots, even those that `state` lacks: other nodes may treat them as removed.
             T old;
             old.join(state_);
             (void)old.remove_all(here);
             old.forget(old, here);
-            // A higher dot counter can only come from corruption. Starting above it could exhaust the counter.
+            // A dot counter above this limit must be corrupt. Continuing from such a value could exhaust the counter.
             constexpr std::uint64_t dots_max = std::uint64_t{1} << 40;
             used = {.dots = old.start().dots <= dots_max ? old.start().dots : 0,
                     .totals = old.start().totals};
@@ -244,14 +244,14 @@ private:
         return made;
     }
 
-    /// Replaces the state, but keeps start(), the lower bound for new dots and totals.
+    /// Replaces the state, but keeps start(), the lower bound for new dots and counter totals.
     void replace(T&& other) {
         const crdt::used_numbers used = start();
         state_ = std::move(other);
         start_above(used);
     }
 
-    /// Calls use(state) with the decoded state, or with the current state if `encoded` is empty.
+    /// Calls `use` with the decoded state, or with the current state if `encoded` is empty.
     template <class Use>
     auto with_state(std::span<const std::byte> encoded, Use&& use) {
         return encoded.empty() ? use(state_) : use(crdt::decode<T>(encoded));
@@ -292,14 +292,14 @@ private:
         return pending_->state;
     }
 
-    /// Pooled, since each batch frees the pending states of its objects, and later writes allocate new ones.
+    /// Pooled, since an object frees its pending state with each batch, and allocates a new one on the next write.
     struct pending_state : net::detail::pooled {
         pending_state() : state() {}
 
         T state;
     };
 
-    /// Null if nothing is pending. Declared first, next to the base class's members, since every change reads both.
+    /// Null if nothing is pending. Declared first to be near the base class's members, which every change also reads.
     std::unique_ptr<pending_state> pending_;
     T state_;
 };

@@ -1,4 +1,4 @@
-// The version in which a node writes each type: the latest that all members know.
+// The version in which a node writes each type: the latest version that all members know.
 #pragma once
 
 #include <phoenix/replication/store/type_registry.hpp>
@@ -25,8 +25,8 @@ public:
         return limited != nullptr ? limited->id : type.id();
     }
 
-    /// Returns a member that does not know the selected version of the type; 0 if all members know it. While there is
-    /// such a member, objects of this type cannot be changed.
+    /// Returns a member that does not know the selected version of the type; 0 if all members know it. Objects of this
+    /// type cannot be changed as long as there is such a member.
     [[nodiscard]] std::uint64_t unknown_to(const object_type& type) const noexcept {
         const limited_type* const limited = find(type);
         return limited != nullptr ? limited->unknown_to : 0;

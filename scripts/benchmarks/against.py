@@ -1,7 +1,7 @@
 """Compares two builds of Phoenix, for `scripts/bench SUITE --against BUILD_DIR`.
 
-A suite consists of steps: short runs of one program. In each round, both builds run each step, and they alternate in
-going first. Each ratio compares the two results of one round."""
+A suite consists of steps: short runs of one program. In each round, both builds run each step. They take turns
+at running first. Each ratio compares the two results of one round."""
 
 import sys
 from concurrent.futures import ThreadPoolExecutor
@@ -20,13 +20,13 @@ def back_to_back(run, folders, number):
 
 
 def side_by_side(run, folders, number):
-    """Runs both builds concurrently, so that they see the same machine speed. For steps that measure one thread's CPU time."""
+    """Runs both builds at once, so machine speed affects them alike. For steps that measure one thread's CPU time."""
     with ThreadPoolExecutor(2) as both:
         return list(both.map(run, folders, (number, number)))
 
 
 def in_one_call(run, folders, number):
-    """For steps that interleave the builds themselves: `run` gets both folders, and returns both results."""
+    """For steps that interleave the builds themselves: `run` takes both folders and returns both results."""
     return run(folders, number)
 
 

@@ -1,4 +1,4 @@
-"""The suite codec: the CPU time for frames, batches and the checksum, compared with that for copying the same bytes."""
+"""The suite `codec`: the CPU time for frames, batches and checksums. The baseline is a copy of the same bytes."""
 
 from benchmarks.against import Step
 from benchmarks.programs import Programs, by_measure, measure_lines

@@ -1,4 +1,4 @@
-"""The suite crdt: the CPU time and memory of replicated types, compared with those of plain containers."""
+"""The suite `crdt`: the CPU time and memory of replicated types, compared with those of plain containers."""
 
 from benchmarks.against import Step, side_by_side
 from benchmarks.programs import Programs, by_measure, measure_lines
@@ -37,7 +37,7 @@ def result(name, unit, rival, lines):
 
 
 def options(given, number):
-    """Returns the program's options for a round. The seed determines the keys, and whether Phoenix or the rival begins."""
+    """Returns the options for a round. The seed determines the keys, and whether Phoenix or the rival runs first."""
     return ("--seed", str(number + 1), *(["--only", given.only] if given.only else []),
             *(["--most", str(QUICK_MOST)] if given.quick else []))
 

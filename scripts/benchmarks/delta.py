@@ -1,5 +1,5 @@
-"""The suite delta: two nodes in two processes. Measures how many changes per second one node receives from the other, the time until a write is
-visible at the other node, and the time until a new node has everything."""
+"""The suite `delta`: two nodes in two processes. Measures the changes received per second, the time until a write is
+visible at the other node, and the time until a new node has all entries."""
 
 from benchmarks.against import Step
 from benchmarks.programs import Programs, by_measure, measure_lines
@@ -25,7 +25,7 @@ def changes(scene, seconds, found):
 
 
 def play(scene, given, folder):
-    """Returns the measurements of one run, and the processor time of both processes per change."""
+    """Returns the measurements of one run, including the CPU time that the two processes use per change."""
     programs = Programs(folder, 300)
     lines, cpu_seconds = programs.lines_and_cpu(PROGRAM, "--far-cpu", str(programs.cpus[-1]), "--seconds", str(given.seconds),
                                                 "--only", scene)

@@ -1,7 +1,7 @@
-"""The suite durable: the rate of writes that are on disk before the client gets its reply. It is compared with that of redis-server with
-`appendfsync always`, and with the rate at which the disk itself can make records durable.
+"""The suite `durable`: the rate of writes that reach the disk before the client gets its reply. The baselines are
+redis-server with `appendfsync always`, and the rate at which the disk itself can make records durable.
 
-All programs use the same disk and take turns within a round. Also measures how long a server needs to load a million keys from its disk."""
+All programs use the same disk and take turns within a round. The suite also times the loading of a million keys."""
 
 import json
 import re
@@ -54,7 +54,7 @@ def start_minimal(cluster, folder):
 
 
 def writes(server, clients, requests):
-    """Returns SETs per second, and the bytes written to the disk for each."""
+    """Returns the SETs per second, and the bytes written to disk per SET."""
     before = disk_bytes(server)
     words = pinned(OTHER_CPU, ["redis-benchmark", "-p", str(server.port), "-t", "set", "-r", "100000", "-d", str(VALUE_BYTES), "-c",
                                str(clients), "-n", str(requests), "--csv"])
@@ -72,7 +72,7 @@ def bare_rate(folder, cluster, seconds):
 
 
 def fill(server, keys):
-    """Writes keys with values of 100 bytes."""
+    """Writes `keys` keys, each with a value of 100 bytes."""
     at_once = 500
     with server.client(timeout=120) as client:
         for first in range(0, keys, at_once):
@@ -96,7 +96,7 @@ def measure_loading(cluster, peer, redis, repeat, keys):
     for server in (peer, redis):
         progress(f"filling {server.name}")
         fill(server, keys)
-    # Both then load a compact file: a snapshot, or the base of the append-only file.
+    # Make sure that each server has a compact file to load: a snapshot, or the base of Redis's append-only file.
     with redis.client(timeout=120) as client:
         def is_done():
             return "aof_rewrite_in_progress:0" in client("INFO", "persistence")

@@ -1,5 +1,5 @@
-"""The suite links: two nodes over links of limited speed, with and without automatic compression. Measures how many JSON values per second one
-node receives from the other, and how soon a new node has 100,000 of them."""
+"""The suite `links`: two nodes over links of limited speed, with and without automatic compression. Measures how many
+JSON values per second one node receives from the other, and how long a new node takes to receive 100,000 values."""
 
 from benchmarks.against import Step
 from benchmarks.programs import ProgramFailed, Programs, by_measure, progress
@@ -12,7 +12,7 @@ LABELS = {"delta": "values received", "join": "starts of a new node"}
 
 
 def play(folder, seconds, speed, scene, compression):
-    """Returns the values received per second if `scene` is "delta", or the starts of a new node per second if it is "join"."""
+    """Returns the values received per second for the scene "delta"; for "join", the inverse of the time to join."""
     programs = Programs(folder, 300)
     lines = programs.lines(PROGRAM, "--far-cpu", str(programs.cpus[-1]), "--seconds", str(seconds), "--only", scene,
                            "--mbit", str(SPEEDS[speed]), "--compression", compression)

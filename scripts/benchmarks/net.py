@@ -80,7 +80,7 @@ def without_uring(scene, left_out):
 
 
 def busy_seconds():
-    """Returns the busy time of all processors since the machine started, and the part that this script and its programs used."""
+    """Returns the CPU time used since boot by the whole machine, and the CPU time of this script and its children."""
     fields = [int(word) for word in Path("/proc/stat").read_text().split("\n", 1)[0].split()[1:]]
     everybody = sum(fields[:3] + fields[5:8]) / os.sysconf("SC_CLK_TCK")
     return everybody, sum(sum(resource.getrusage(who)[:2]) for who in (resource.RUSAGE_SELF, resource.RUSAGE_CHILDREN))

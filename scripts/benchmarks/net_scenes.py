@@ -1,11 +1,11 @@
-"""The scenes of the suites net and net-techniques: scenario, contestants, comparisons and cores."""
+"""The scenes of the suites `net` and `net-techniques`. Each has a scenario, contestants, comparisons and cores."""
 
 from dataclasses import dataclass
 
 
 @dataclass(frozen=True)
 class Contestant:
-    """A program that is measured, with its options: Phoenix or a rival."""
+    """A measured program (Phoenix or a rival) and its options."""
     name: str
     program: str
     options: tuple = ()

@@ -62,8 +62,8 @@ class Programs:
 
 
 def measure_lines(programs, name, rounds, measured, options=lambda number: ()):
-    """Returns the lines of a program from all rounds, grouped by measurement. Stops at the first failure, and adds it
-    to `measured`."""
+    """Runs a program `rounds` times, and returns its output lines, grouped by measurement. Stops at the first failure,
+    and adds that failure to `measured`."""
     found = {}
     try:
         for number in range(rounds):
@@ -76,5 +76,5 @@ def measure_lines(programs, name, rounds, measured, options=lambda number: ()):
 
 
 def by_measure(lines):
-    """Returns the values of a program's lines by scene, label and unit."""
+    """Returns the values in a program's output lines, keyed by scene, label and unit."""
     return {(*line["name"].partition(": ")[::2], line["unit"]): line["value"] for line in lines}

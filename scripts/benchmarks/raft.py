@@ -1,8 +1,8 @@
-"""The suite raft: groups of three nodes on this machine, against etcd with its default settings.
+"""The suite `raft`: groups of three nodes on this machine, against etcd with its default settings.
 
-Both keep their data on the same disk and take turns within a round. A client of Phoenix is a coroutine in the leader's process, as in a service that
-embeds the library. A client of etcd is a gRPC connection of h2load to the leader. So only etcd pays for client
-connections. To show that cost, the suite also runs redis-benchmark against three phoenix-peer processes."""
+Phoenix and etcd use the same disk and take turns within a round. Phoenix's clients are coroutines in the leader's
+process, as in a service that embeds the library. etcd's clients are gRPC connections from h2load, so only etcd pays for
+client connections. To show that cost, the suite also runs redis-benchmark against three phoenix-peer processes."""
 
 import contextlib
 import re
@@ -34,13 +34,13 @@ def tools():
 
 
 def length_delimited(field, content):
-    """Returns a field of a protocol buffer whose content has less than 16 KiB."""
+    """Encodes a length-delimited protobuf field. `content` must be shorter than 16 KiB."""
     size = bytes([len(content)]) if len(content) < 128 else bytes([len(content) & 127 | 128, len(content) >> 7])
     return bytes([field << 3 | 2]) + size + content
 
 
 def put_request():
-    """Returns the body of a gRPC call KV.Put."""
+    """Returns the body of a gRPC request for `KV.Put`."""
     message = length_delimited(1, b"bench") + length_delimited(2, b"x" * VALUE_BYTES)
     return b"\0" + struct.pack(">I", len(message)) + message
 
@@ -73,7 +73,7 @@ class Etcd:
         return None
 
     def run(self, clients, seconds):
-        """Returns the rate of the committed puts, and their times in microseconds, sorted."""
+        """Returns the committed puts per second, and a sorted list of their latencies in microseconds."""
         log = self.folder / "h2load.log"
         log.unlink(missing_ok=True)
         requests = int((1_000 if clients == 1 else 6_000) * seconds)
@@ -92,7 +92,7 @@ class Etcd:
 
 
 class Peers:
-    """Three phoenix-peer processes that agree on keys."""
+    """Three phoenix-peer processes that form a Raft group."""
 
     def __init__(self, cluster):
         ports = free_ports(3)
@@ -117,13 +117,13 @@ class Peers:
 
 
 def embedded(programs, kind, clients, seconds):
-    """Returns the values of one run by name, such as "rate" and "p50"."""
+    """Returns the values of one run, keyed by names such as "rate" and "p50"."""
     lines = programs.lines(PROGRAM, "--only", kind, "--clients", str(clients), "--seconds", str(seconds), "--cpu", "-1")
     return {line["name"].rpartition(": ")[2]: line["value"] for line in lines}
 
 
 def sync_rate(programs, writers, seconds):
-    """Returns how often per second each of several concurrent programs makes a record durable."""
+    """Runs `writers` copies of `bare_disk` at once. Returns their mean rate, in durable records per second."""
     commands = [[str(programs.folder / BARE_DISK), f"bare{place}", "--seconds", str(seconds)] for place in range(writers)]
     started = [programs.start(command) for command in commands]
     return statistics.mean(programs.finish(process, command)["value"] for process, command in zip(started, commands))

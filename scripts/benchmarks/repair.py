@@ -1,8 +1,8 @@
-"""The suite repair: two nodes with a million keys find those in which they differ, compared with range-based set reconciliation.
+"""The suite `repair`: two nodes find which of a million keys differ. The rival is range-based set reconciliation.
 
-Also measures the CPU time that comparisons add to writes. For this, clients write to one of two linked phoenix-peers at full speed,
-and the peer reports the time that it spends on comparisons. (The noise between runs with and without comparisons would
-exceed that time.) This measurement takes up to six minutes, and runs only once."""
+Also measures how much CPU time such comparisons add under load. Clients write at full speed to one of two linked
+phoenix-peers, which reports its own time spent on comparisons. (Timing runs with and without comparisons would not
+work: the noise would exceed the difference.) This measurement takes up to six minutes, and runs only once."""
 
 import subprocess
 import time
@@ -23,7 +23,7 @@ AIMS = {"repair: heartbeat": "<= 96", "repair, 1 differing keys: bytes": "<= 1,2
 # For each scene: the command, the number of different keys or members, and the longest duration in seconds.
 WRITES = {"SET among a million keys": (("SET", "key:__rand_int__", "value"), 1_000_000, 300),
           "SADD to a set of 100,000 members": (("SADD", "basket", "member:__rand_int__"), 100_000, 65)}
-# A peer counts as hashing during each second in which its comparisons take more than this fraction of the time.
+# If a peer spends more than this fraction of a second on comparisons, it is considered to be hashing in that second.
 HASHING = 0.01
 
 
@@ -42,7 +42,7 @@ def result(name, unit, rival, lines):
 
 
 def sample_times(server, seconds):
-    """Returns the CPU time of a peer and the part of it that comparisons took, in seconds.
+    """Returns a peer's total CPU time and the time that it spent on comparisons, both in seconds.
 
     A peer hashes the changed keys all at once, and then pauses for a time that depends on their number. The result
     covers one such cycle, or the whole duration if no cycle completes."""
@@ -81,7 +81,7 @@ def time_writes(program, command, different, seconds):
 
 
 def measure_writes(program, given):
-    """Returns a peer's CPU time under a write load, relative to the same time minus its comparisons."""
+    """Returns a peer's CPU time under a write load, divided by the CPU time that it did not spend on comparisons."""
     results = []
     for name, (command, different, seconds) in WRITES.items():
         if given.only and given.only not in name:

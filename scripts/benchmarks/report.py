@@ -54,9 +54,9 @@ def print_results(results, markdown):
 
 
 def print_techniques(results, markdown):
-    """Prints a row for each technique and a column for each scene. Cells have the rate, the CPU time per message, and
-    the ratio of this time to that of the first technique. The ratio uses CPU times, because other work on the
-    machine affects them less than it affects the rates."""
+    """Prints a row for each technique and a column for each scene. Each cell shows the rate, the CPU time per message,
+    and that time relative to the first technique's. The comparison uses CPU times because they are less sensitive than
+    rates to other work on the machine."""
     scenes = list(dict.fromkeys(result.scene for result in results))
     by_name = {result.name: result for result in results}
     best = TECHNIQUES[0].name

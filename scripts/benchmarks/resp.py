@@ -1,8 +1,8 @@
-"""The suite resp: runs redis-benchmark against two linked phoenix-peers, and against redis-server with one replica.
+"""The suite `resp`: runs redis-benchmark against two linked phoenix-peers, and against redis-server with one replica.
 
 The measured server runs on one core; redis-benchmark, the other peer and the replica run on another. phoenix-peer and redis-server
 alternate within a round.
-redis-benchmark draws from 100,000 keys for set and incr. For sadd and hset, it uses a single key, and draws from 100,000 elements or fields."""
+SET and INCR choose among 100,000 keys. SADD and HSET use one key, and choose among 100,000 elements or fields."""
 
 import os
 import re
@@ -95,8 +95,8 @@ class PeerPair:
             within(20, lambda: other("GET", "linked") == "yes", "the peers to be linked")
 
     def empty(self):
-        """Empties both peers by restarting them, since deleted keys would leave metadata. Uses SIGKILL, since after
-        SIGTERM a peer first waits until another peer has its data."""
+        """Empties both peers by restarting them, since deleted keys would leave metadata. Uses SIGKILL: after
+        SIGTERM, a peer would not exit until it had handed its data over to another peer."""
         for peer in (self.server, self.other):
             if peer.is_running():
                 peer.kill()
@@ -107,7 +107,7 @@ class PeerPair:
 
 
 def cpu_seconds(process):
-    """Returns the CPU time of a process and its io_uring threads. The clock ID is that of clock_getcpuclockid()."""
+    """Returns the CPU time of a process and its io_uring threads. The clock ID is as in clock_getcpuclockid()."""
     return time.clock_gettime(~process.pid << 3 | 2)
 
 
@@ -128,7 +128,7 @@ class Run:
         if done.returncode != 0 or not found:
             raise ProgramFailed(f"{' '.join(words)}: status {done.returncode}: {done.stdout.strip()[-300:]}")
         with self.pair.server.client() as client:
-            # WAIT waits only for writes of its own connection. This extra write is acknowledged after all others.
+            # WAIT covers only writes on its own connection, so add one. It is acknowledged after all earlier writes.
             client("SET", "last", "")
             if client("WAIT", 1, 20_000) < 1:
                 raise ProgramFailed(f"the second {self.pair.name} did not acknowledge all writes of the first within 20 s")
@@ -153,7 +153,7 @@ def requests_of(given):
 
 def play_in_turns(folders, pipeline, command, requests):
     """Measures a command with a new pair of peers for each build. The pairs take turns, so that a change in the speed of
-    the machine affects all of them alike."""
+    the machine affects all builds alike."""
     slices = 2 * (requests // QUICK_REQUESTS[pipeline])
     try:
         with ExitStack() as clusters:

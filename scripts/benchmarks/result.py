@@ -1,4 +1,4 @@
-"""The results of a suite: medians over all rounds, with ratios to a rival and the spread."""
+"""The results of a suite: medians over all rounds, their spread, and ratios to a rival."""
 
 from dataclasses import dataclass, field
 from statistics import median
@@ -15,7 +15,7 @@ class Result:
     spread: float | None = None
     scene: str = "" # the measured situation, such as "1 Gbit/s"; a heading in the report
     label: str = "" # the name without the scene and the rival
-    aim: str = "" # the target, such as ">= 0.9", for the ratio, or for the value if there is no rival
+    aim: str = "" # the target, such as ">= 0.9"; applies to the ratio, or to the value if there is no rival
 
     def as_json(self):
         keys = ("name", "value", "unit", "rival", "rival_value", "ratio", "spread")

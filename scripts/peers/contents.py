@@ -18,7 +18,7 @@ def read_all(client):
 
 
 def read_now(client):
-    """Like read_all, but returns None if a key changed its type during the read."""
+    """Like `read_all`, but returns None if a key changed its type during the read."""
     try:
         return read_all(client)
     except ReplyError as error:

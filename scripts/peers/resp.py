@@ -41,7 +41,7 @@ class Client:
         return self.reply()
 
     def pipeline(self, commands):
-        """Sends many commands and returns their replies in order. Raises the first error reply after all have arrived."""
+        """Sends many commands and returns their replies in order. After the last reply, raises the first error."""
         commands, replies, error = list(commands), [], None
         for first in range(0, len(commands), CHUNK):
             chunk = commands[first:first + CHUNK]
@@ -81,7 +81,7 @@ class Client:
         raise ReplyError(f"expected a RESP reply, found {line!r}")
 
     def element(self):
-        """Reads an element of an array. Errors are returned, so that the elements after them are read, too."""
+        """Reads an element of an array. Returns an error instead of raising it, so later elements are still read."""
         try:
             return self.reply()
         except ReplyError as refused:

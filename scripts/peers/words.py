@@ -15,11 +15,11 @@ FOLDER = Path("/usr/share/common-licenses")
 TEXTS = ("GPL-3", "MPL-2.0", "LGPL-2.1", "GFDL-1.3", "Apache-2.0")
 RESP_PORTS = (7001, 7002, 7003)
 PATIENCE_SECONDS = 30
-SHORT = 4 # step 2 removes words with fewer letters from the set
+SHORT = 4 # in step 2, words with fewer letters than this are removed from the set
 
 
 def texts():
-    """Returns the names and words of three texts that every Debian has."""
+    """Returns the names and words of three texts that are installed on every Debian system."""
     found = []
     for name in TEXTS:
         path = FOLDER / name
@@ -105,8 +105,8 @@ class Story:
         """Waits until all peers hold the expected content, and prints how long that took."""
         clients = [client for client in self.clients if client]
         right = self.expected.contents()
-        # Reading everything takes too long to measure a precise time, so only a small part is polled. The rest is
-        # read afterwards, and adds to the measured time only if it is not yet as expected.
+        # Polling all keys would be too slow for precise timing, so only three are polled. All keys are checked
+        # afterwards. That check counts towards the measured time only if it finds a difference.
         letters, the = right["letters"], right["word:the"][1]
         while not all(client.pipeline([("SCARD", "words"), ("GET", "word:the")]) == [len(self.expected.words), the]
                       and comparable("hash", client("HGETALL", "letters")) == letters[1] for client in clients):

@@ -1,8 +1,8 @@
-// Measures how often a program can make a record of 100 bytes durable: bare_disk FILE [--seconds S].
-// Each record takes one write and one fdatasync, in a file that was filled with zeros before.
+// `bare_disk FILE [--seconds S]` measures how many records of 100 bytes a program can make durable per second.
+// Each record takes one pwrite() and one fdatasync(). The file is filled with zeros before the measurement.
 //
-// bare_disk FILE --serve PORT writes such a record for each request of a client, and answers with +OK. It does not
-// parse requests, so it is the lower bound for a durable server's reply time. It exits after ten minutes.
+// `bare_disk FILE --serve PORT` writes such a record for each request of a client, and answers with +OK. It does not
+// parse requests, so no durable server can reply faster. The program exits after ten minutes.
 #define _GNU_SOURCE
 #include <errno.h>
 #include <fcntl.h>

@@ -1,4 +1,4 @@
-/* Code shared by the programs that are compared (the contestants): the command line, the messages and their check,
+/* Code shared by the programs that are compared (the contestants): the command line, making and checking messages,
  * the measured period, the clocks and the report. A contestant adds only its loop:
  *
  *     static void contest(struct bench_run* run, const void* settings) {
@@ -10,7 +10,7 @@
  *     }
  *     int main(int argc, char** argv) { return bench_main(argc, argv, NULL, NULL, contest); }
  *
- * C11, also included by C++. A bench_run belongs to one thread. */
+ * This header is C11, and C++ programs include it too. A `bench_run` belongs to one thread. */
 #pragma once
 
 #include <stdbool.h>
@@ -96,7 +96,7 @@ void bench_connect(struct bench_run* run, int* ends, bool nonblocking);
 /* Waits for the server and returns its port, for clients that open their own sockets. */
 int bench_port(struct bench_run* run);
 
-/* Returns true if connection `index` carries messages: every (connections / busy)-th one, `busy` in total. */
+/* Returns true if connection `index` carries messages. The `busy` connections that do so are evenly spaced. */
 bool bench_is_busy(const struct bench_run* run, int index);
 
 /* Starts the warm-up, after which the measured period begins. Must be called when all connections are open,
@@ -109,8 +109,8 @@ size_t bench_take(struct bench_run* run, struct bench_state* state, const char* 
 /* Writes `count` numbered messages and returns their length in bytes. */
 size_t bench_fill(struct bench_run* run, struct bench_state* state, char* out, size_t count);
 
-/* Writes into `out` the answer to the received `data`. A server, whose `state` is null, echoes the data. A client
- * checks the received messages, and writes as many new ones. `out` may equal `data`. Returns the answer's length. */
+/* Writes the answer to `data` into `out`, and returns its length. A server passes a null `state` and echoes the data.
+ * A client checks the received messages, and writes one new message for each. `out` may equal `data`. */
 size_t bench_answer(struct bench_run* run, struct bench_state* state, const char* data, size_t bytes,
                     char* out);
 
@@ -119,7 +119,7 @@ size_t bench_answer(struct bench_run* run, struct bench_state* state, const char
 void bench_stream_fill(struct bench_state* state, char* block, size_t bytes);
 void bench_stream_take(struct bench_run* run, struct bench_state* state, const char* data, size_t bytes);
 
-/* Prints the error, with the text of errno if that is not 0, and exits with status 1. */
+/* Prints the error, with the description of `errno` if `errno` is set, and exits with status 1. */
 __attribute__((noreturn)) void bench_fail(const char* what);
 
 /* --- internal --- */

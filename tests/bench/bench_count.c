@@ -31,7 +31,7 @@ static uint64_t process_cpu_ns(int pid) {
     return clock_ns(clock);
 }
 
-/* Returns the anonymous and shared memory of a process, or 0 if it is unknown. Its code is not included. */
+/* Returns the anonymous and shared memory of a process, which excludes program code. Returns 0 if unknown. */
 uint64_t bench_memory_bytes(int pid) {
     char path[64];
     snprintf(path, sizeof path, "/proc/%d/status", pid);
@@ -131,8 +131,8 @@ static void check_number(uint64_t expected, uint64_t found) {
     }
 }
 
-/* Reads a part of a message. Every message begins with its number. If the part contains bytes of this number,
- * copies them to `number`, and sets all bits of these bytes in `mask`. Returns the length of the part. */
+/* Reads a fragment of a message, and returns the fragment's length. Every message begins with its number. Any bytes of
+ * that number in the fragment are copied to `number`, and the corresponding bytes of `mask` are set to 0xff. */
 static size_t take_part(const struct bench_state* state, const char* data, size_t bytes, uint64_t* number,
                         uint64_t* mask) {
     const size_t place = state->received_bytes % bench_message_bytes;

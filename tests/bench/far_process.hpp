@@ -16,12 +16,12 @@
 
 namespace phoenix::bench {
 
-/// A child process, which never outlives this process, and a `Board` in memory that both processes share. Create it
-/// before any net::loop, since fork() must not copy a loop.
+/// A child process, and a `Board` in memory that it shares with this process. The child never outlives this process.
+/// Create a `far_process` before any `net::loop`, since fork() must not copy a loop.
 template <class Board>
 class far_process {
 public:
-    /// The child process calls work(board), and then ends.
+    /// The child process calls `work(board)`, and then ends.
     template <class Work>
     explicit far_process(const Work& work) : board_(new(shared_memory()) Board{}) {
         const pid_t parent = getpid();
@@ -53,7 +53,7 @@ public:
 
     [[nodiscard]] pid_t pid() const noexcept { return pid_; }
 
-    /// Waits until is_true(board()). Throws if the child process ends before that.
+    /// Waits until `is_true(board())` holds. Throws if the child process ends before that.
     template <class Condition>
     void wait_until(const Condition& is_true) {
         while (!is_true(*board_)) {

@@ -3,7 +3,7 @@
 //
 //   phoenix_bench_codec [--cpu N]
 //
-// Keys have 8 bytes, and deltas 56. Writing includes the checksum. Reading verifies it and visits all entries.
+// Keys have 8 bytes, and deltas 56. Writing computes the checksum. Reading verifies it and visits all entries.
 #include <phoenix/codec/crc32c.hpp>
 #include <phoenix/codec/messages.hpp>
 
@@ -30,7 +30,7 @@ constexpr std::size_t key_bytes = 8;
 constexpr std::size_t delta_bytes = 56;
 constexpr batch_head head{.origin = {1, 2}, .first = 3, .last = 3, .latest = {4, 5}};
 
-/// Returns entries in the order of their keys, which are big-endian numbers.
+/// Returns entries sorted by key. The keys are big-endian numbers.
 [[nodiscard]] std::vector<std::byte> make_entries(std::size_t count) {
     std::vector<std::byte> made(count * (key_bytes + delta_bytes));
     for (std::size_t i = 0; i < count; ++i) {

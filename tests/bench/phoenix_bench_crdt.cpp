@@ -4,7 +4,7 @@
 //
 // Sets and maps are measured with 1,000 to 1,000,000 elements, and sequences with 10,000 and 100,000 edits. `--most`
 // leaves out the sizes above N. Phoenix and its rivals run in turn on the same random keys, and small sizes are
-// repeated. `--heap fresh` takes all large blocks from the system, so that page faults are measured, too.
+// repeated. `--heap fresh` maps new memory for each large block, so that page faults are measured, too.
 #include "crdt/measure.hpp"
 
 #include <algorithm>

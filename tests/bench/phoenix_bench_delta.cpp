@@ -3,12 +3,12 @@
 //
 //   phoenix_bench_delta [--cpu N] [--far-cpu N] [--driver auto|uring|asio] [--seconds S] [--only WORDS]
 //
-// - Changes per second: the near side increments counters, and waits while it is about 17,000 increments ahead
+// - Changes per second: the near side increments counters, and pauses whenever it is about 17,000 increments ahead
 //   of the far side. Each increment counts as one change, even if several increments of a counter are sent as one
 //   delta.
-// - Time from a write until it is visible at the far side: writes are due at a fixed rate. Each time is measured from
-//   the moment when the write was due, even if it was made later. So a pause counts for all writes that it delays.
-//   Both processes read the same clock.
+// - Time until a write is visible at the far side: writes are scheduled at a fixed rate. Each time is measured from
+//   the moment when the write was due, even if the write was made later. A stall therefore adds to the time of every
+//   write that it delays. Both processes read the same clock.
 // - Time from the start of a new node on the far side until it has all entries of the near side.
 #include <phoenix/crdt/pn_counter.hpp>
 #include <phoenix/net/loop.hpp>
@@ -155,7 +155,7 @@ private:
         }
     }
 
-    /// Write number n increments the counter n % keys, so the value of a counter shows which writes are visible.
+    /// The n-th write increments counter `n % keys`, so the value of a counter shows which writes are visible.
     void note(std::string_view key, std::uint64_t value) {
         if (what_.rate == 0) {
             return;

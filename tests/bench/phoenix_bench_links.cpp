@@ -4,11 +4,11 @@
 //   phoenix_bench_links [--mbit N] [--compression auto|none|zlib|lz4|snappy|zstd] [--only delta|join] [--seconds S]
 //                       [--cpu N] [--far-cpu N]
 //
-// - delta: the near side writes values, and waits while it is about 17,000 writes ahead of the far side.
+// - delta: the near side writes values, and pauses whenever it is about 17,000 writes ahead of the far side.
 // - join: time from the start of a new node on the far side until it has all values of the near side.
 //
-// Each process has a network namespace of its own, which ends with the process. A pair of virtual Ethernet devices
-// connects the namespaces, and limits the speed of each direction (tc-tbf). This needs root, or user namespaces.
+// Each process has its own network namespace, which disappears when the process exits. A pair of virtual Ethernet
+// devices connects the namespaces, and tc-tbf limits the speed in each direction. This needs root or user namespaces.
 #include <phoenix/crdt/lww_register.hpp>
 #include <phoenix/net/loop.hpp>
 #include <phoenix/net/sleep.hpp>
@@ -85,7 +85,7 @@ void enter_network() {
     run_command("ip link set lo up");
 }
 
-/// Gives one end of the link its address and its speed. The token bucket holds the traffic of one millisecond, but at
+/// Gives one end of the link its address and its speed. The token bucket holds one millisecond of traffic, but at
 /// least 128 KB. Packets wait in the queue for at most 10 ms.
 void set_up_device(const std::string& name, const std::string& address, int mbit) {
     run_command("ip addr add " + address + "/30 dev " + name + " && ip link set " + name + " up");

@@ -214,7 +214,8 @@ int main(int argc, char** argv) {
             return 2;
         }
     }
-    std::setvbuf(stdout, nullptr, _IOLBF, 0); // keeps the output if a later measurement hangs
+    std::setvbuf(stdout, nullptr, _IOLBF,
+                 0); // so that earlier results are printed even if a measurement hangs
     loop here(options);
     here.run(measure_all());
     return 0;

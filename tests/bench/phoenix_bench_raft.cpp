@@ -5,7 +5,7 @@
 // - core: the algorithm alone. Three members in one process, without network and disks.
 // - memory, disk: three nodes in three processes. Clients are coroutines of the leader's process. Each proposes a
 //   command of 256 bytes, waits until it was applied, and proposes the next one.
-// - idle: the processor time of a node that leads a thousand groups without any work.
+// - idle: the processor time of a node that leads a thousand idle groups.
 #include <phoenix/net/loop.hpp>
 #include <phoenix/net/sleep.hpp>
 #include <phoenix/net/with_scope.hpp>
@@ -80,7 +80,7 @@ public:
         settle();
     }
 
-    /// Commits `count` commands, which all clients propose at the same time.
+    /// Commits `count` commands, proposed at the same time by `count` clients.
     void commit(std::size_t count) {
         static const std::vector<std::byte> command(command_bytes);
         for (std::size_t client = 0; client < count; ++client) {

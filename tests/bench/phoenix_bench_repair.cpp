@@ -1,10 +1,10 @@
-// Measures how two nodes find the objects in which they differ. For comparison, also lets range-based set
-// reconciliation find the same differences. Prints a line of JSON for each result.
+// Measures how two nodes find the objects in which they differ. For comparison, finds the same differences with
+// range-based set reconciliation. Prints a line of JSON for each result.
 //
 //   phoenix_bench_repair [--cpu N] [--keys N]
 //
 // Half of the differing keys are missing on one side, and half have different values. The indexes of both methods are
-// built before the measurement. Bytes include the headers of frames, but not those of TCP. Range-based reconciliation
+// built before the measurement. Byte counts include frame headers, but not TCP headers. Range-based reconciliation
 // finds only hashes of keys and values. The nodes would then have to exchange the keys, which is not measured.
 #include <phoenix/crdt/lww_register.hpp>
 #include <phoenix/replication/anti_entropy/difference_search.hpp>
@@ -134,7 +134,7 @@ void measure(side& ours, side& theirs, std::size_t keys, std::size_t differing) 
 
     const cost found = find_by_sketches(ours, theirs);
     const cost by_ranges = find_by_ranges(ours, theirs);
-    // Range-based reconciliation finds two ids for an object with different values, so it may find more differences.
+    // If an object has a different value on each side, range-based reconciliation counts two differences.
     if (found.found != differing || by_ranges.found < differing) {
         std::fprintf(stderr, "expected %zu differences, found %zu and %zu\n", differing, found.found,
                      by_ranges.found);
@@ -192,7 +192,7 @@ public:
     }
 
 private:
-    /// Returns options whose buffer is too small for the changes that a node misses while it is disconnected.
+    /// Returns options with a delta buffer too small to hold all the changes that a disconnected node misses.
     [[nodiscard]] static replication::delta_options how() {
         replication::delta_options made;
         made.frames.frame_bytes_max = 128 * 1024;
@@ -205,7 +205,7 @@ private:
     std::uint64_t links_ = 0;
 };
 
-/// Measures the bytes that a returning node needs, as a percentage of the bytes that a new node needs.
+/// Measures the bytes that a node needs to catch up after reconnecting, as a percentage of those that a new node needs.
 void measure_return(const replication::type_registry& types, std::size_t keys) {
     side ours(types, 1);
     side theirs(types, 2);

@@ -12,7 +12,7 @@ namespace phoenix::bench {
 namespace {
 
 constexpr std::size_t parts = 16;
-/// If a range has fewer ids than this, the message lists them instead of fingerprints.
+/// If a range has fewer ids than this, the message lists the ids instead of sending fingerprints.
 constexpr std::size_t listed_max = 2 * parts;
 constexpr set_id infinity{~std::uint64_t{0}, ~std::uint64_t{0}, ~std::uint64_t{0}, ~std::uint64_t{0}};
 
@@ -20,12 +20,12 @@ enum class mode : std::uint8_t { skip, fingerprint, list };
 
 } // namespace
 
-/// Encodes a message. Ranges are contiguous, so only the upper bound of each is written, shortened to as few leading
-/// bytes as possible.
+/// Encodes a message. Each range begins where the previous one ends, so only its upper bound is written. Trailing zero
+/// bytes of the bound are omitted.
 class range_reconciliation::writer {
 public:
     void range(const set_id& end, mode how) {
-        // In negentropy, each bound begins with a timestamp. All timestamps are equal here, so one byte is enough.
+        // In the Negentropy protocol, each bound begins with a timestamp. Here they are all equal, so one byte will do.
         put_byte(0);
         std::size_t length = 0;
         std::array<std::byte, sizeof(set_id)> bytes{};
@@ -127,7 +127,7 @@ void range_reconciliation::describe(std::size_t from, std::size_t to, const set_
         const std::size_t stop = from + (to - from) * part / parts;
         set_id bound = end;
         if (part < parts) {
-            // The shortest prefix that separates the last id of this part from the next one.
+            // The shortest prefix that separates the last id of this part from the first id of the next part.
             bound = ids_[stop];
             for (std::size_t byte = 0; byte < sizeof bound; ++byte) {
                 set_id shorter{};

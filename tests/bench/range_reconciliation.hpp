@@ -8,8 +8,8 @@
 //   ours.missing(); ours.additional();
 //
 // Both sides sort their ids. They compare fingerprints of ranges, and divide differing ranges into 16 parts, until a
-// range has so few ids that they are listed. Ids have 32 bytes and fingerprints 16, as in the protocol negentropy,
-// version 1.
+// range is small enough to send as a list of ids. Ids have 32 bytes and fingerprints 16, as in version 1 of the
+// Negentropy protocol.
 //
 // Source: A. Meyer, Range-Based Set Reconciliation (2023).
 #pragma once
@@ -54,7 +54,7 @@ private:
     void compare(std::span<const set_id> ours, std::span<const set_id> theirs);
 
     std::vector<set_id> ids_;
-    /// sums_[n] is the sum of the first n ids.
+    /// `sums_[n]` is the sum of the first `n` ids.
     std::vector<set_id> sums_;
     std::vector<set_id> missing_;
     std::vector<set_id> additional_;

@@ -1,5 +1,5 @@
 // Plain Asio coroutines, in the style of Asio's own examples. The server and the client each have an
-// io_context with a single thread. rival_asio_uring is the same source, compiled with Asio's io_uring backend.
+// io_context with a single thread. `rival_asio_uring` is the same source, compiled with Asio's io_uring backend.
 #include "bench_common.h"
 
 #include <asio/awaitable.hpp>

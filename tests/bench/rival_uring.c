@@ -3,13 +3,13 @@
  *
  *   --recv multishot    one receive that stays armed (needs --buffers provided)
  *          single       one receive at a time; the kernel tries immediately, then polls
- *          pollfirst    like single, but the kernel polls first
- *          speculative  calls recv(MSG_DONTWAIT) up to 8 times, until it would block; then like pollfirst
+ *          pollfirst    like `single`, but the kernel polls first
+ *          speculative  calls recv(MSG_DONTWAIT) up to 8 times, until it would block; then like `pollfirst`
  *                       (needs --buffers own)
  *   --buffers provided  a ring of buffers for all connections
  *             own       a buffer for each connection
- *   --send trick        MSG_DONTWAIT with CQE_SKIP_SUCCESS: the send finishes within the submit. Only a send
- *                       that failed or left data unsent has a completion, so successful sends do not wake the loop
+ *   --send trick        MSG_DONTWAIT with CQE_SKIP_SUCCESS: the send finishes during the submit call. Only a
+ *                       failed or partial send produces a completion, so successful sends do not wake the loop
  *          plain        MSG_WAITALL, with a completion for each send
  *   --direct yes|no     use direct descriptors for the sockets
  *   --ring-fd yes|no    register the descriptor of the ring
@@ -200,7 +200,7 @@ static void close_end(struct loop* loop, struct end* end) {
     }
 }
 
-/* --- sending: all data of a turn for one peer are combined into one send --- */
+/* --- sending: each turn of the loop combines all data for a connection into one send --- */
 
 static void mark_dirty(struct loop* loop, struct end* end) {
     if (!end->dirty) {
@@ -272,7 +272,7 @@ static void on_sent(struct loop* loop, struct end* end, int result) {
     }
 }
 
-/* Called after all completions of the last submit. A send that had no completion has succeeded. */
+/* Called once the completions of the last submit call are handled. A send that produced no completion has succeeded. */
 static void settle_sends(struct loop* loop) {
     for (int i = 0; i < loop->sending_count; ++i) {
         struct end* end = loop->sending[i];

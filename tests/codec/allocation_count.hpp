@@ -1,4 +1,4 @@
-// Counts each thread's calls of operator new, which the test program replaces.
+// Counts each thread's allocations. The test program replaces `operator new` for this purpose.
 #pragma once
 
 #include <cstddef>

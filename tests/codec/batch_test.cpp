@@ -152,7 +152,7 @@ BOOST_AUTO_TEST_CASE(a_writer_reports_in_advance_that_an_entry_is_too_large) {
     BOOST_TEST(!writer.fits(11, 100));
     BOOST_TEST(!writer.fits(1, 4096));
     BOOST_TEST(!writer.fits(~std::size_t{0}, ~std::size_t{0}));
-    // Ten entries whose keys total 100 bytes fit, because key_bytes_max limits each key, not their sum.
+    // There is room for ten entries with 100 bytes of keys in total, because `key_bytes_max` applies to each key alone.
     BOOST_TEST(writer.has_room(10, 100, 300));
     BOOST_TEST(!writer.has_room(10, 100, 4096));
     BOOST_TEST(!writer.has_room(1'000'000, 100, 100));

@@ -1,4 +1,4 @@
-// Builds a FlatBuffer of one table without the FlatBuffers library, for unusual and invalid layouts.
+// Builds a single-table FlatBuffer by hand, so that tests can use unusual and invalid layouts.
 //
 //   const auto payload = hand_made().number(0, 7).column<std::uint32_t>(2, {1, 2}).payload();
 #pragma once
@@ -14,7 +14,7 @@
 
 namespace phoenix::codec::testing {
 
-/// A copy of bytes, aligned to 8 bytes.
+/// A copy of a byte range, at an address that is a multiple of 8.
 class aligned_bytes {
 public:
     explicit aligned_bytes(std::span<const std::byte> from)

@@ -250,7 +250,7 @@ BOOST_AUTO_TEST_CASE(a_change_of_method_begins_a_new_stream) {
 }
 
 BOOST_AUTO_TEST_CASE(trap_decompression_bomb) {
-    // A large block of zeros whose header announces only 8 bytes.
+    // The frame contains a large block of zeros, but its header announces only 8 uncompressed bytes.
     const std::vector<std::byte> zeros(packed_bytes_max);
     for (const compression method : methods()) {
         const frame bomb = pack(*make_compressor(method, window), method, zeros);
@@ -260,7 +260,7 @@ BOOST_AUTO_TEST_CASE(trap_decompression_bomb) {
         // The largest allocation is the decompressor's window, whose size does not depend on the block.
         BOOST_TEST(take_largest_allocation() <= window + 2 * packed_bytes_max);
 
-        // Sizes and compression ratios that no block can have are refused before any payload arrives.
+        // Impossible sizes and compression ratios are refused before any payload arrives.
         const auto header_refusal = [&](errc expected, void (*change)(frame_header&)) {
             const std::vector<std::byte> bytes = with_header(bomb, change);
             const std::string text = refusal_of(expected, std::span(bytes).first(frame_header::size));

@@ -13,7 +13,7 @@ from pathlib import Path
 
 SCHEMAS = Path(__file__).resolve().parents[2] / "codec" / "schema"
 
-# Changes to delta.fbs: pattern, replacement, and a part of the expected error, which is empty if the change is allowed.
+# Test edits of delta.fbs. Each has a pattern, a replacement, and part of the expected error ("" for an allowed edit).
 CHANGES = (
     (r"  objects: ulong \(id: 4\);\n", "", "TransferBegin.objects is gone"),
     (r"  first: ulong \(id: 2\);\n  last: ulong \(id: 3\);\n", "  last: ulong (id: 3);\n", "consecutive"),

@@ -3,12 +3,12 @@
 
   record.py COMMIT [--old PHOENIX_PEER]
 
-Writes recording.txt, and the commit to release.txt. Peer 2 dials peer 1 through a proxy that records every frame. Clients write only to
-peer 1. When peer 2 starts, peer 1 no longer keeps all of its batches, so peer 2 receives a state transfer. The transfer is followed by
-single batches (one of them in parts), a group of batches that become visible together, and the orderly stop of peer 1. A recording
-begins with the commit, the secret and the name of the cluster. Each further line is a frame from `acceptor` (peer 1) or `dialer`
-(peer 2), or a value of the `content` that both peers had in the end. Frames are in hexadecimal; `76*99;` stands for 99 bytes with the
-value 0x76.
+Writes recording.txt, and stores COMMIT in release.txt. Peer 2 dials peer 1 through a proxy that records every frame.
+Clients write only to peer 1, which evicts old batches before peer 2 starts. Peer 2 therefore gets a state transfer.
+Single batches follow (one of them in parts), then a group of batches that become visible together. Finally, peer 1
+stops cleanly. A recording begins with the commit, the secret and the cluster's name. Each further line starts with
+`acceptor` (a frame from peer 1), `dialer` (a frame from peer 2) or `content` (a final value of both peers). Frames are
+in hexadecimal; `76*99;` stands for 99 bytes with the value 0x76.
 """
 
 import argparse
@@ -29,8 +29,8 @@ RECORDING = release.HERE / "recording.txt"
 RECORDING_BYTES_MAX = 100 << 10
 SECRET = "the secret of the recording"
 CLUSTER = "recording"
-BUFFER_BYTES = 1 << 20 # limit on the batches that a peer keeps
-FRAME_BYTES = 128 << 10 # a larger value travels in parts, and a larger MULTI block as a group
+BUFFER_BYTES = 1 << 20 # limit on the total size of the batches that a peer keeps
+FRAME_BYTES = 128 << 10 # a larger value is sent in parts; a larger MULTI block is sent as a group of batches
 LONG = 40 # longer values are represented by their size and checksum
 EXPIRES_AT = 4102444800 # in 2100
 BYTE_OR_RUN = re.compile(rb"(.)\1{7,}|.", re.DOTALL)
@@ -103,7 +103,7 @@ def write_history(client, status):
 
 
 def write_live(client):
-    """Writes while peer 2 is linked. Waits for peer 2 after each write, so that each write is a batch of its own."""
+    """Runs write commands once peer 2 is linked. Waits for peer 2 after each, so that each gets a batch of its own."""
     for command in (("INCR", "hits"), ("SET", "name", "bob"), ("SADD", "fruits", "cherry"), ("SREM", "fruits", "apple"),
                     ("HSET", "user", "city", "rome"), ("HDEL", "user", "name"), ("DEL", "city"), ("PERSIST", "session"),
                     ("SET", "token", "t", "EXAT", EXPIRES_AT), ("SET", "large", "L" * (FRAME_BYTES * 3 // 2))):

@@ -149,7 +149,7 @@ replication::digest256 proof_of(side from, const codec::frame& dialers_hello,
         replication::sha256({dialers_hello.payload(), acceptors_hello.payload()}));
 }
 
-/// Lets a current node take the side `mine` in the recorded handshake. Neither side may refuse the other.
+/// Replays the recorded handshake with a current node in the role `mine`. Neither side may refuse the other.
 void meet(side mine, const std::vector<codec::type_entry>& my_types) {
     const side theirs = mine == side::dialer ? side::acceptor : side::dialer;
     const auto replaced = recorded().first<codec::hello>(mine);

@@ -6,10 +6,10 @@
 Builds the phoenix-peer of the commit in release.txt, unless --old names one that is already built. The cluster has
 three peers, which all dial each other. A round has four parts:
 - upgrade: every peer is stopped with SIGTERM and replaced by a current one;
-- downgrade: every peer is replaced by one of the release again;
-- mixed: one or two peers are replaced by current ones. Then a current peer and one of the release are killed with
+- downgrade: every peer is switched back to the old release;
+- mixed: one or two peers are replaced by current ones. Then one current peer and one old peer are killed with
   SIGKILL and restarted;
-- back: every peer is replaced by one of the release.
+- back: every peer is restarted with the old release.
 Between two replacements, the cluster works for a while with both releases. As soon as a restarted peer answers, it must
 have all keys that existed before the first round. Within 5 more seconds, it must be linked to both other peers. After
 the last round, one peer is stopped for good and the others are upgraded. One of them must then accept PHOENIX.FORGET
@@ -192,7 +192,7 @@ class Upgrade:
         return f"peers answered after {', '.join(f'{each:.1f}' for each in times)} s"
 
     def mix_and_kill(self):
-        """Replaces one or two peers by current ones. Then kills and restarts a current peer and one of the release."""
+        """Replaces one or two peers by current ones. Then kills and restarts one current peer and one old peer."""
         current = self.random.sample(self.peers, self.random.choice((1, 2)))
         for peer in current:
             self.replace(peer, "current")

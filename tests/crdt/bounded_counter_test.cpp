@@ -31,8 +31,8 @@ using seats = bounded_counter<100, bound_side::upper>;
 static_assert(decomposable<stock> && operable<stock> && explainable<stock>);
 static_assert(decomposable<seats> && operable<seats> && explainable<seats>);
 
-/// A random call. Moving the counter away from its bound gives a replica the right to move it back by the same amount.
-/// Moving it towards the bound spends such rights. A gift transfers rights to another replica.
+/// A random call. A replica that moves the counter away from the bound gains the right to move it back by that amount.
+/// A move towards the bound spends such rights. A gift transfers rights to another replica.
 struct drawn {
     enum class kind : std::uint8_t { away, towards, gift };
 
@@ -80,9 +80,9 @@ std::int64_t distance_of(const Counter& counter) {
                                               : Counter::bound - counter.value();
 }
 
-/// Makes random calls on several replicas, and checks their values against those computed from the calls. The replicas
-/// join each other's states unless a random partition separates them. If `deltas_travel` is true, they also join random
-/// earlier deltas and states, even across a partition.
+/// Makes random calls on several replicas, and checks each counter against the value expected from the calls. The
+/// replicas join each other's states unless a random partition separates them. If `deltas_travel` is true, they also
+/// join random earlier deltas and states, even across a partition.
 template <class Counter>
 void keeps_its_bound(bool deltas_travel) {
     constexpr std::size_t count = 5;
@@ -468,7 +468,7 @@ BOOST_AUTO_TEST_CASE(explains_who_holds_the_rights) {
 }
 
 BOOST_AUTO_TEST_CASE(hostile_bytes_are_refused) {
-    // The bytes list replicas 1.1 and 2.1, which have created 5 and 0 rights, and then the transfers.
+    // Each encoding lists two replicas (1.1 has created 5 rights, 2.1 none), followed by the transfers.
     BOOST_TEST(refusal_of<stock>({1, 2, 1, 2, 5, 0, 1, 0, 0, 0, 1, 0, 1, 2}).empty());
     BOOST_TEST(says(refusal_of<stock>({1, 2, 1, 2, 5, 0, 1, 0, 0, 0, 1, 0, 2, 2}),
                     "at byte 11: expected a transfer above zero between two of the replicas"));

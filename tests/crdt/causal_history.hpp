@@ -1,8 +1,8 @@
-// A reference model for CRDTs. It records each call that changes a replica, and the earlier calls that this replica had
-// seen. Each test derives the expected value of a replica from the calls that the replica has seen, without using dots.
+// A reference model for CRDTs. For each call that changes a replica, it records which earlier calls the replica had
+// seen. Tests derive a replica's expected value from this record alone, without using dots (write ids).
 //
-// States and deltas arrive in random but causal order: a replica that has seen a call has also seen everything that the
-// caller had seen.
+// States and deltas arrive in random but causal order: a replica receives a call only after, or together with, all
+// calls that the caller had seen.
 #pragma once
 
 #include "laws_hold.hpp"
@@ -23,7 +23,7 @@ public:
     struct event {
         Call what;
         replica_id by;
-        std::vector<bool> past; ///< past[i] is true if the caller had seen event i
+        std::vector<bool> past; ///< `past[i]` is true if the caller had seen event `i`
     };
 
     using seen_set = std::vector<bool>;
@@ -32,8 +32,8 @@ public:
         return earlier < events[later].past.size() && events[later].past[earlier];
     }
 
-    /// Returns the events that may be delivered next, in causal order, to a replica that has seen the events in `seen`.
-    /// If `again`, includes events that the replica has already seen.
+    /// Returns the events that a replica can receive next without violating causal order. `seen` marks the events that
+    /// the replica has already seen. These are returned only if `again` is true.
     [[nodiscard]] std::vector<std::size_t> deliverable(const seen_set& seen, bool again) const {
         std::vector<std::size_t> found;
         for (std::size_t each = 0; each < events.size(); ++each) {
@@ -57,7 +57,7 @@ public:
         }
     }
 
-    /// Returns the latest events, in causal order, among the events in `seen` for which concerns(call) is true.
+    /// Selects the events in `seen` for which `concerns(call)` is true, and returns the causally latest of them.
     template <class Concerns>
     [[nodiscard]] std::vector<const event*> last_words(const seen_set& seen, Concerns&& concerns) const {
         std::vector<std::size_t> all;

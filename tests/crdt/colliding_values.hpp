@@ -6,8 +6,8 @@
 
 namespace phoenix::crdt::testing {
 
-/// The 32 hashed bytes are the text's length (one byte) and the text. XXH3 xors bytes 16 to 23 and bytes 24 to 31 with
-/// its secret, and multiplies the results. The first factor is 0 here, so the second one does not affect the hash.
+/// The hash covers 32 bytes: a length byte and the text. XXH3 xors bytes 16 to 23 and 24 to 31 with its secret, and
+/// multiplies the two results. Here, bytes 16 to 23 equal the secret, so the product is 0 for any value of `last`.
 [[nodiscard]] inline std::string colliding_value(char last) {
     constexpr std::array<unsigned char, 8> secret{0xde, 0xd4, 0x6d, 0xe9, 0x83, 0x90, 0x97, 0xdb};
     std::string text(15, 'x');

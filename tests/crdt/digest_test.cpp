@@ -37,7 +37,7 @@ timestamp at(std::uint64_t us) {
     return {us, 0};
 }
 
-/// Checks the law "b join a.delta_since(b.digest()) == b join a". Each step of a history makes up to 300 changes.
+/// Checks the law `b join a.delta_since(b.digest()) == b join a`. Each step of a history makes up to 300 changes.
 template <class T, class Change>
 void deltas_are_complete(Change change) {
     const laws::subject<T> of{
@@ -106,7 +106,7 @@ BOOST_AUTO_TEST_CASE(deltas_for_large_maps_and_sets_without_dots_are_complete) {
 }
 
 BOOST_AUTO_TEST_CASE(a_digest_with_another_seed_finds_a_difference_that_equal_hashes_hide) {
-    // With seed 0, Bob's two entries have equal hashes. The values were found by trying about 100,000 numbers.
+    // With seed 0, Bob's two entries below have equal hashes. Finding such values took about 100,000 tries.
     prices theirs;
     for (std::uint16_t key = 0; key < 20; ++key) {
         (void)theirs.put(alice, key, 0, at(1));

@@ -1,5 +1,5 @@
-// Makes each allocation of a join or a mutator fail in turn, either alone or together with all later ones. The state
-// must stay valid, and repeating the call must complete the change.
+// Runs a join or a mutator repeatedly, and makes a different allocation fail each time. In some runs, all later
+// allocations fail, too. The state must stay valid, and repeating the call must complete the change.
 #include <phoenix/crdt/mv_register.hpp>
 #include <phoenix/crdt/or_map.hpp>
 #include <phoenix/crdt/or_set.hpp>
@@ -26,8 +26,8 @@ namespace {
 using testing::alice;
 using testing::bob;
 
-/// Runs `change`, and makes the allocation with the given index fail. If `for_good` is true, all later ones fail, too.
-/// Returns true if any allocation failed.
+/// Runs `change`, and makes the allocation with the given index fail. If `for_good` is true, all later allocations
+/// fail, too. Returns true if any allocation failed.
 template <class Change>
 bool ends_at(int allocation, bool for_good, Change&& change) {
     testing::end_memory_after(allocation, for_good);
@@ -51,14 +51,14 @@ State joined(State left, const State& right) {
     return left;
 }
 
-/// Checks the indexes of a set: they must find every element, and a delta that removes an element must take effect.
-/// Callers should pass `mine` with std::move, because copying a set rebuilds its indexes.
+/// Checks the indexes of a set: lookups must find every element, and joining the removal of an element must remove it.
+/// Callers should pass `mine` with `std::move`, because copying a set rebuilds its indexes.
 template <class Set>
 void expect_indexed(Set mine) {
     using element = typename Set::value_type;
     std::vector<element> all(mine.begin(), mine.end());
-    // Errors mostly affect the newest elements. Remove these first, because later removals can rebuild the indexes and
-    // hide an error.
+    // Errors in the indexes mostly affect the newest elements. Remove these elements first, because removing many
+    // others could rebuild the indexes and hide the error.
     std::ranges::reverse(all);
     Set peer = mine;
     for (const element& each : all) {
@@ -70,9 +70,9 @@ void expect_indexed(Set mine) {
     BOOST_TEST(mine.size() == 0U);
 }
 
-/// Selects how survives_joins() makes allocations fail. Even a failed join must add its dots (write ids) to the causal
-/// context, which can need memory if there are gaps between the dots. So with `some`, only a single allocation fails.
-/// With `none`, a second pass also makes all later allocations fail.
+/// Tells survives_joins() whether the joined dots (write ids) have gaps. Even a failed join must add its dots to the
+/// causal context. If there are gaps, this step can need memory, so with `some` only one allocation fails per run. With
+/// `none`, there are extra runs in which all later allocations fail, too.
 enum class gaps { none, some };
 
 template <class State>
@@ -102,7 +102,7 @@ void survives_joins(const State& before, const State& theirs, auto&& check, gaps
     }
 }
 
-/// Makes the edit `change(editor)` run out of memory, and then repeats it, collecting both attempts in one delta.
+/// Makes the edit `change(editor)` run out of memory, and then repeats the edit. Both attempts write to one delta.
 template <class State, class Change>
 void survives_edits(const State& before, Change&& change, auto&& check) {
     for (const bool for_good : {false, true}) {
@@ -203,7 +203,7 @@ BOOST_AUTO_TEST_CASE(a_join_of_one_addition_survives_failed_allocations) {
         };
         set writer = before;
         survives(writer.add(alice, element(size)));
-        // `before` lacks the dot that precedes Alice's next addition. Bob's addition is concurrent with her first one.
+        // Alice's next delta leaves a gap in the dots of `before`. Bob's delta is concurrent with all her additions.
         survives(writer.add(alice, element(size + 1)));
         survives(set().add(bob, element(0)));
     }

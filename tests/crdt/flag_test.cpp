@@ -32,8 +32,8 @@ static_assert(decomposable<disable_wins_flag> && operable<disable_wins_flag> &&
 static_assert(!std::is_convertible_v<enable_wins_flag, bool>);
 static_assert(!std::is_convertible_v<disable_wins_flag, bool>);
 
-/// Enable-wins and disable-wins flags mirror each other, so most tests run for both, with enable() and disable()
-/// swapped. `win` is whichever of these two calls wins if they are concurrent.
+/// Enable-wins and disable-wins flags mirror each other, so most tests run for both types. Of enable() and disable(),
+/// win() calls the one that wins if the two are concurrent, and lose() calls the other.
 struct enabling {
     using flag = enable_wins_flag;
     using win_operation = flag::store_type::operations::enable;
@@ -186,7 +186,7 @@ BOOST_AUTO_TEST_CASE_TEMPLATE(trap_remove_without_context, each, both) {
 }
 
 BOOST_AUTO_TEST_CASE_TEMPLATE(trap_update_carries_superseded_dots, each, both) {
-    // A delta also lists the dots (write ids) that its change replaces, so that other replicas drop them.
+    // A delta also lists the dots (ids) of the writes that it replaces, so that other replicas drop those writes.
     typename each::flag mine;
     typename each::flag theirs;
     theirs.join(each::win(mine, alice));
@@ -200,7 +200,7 @@ BOOST_AUTO_TEST_CASE_TEMPLATE(trap_update_carries_superseded_dots, each, both) {
 }
 
 BOOST_AUTO_TEST_CASE_TEMPLATE(trap_present_in_both_still_removed, each, both) {
-    // Each replica keeps its own win(), but has seen a lose() that cancels the other's. So neither survives the join.
+    // Each replica's win() is cancelled by a lose() that only the other replica has seen. No win() survives the join.
     typename each::flag mine;
     typename each::flag theirs;
     const auto first = each::win(mine, alice);

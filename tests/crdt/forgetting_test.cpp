@@ -1,4 +1,4 @@
-// Tests forgetting and folding (forgetting.hpp) in scenarios where simpler rules would lose or resurrect data.
+// Tests for the forgetting and folding rules in forgetting.hpp. Simpler rules would lose or resurrect data here.
 #include <phoenix/crdt/expiring.hpp>
 #include <phoenix/crdt/folding_counter.hpp>
 #include <phoenix/crdt/or_set.hpp>
@@ -100,7 +100,7 @@ BOOST_AUTO_TEST_CASE(a_counter_that_returns_uses_no_total_that_another_replica_r
     remembers.increment(first, 2);
     remembers.remove_all(other);
     folding_counter again = forgotten(remembers, first);
-    // A delayed reset, which had seen only 3 of the 5 increments, reaches the new counter.
+    // A delayed reset reaches the new counter. Its writer had seen the increment by 3, but not the increment by 2.
     again.join(sent(late.remove_all(other)));
     remembers.join(sent(again.increment(first)));
     BOOST_TEST(again.value() == 1);
@@ -175,7 +175,7 @@ BOOST_AUTO_TEST_CASE(a_reset_during_a_fold_removes_the_folded_counts) {
         const folding_counter prepared = mine.prepare_fold(third);
         theirs.join(has_seen_preparation ? prepared : folding_counter());
         const folding_counter reset = theirs.remove_all(other);
-        // Before complete_fold(), a replica must have joined all resets that had not seen prepare_fold().
+        // If a reset was made without seeing prepare_fold(), a replica must join it before calling complete_fold().
         mine.join(has_seen_preparation ? folding_counter() : reset);
         mine.complete_fold(third);
         mine.join(reset);

@@ -26,7 +26,7 @@ constexpr auto highest = std::numeric_limits<std::uint64_t>::max();
 
 static_assert(decomposable<grow_counter> && operable<grow_counter> && explainable<grow_counter>);
 
-/// Each node writes in up to `lives` incarnations (runs). Each incarnation has its own entry in the counter.
+/// Each node has up to `lives` incarnations (runs between restarts). Each incarnation has its own entry in the counter.
 laws::subject<grow_counter> increments(std::uint64_t lives) {
     return {.mutate = [lives](grow_counter& counter, const replica_id& here, laws::random_source& random) {
         const replica_id life{here.node, here.incarnation + random.below(lives)};
@@ -91,7 +91,7 @@ BOOST_AUTO_TEST_CASE(concurrent_increments_are_all_added) {
 }
 
 BOOST_AUTO_TEST_CASE(trap_additive_delta) {
-    // Deltas contain totals, so they may be joined repeatedly and in any order.
+    // A delta contains totals rather than differences, so deltas may be joined repeatedly and in any order.
     grow_counter mine;
     grow_counter theirs;
     const auto first = mine.increment(alice, 3);
@@ -105,7 +105,7 @@ BOOST_AUTO_TEST_CASE(trap_additive_delta) {
 }
 
 BOOST_AUTO_TEST_CASE(trap_node_id_reuse) {
-    // A node that lost its state restarts as a new incarnation, whose total is kept separately from the earlier one.
+    // A node that lost its state restarts as a new incarnation. The counter keeps a separate total per incarnation.
     grow_counter others;
     grow_counter mine;
     others.join(mine.increment({1, 10}, 5));
@@ -141,7 +141,7 @@ BOOST_AUTO_TEST_CASE(overflow_is_refused_and_concurrent_overflow_saturates) {
     BOOST_TEST(mine.value() == highest);
     const grow_counter before = mine;
     BOOST_TEST(is_refused(errc::counter_overflow, [&] { (void)mine.increment(alice, 1); }));
-    // The limit applies to the sum of all totals, so bob is refused too, although his own total is 0.
+    // The limit applies to the sum of all totals, so Bob's increment is refused too, although his own total is 0.
     BOOST_TEST(is_refused(errc::counter_overflow, [&] { (void)mine.increment(bob, 1); }));
     BOOST_TEST((mine == before));
     BOOST_TEST(mine.increment(bob, 0).is_bottom());

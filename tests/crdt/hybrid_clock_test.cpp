@@ -64,8 +64,8 @@ BOOST_AUTO_TEST_CASE(a_wall_clock_that_goes_backwards_only_advances_the_counter)
 BOOST_AUTO_TEST_CASE(receive_returns_a_time_later_than_the_local_and_the_received_timestamp) {
     hybrid_clock clock;
     (void)clock.now(noon);
-    // The four calls differ in which time is the latest: the received timestamp, the hybrid clock, both (a tie), and
-    // the wall clock.
+    // The latest time is that of the received timestamp in the first call, of the hybrid clock in the second, and of
+    // the wall clock in the fourth. In the third call, the received timestamp and the hybrid clock tie.
     BOOST_TEST((clock.receive({noon + 10, 7}, noon) == timestamp{noon + 10, 8}));
     BOOST_TEST((clock.receive({noon, 50}, noon) == timestamp{noon + 10, 9}));
     BOOST_TEST((clock.receive({noon + 10, 20}, noon) == timestamp{noon + 10, 21}));
@@ -103,7 +103,7 @@ BOOST_AUTO_TEST_CASE(the_limit_for_timestamps_in_the_future_is_configurable) {
 BOOST_AUTO_TEST_CASE(a_timestamp_that_the_clock_has_passed_is_never_refused) {
     hybrid_clock clock;
     (void)clock.now(noon);
-    // After the wall clock was set back, timestamps are still accepted if the hybrid clock has already reached them.
+    // The wall clock is set back. A timestamp is still accepted unless it is ahead of the hybrid clock.
     const std::uint64_t wall = noon - 3600 * second;
     BOOST_TEST((clock.receive({noon - 1, 5}, wall) == timestamp{noon, 1}));
     BOOST_TEST((clock.receive({noon, 1}, wall) == timestamp{noon, 2}));
@@ -111,8 +111,8 @@ BOOST_AUTO_TEST_CASE(a_timestamp_that_the_clock_has_passed_is_never_refused) {
 }
 
 BOOST_AUTO_TEST_CASE(trap_lww_monotonic_clock) {
-    // One machine wrongly passes its uptime, instead of the wall time, to its hybrid clock. The wall clock of the other
-    // machine is 30 s fast.
+    // The clock `booted` is wrongly given its machine's uptime instead of the wall time. The clock `ahead` runs on a
+    // machine whose wall clock is 30 s fast.
     hybrid_clock booted;
     hybrid_clock ahead;
     std::uint64_t uptime = 5 * second;
@@ -127,7 +127,7 @@ BOOST_AUTO_TEST_CASE(trap_lww_monotonic_clock) {
     (void)behind.now(noon);
     BOOST_TEST((behind.receive(heard, noon) > heard));
     BOOST_TEST((behind.now(noon + 1) > heard));
-    // A clock that counts from boot refuses the timestamps of other machines, which reveals the mistake.
+    // The clock `booted` refuses other machines' timestamps as too far ahead, so the mistake does not go unnoticed.
     BOOST_TEST(is_refused(errc::clock_too_far_ahead, [&] { booted.receive(heard, ++uptime); }));
 }
 

@@ -17,8 +17,8 @@ BOOST_AUTO_TEST_SUITE(key_hash_test)
 
 namespace {
 
-/// Returns texts with equal std::hash values in libstdc++, which uses MurmurHash64A. Each 16-byte block of a text is
-/// one of the two `choices`, which have the same effect on the hash.
+/// Returns texts that collide under libstdc++'s `std::hash` (MurmurHash64A). Each 16-byte block of a text is one of the
+/// two `choices`. Both choices have the same effect on the hash.
 std::set<std::string> colliding_texts() {
     constexpr std::size_t parts = 8;
     constexpr std::array<std::array<std::uint64_t, 2>, 2> choices{

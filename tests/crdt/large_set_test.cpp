@@ -1,4 +1,4 @@
-// Compares an or_set of thousands of elements with a std::set, and with replicas that receive only its deltas.
+// Compares a large `or_set` (thousands of elements) with a `std::set`, and with replicas that receive only deltas.
 #include <phoenix/crdt/or_set.hpp>
 
 #include "causal_history.hpp"

@@ -28,8 +28,8 @@ void laws_hold(const laws::subject<T>& of, std::size_t steps_max = 40) {
     BOOST_TEST(broken.empty(), broken);
 }
 
-/// Like laws_hold(), but for states so large that their digests contain hashes. Skips the law that delta_since()
-/// returns the smallest possible delta, since that law does not hold for such digests.
+/// Like laws_hold(), but for states so large that their digests contain hashes. With such digests, delta_since() need
+/// not return the smallest possible delta, so that law is skipped.
 template <class T>
 void laws_hold_for_large_states(const laws::subject<T>& of) {
     std::vector<laws::law> all = laws::all_laws(of);

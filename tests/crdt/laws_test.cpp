@@ -1,4 +1,4 @@
-// Tests the laws in laws.hpp: each law must detect a type that breaks it, and report a short history that shows this.
+// Tests the checks in laws.hpp. If a type breaks a law, the check for that law must fail with a short counterexample.
 #include <phoenix/crdt/laws.hpp>
 
 #include <boost/test/unit_test.hpp>

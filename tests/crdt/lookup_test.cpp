@@ -1,4 +1,4 @@
-// String keys can be looked up by anything that converts to std::string_view, without constructing a std::string.
+// String keys can be looked up by anything that converts to `std::string_view`, without constructing a `std::string`.
 #include <phoenix/crdt/grow_set.hpp>
 #include <phoenix/crdt/lww_map.hpp>
 #include <phoenix/crdt/or_map.hpp>
@@ -35,7 +35,7 @@ void finds_without_allocating(Look&& look) {
     BOOST_TEST(right);
 }
 
-/// Tests states with one key, a few keys and many keys, because some types store these in different ways.
+/// Checks states with one key, a few keys and many keys, because some types change their layout as they grow.
 template <class State, class Add, class Look>
 void finds_without_allocating(Add&& add, Look&& look) {
     State state;

@@ -73,7 +73,7 @@ bool same_either_way(const Map& a, const Map& b) {
     return one == two && encode(one) == encode(two);
 }
 
-/// Compares maps with a plain specification: for each key, the last write that a replica has received wins.
+/// Compares maps with a plain specification: for each key, the received write with the latest timestamp wins.
 template <lww_bias Bias>
 void agrees_with_sorted_writes() {
     using map = lww_map<std::uint64_t, std::string, Bias>;
@@ -107,7 +107,7 @@ void agrees_with_sorted_writes() {
             } else {
                 written next{random.below(6), random.below(8), !random.one_in(3), laws::replica_number(here),
                              std::to_string(random.below(3))};
-                // Build the delta from an empty map, so that it contains the write even if that write loses here.
+                // Build the delta from an empty map, so the delta contains the write even if the write loses here.
                 map delta;
                 (void)(next.put ? delta.put(next.by, next.key, next.value, at(next.time))
                                 : delta.remove(next.by, next.key, at(next.time)));
@@ -272,7 +272,7 @@ BOOST_AUTO_TEST_CASE(trap_timed_tombstone_gc) {
     asleep.join(put);
     theirs.join(mine.remove(alice, "tea", at(2)));
     theirs.join(mine.put(alice, "milk", 1, at(1'000'000'000'000'000)));
-    // Only the writes in Carol's state have reached all replicas so far, and the removal is not among them.
+    // Carol's state holds the writes that have reached all replicas so far. It does not hold the removal.
     mine.compact(asleep);
     theirs.compact(asleep);
     BOOST_TEST(mine.tombstones() == 1U);

@@ -79,7 +79,7 @@ BOOST_AUTO_TEST_CASE(satisfies_every_law_under_a_map) {
 
 BOOST_AUTO_TEST_CASE(matches_the_reference_model) {
     using number = mv_register<std::uint64_t>;
-    using call = std::optional<std::uint64_t>; // a value to write, or clear() if empty
+    using call = std::optional<std::uint64_t>; // the value to write; an empty optional stands for clear()
     testing::agrees_with_model<number, call>(
         [](laws::random_source& random) { return random.one_in(6) ? call() : call(random.below(3)); },
         [](number& state, const replica_id& here, const call& what) {
@@ -178,7 +178,7 @@ BOOST_AUTO_TEST_CASE(trap_remove_without_context) {
 }
 
 BOOST_AUTO_TEST_CASE(trap_update_carries_superseded_dots) {
-    // A delta also lists the dots (write ids) that its change replaces, so that other replicas drop them.
+    // A delta also lists the dots (ids) of the writes that it replaces, so that other replicas drop those writes.
     text mine;
     text theirs;
     theirs.join(mine.set(alice, "a"));
@@ -189,7 +189,7 @@ BOOST_AUTO_TEST_CASE(trap_update_carries_superseded_dots) {
 }
 
 BOOST_AUTO_TEST_CASE(trap_present_in_both_still_removed) {
-    // Both registers hold two values. One register drops Alice's, and the other drops Bob's, so none survives the join.
+    // Both registers hold two values. One register drops Alice's value, the other Bob's. No value survives the join.
     conflict c;
     text both = c.first;
     both.join(c.second);
@@ -297,7 +297,7 @@ BOOST_AUTO_TEST_CASE(works_under_a_map_key) {
     (void)write(theirs, bob, "b");
     theirs.join(first);
     BOOST_TEST((read(theirs) == texts{"a", "b"}));
-    // The removal affects only the value that it has seen.
+    // The removal affects only the value that Alice had seen.
     theirs.join(mine.remove(alice, "title"));
     BOOST_TEST(!mine.contains("title"));
     BOOST_TEST((read(theirs) == texts{"b"}));
@@ -307,7 +307,7 @@ BOOST_AUTO_TEST_CASE(works_under_a_map_key) {
 }
 
 BOOST_AUTO_TEST_CASE(an_old_delta_with_two_writes_does_not_restore_a_removed_key) {
-    // Use enough keys for the map to have an index by dot.
+    // Use so many keys that the map builds an index of its dots.
     using map = or_map<int, mv_register_store<int>>;
     map mine;
     for (int key = 0; key < 40; ++key) {

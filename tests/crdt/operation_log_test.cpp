@@ -54,7 +54,7 @@ numbers::operation any_operation(random_source& random, std::uint64_t range) {
     }
 }
 
-/// Returns the first few dots of each replica, for compact(). The laws must hold even if some replicas lack these dots.
+/// Picks the first few dots of each replica to pass to compact(). The laws must hold even if a replica lacks them.
 template <class Log>
 causal_context any_stable(const Log& log, random_source& random) {
     causal_context stable;
@@ -109,7 +109,7 @@ laws::subject<pure_counter> counters() {
     return subject_of<pure_counter>(any_count);
 }
 
-/// A policy that is not transitive: operation n makes only n - 1 obsolete. The log's value depends on the causal order.
+/// A non-transitive policy: operation `n` makes only `n - 1` obsolete. The log's value depends on the causal order.
 struct ladder_policy {
     using operation = std::uint64_t;
 
@@ -459,9 +459,9 @@ BOOST_AUTO_TEST_CASE(hostile_bytes_are_refused) {
     BOOST_TEST(says(refusal_of<numbers>({1, 1, 1, 1, 1, 0, 1, 1, 0, 1, 1, 5, 0}), "of a kind that is kept"));
     BOOST_TEST(says(refusal_of<numbers>({1, 1, 1, 1, 1, 0, 1, 1, 0, 1, 0, 5, 1, 1, 1, 1, 1, 0, 0}),
                     "a timestamp that precedes its operation"));
-    // Folding replaces a replica's first operations by their sum. The bytes below have these faults: a folded operation
-    // was not seen; a folded operation is also in the log; an operation in the log has no timestamp; an operation that
-    // was seen is neither folded nor in the log.
+    // Folding replaces a replica's first operations by their sum. Each input below has one fault: (1) a folded
+    // operation is missing from the context; (2) a folded operation is also in the log; (3) an operation in the log has
+    // no timestamp; (4) an operation in the context is neither folded nor in the log.
     BOOST_TEST(says(refusal_of<pure_counter>({1, 1, 1, 1, 1, 0, 1, 1, 0, 3, 4, 0}),
                     "a folded prefix that was seen"));
     BOOST_TEST(says(refusal_of<pure_counter>({1, 1, 1, 1, 1, 0, 1, 1, 0, 2, 4, 1, 0, 1, 0, 2, 1, 0}),

@@ -54,7 +54,7 @@ struct person {
     }
 };
 
-/// find() on a temporary map must not compile, since it would return a dangling pointer.
+/// Calling find() on a temporary map must not compile, because the call would return a dangling pointer.
 template <class Map>
 concept finds_in_temporary = requires(Map map) { std::move(map).find({}); };
 
@@ -221,7 +221,7 @@ BOOST_AUTO_TEST_CASE(trap_remove_without_context) {
 }
 
 BOOST_AUTO_TEST_CASE(trap_context_alias_on_copy) {
-    // Nested stores use the context of their map. The stores in a copy must use the copy's context.
+    // A nested store uses the causal context of its map. If the map is copied, the new stores must use the new context.
     nested mine;
     (void)mine.update(alice, 1, [](auto&& child) { child.update(2, [](auto&& set) { set.add(3); }); });
     nested copy = mine;
@@ -275,8 +275,8 @@ BOOST_AUTO_TEST_CASE(trap_chunk_forgets_removes) {
 }
 
 BOOST_AUTO_TEST_CASE(trap_digest_changes_when_a_merge_changes_the_state) {
-    // A digest contains two sets of dots (write ids): all that the state has seen, and those that it has not removed.
-    // Removing a key changes only the second set.
+    // A digest contains two sets of dots (write ids): the dots that the state has seen, and the dots that are still
+    // live. Removing a key changes only the second set.
     baskets mine;
     baskets remote;
     const auto added = remote.update(bob, "ann", [](auto&& set) { set.add(1); });
@@ -359,7 +359,7 @@ BOOST_AUTO_TEST_CASE(a_register_in_a_map_can_be_read_like_a_standalone_register)
     names theirs;
     const auto by_alice = mine.update(alice, "bag", [](auto&& owner) { owner.set("ann", {1, 0}); });
     const auto by_bob = theirs.update(bob, "bag", [](auto&& owner) { owner.set("bea", {2, 0}); });
-    // Each map numbers the replicas in the order in which it first sees them, so the numbers differ between the maps.
+    // Each map assigns numbers to replicas as it first sees them, so the two maps number Alice and Bob differently.
     mine.join(by_bob);
     theirs.join(by_alice);
     for (const names* each : {&mine, &theirs}) {

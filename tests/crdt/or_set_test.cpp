@@ -35,7 +35,7 @@ std::vector<Element> sorted(const or_set<Element>& set) {
     return elements;
 }
 
-/// Sets with few elements have no index. A small `range` tests such sets, and a large one tests sets with an index.
+/// Only large sets have an index. Use a small `range` to test sets without an index, and a large one to test the index.
 laws::subject<or_set<std::uint64_t>> numbers(std::uint64_t range) {
     return {
         .mutate = [range](or_set<std::uint64_t>& set, const replica_id& here, laws::random_source& random) {
@@ -163,8 +163,8 @@ BOOST_AUTO_TEST_CASE(trap_remove_without_context) {
 }
 
 BOOST_AUTO_TEST_CASE(trap_present_in_both_still_removed) {
-    // Each set contains its own addition of "tea", and has seen the removal of the other set's addition. Their join
-    // therefore has no "tea".
+    // Each set contains its own addition of "tea", and has seen the removal of the other set's addition. Joining the
+    // two sets therefore removes "tea".
     words mine;
     words theirs;
     const auto first = mine.add(alice, "tea");
@@ -184,7 +184,7 @@ BOOST_AUTO_TEST_CASE(trap_present_in_both_still_removed) {
 }
 
 BOOST_AUTO_TEST_CASE(trap_update_carries_superseded_dots) {
-    // A delta also lists the dots (write ids) that its change replaces, so that other replicas drop them.
+    // A delta also lists the dots (ids) of the writes that it replaces, so that other replicas drop those writes.
     words mine;
     words theirs;
     theirs.join(mine.add(alice, "tea"));
@@ -235,7 +235,7 @@ BOOST_AUTO_TEST_CASE(trap_stale_peer_reinserts) {
 }
 
 BOOST_AUTO_TEST_CASE(trap_partial_state_full_context) {
-    // If a part from decompose() had the whole state's context, joining it would remove the other parts' elements.
+    // If a part from decompose() had the whole context, joining that part would remove the elements of other parts.
     words whole;
     for (const char* each : {"a", "b", "c", "d"}) {
         (void)whole.add(each[0] % 2 == 0 ? alice : bob, each);
@@ -300,7 +300,7 @@ BOOST_AUTO_TEST_CASE(trap_remote_merge_keeps_own_delta) {
 }
 
 BOOST_AUTO_TEST_CASE(trap_node_id_reuse) {
-    // A node restarts from a backup under a new incarnation. Peers keep all its writes, even if the backup lacks them.
+    // A node restarts from a backup under a new incarnation. Peers keep even the writes that the backup lacks.
     constexpr replica_id restarted{alice.node, alice.incarnation + 1};
     words mine;
     (void)mine.add(alice, "tea");

@@ -94,7 +94,7 @@ BOOST_AUTO_TEST_CASE(the_value_includes_all_concurrent_changes) {
 }
 
 BOOST_AUTO_TEST_CASE(trap_additive_delta) {
-    // Deltas contain totals, so they may be joined repeatedly and in any order.
+    // A delta contains totals rather than differences, so deltas may be joined repeatedly and in any order.
     pn_counter mine;
     pn_counter theirs;
     const std::vector<pn_counter> deltas{mine.increment(alice, 3), mine.decrement(alice, 5),
@@ -136,7 +136,7 @@ BOOST_AUTO_TEST_CASE(overflow_is_refused_and_concurrent_overflow_saturates) {
     pn_counter theirs;
     mine.join(theirs.increment(bob, most));
     BOOST_TEST(mine.value() == most);
-    // Changes towards zero are accepted even while the exact sum is out of range.
+    // Even if the exact sum is out of range, the counter accepts changes that move the sum towards zero.
     BOOST_TEST(!mine.decrement(alice, 1).is_bottom());
     BOOST_TEST(!mine.decrement(alice, most - 1).is_bottom());
     BOOST_TEST(mine.value() == most);

@@ -161,7 +161,7 @@ BOOST_AUTO_TEST_CASE(matches_the_reference_model) {
                                                       : state.set(here, what.value, what.at);
         },
         [](const number& state, const auto& history, const auto& seen) -> std::optional<std::string> {
-            // A resolution replaces the siblings written by `only`. If there are none, it does nothing.
+            // A resolution replaces the siblings that the replica `only` wrote. Without such siblings, it does nothing.
             std::vector<bool> is_value(seen.size());
             const auto stands = [&](std::size_t event, const auto& among) {
                 bool found = is_value[event];
@@ -257,7 +257,7 @@ BOOST_AUTO_TEST_CASE(trap_lww_equal_timestamps) {
 }
 
 BOOST_AUTO_TEST_CASE(writes_of_one_replica_with_equal_timestamps_are_ordered_by_hash) {
-    // Alice resolves only Bob's value, so her earlier value remains. It has the same timestamp as her resolution.
+    // Alice resolves only Bob's value, so her earlier value remains. That value and her resolution have equal times.
     bool earlier_won = false;
     bool later_won = false;
     for (const char* decided : {"b", "c", "d", "e", "f", "g", "h", "i", "j", "k"}) {
@@ -355,7 +355,7 @@ BOOST_AUTO_TEST_CASE(trap_remove_without_context) {
 }
 
 BOOST_AUTO_TEST_CASE(trap_update_carries_superseded_dots) {
-    // A delta also lists the dots (write ids) that its change replaces, so that other replicas drop them.
+    // A delta also lists the dots (ids) of the writes that it replaces, so that other replicas drop those writes.
     conflict c({9, 0}, {9, 0});
     const auto again = c.first.set(carol, "c", {1, 0});
     BOOST_TEST(again.context().count() == 3U);
@@ -364,7 +364,7 @@ BOOST_AUTO_TEST_CASE(trap_update_carries_superseded_dots) {
 }
 
 BOOST_AUTO_TEST_CASE(trap_present_in_both_still_removed) {
-    // One replica has seen the removal of Alice's value, and the other that of Bob's, so no value survives the join.
+    // Alice's value is removed on one replica, and Bob's value on the other. No value survives the join.
     const conflict c({5, 0}, {6, 0});
     text mine = c.first;
     text theirs = c.first;
@@ -474,7 +474,7 @@ BOOST_AUTO_TEST_CASE(works_as_a_field_in_a_map_of_composites) {
     BOOST_TEST(*mine.find(1)->at(&person::name).value() == "bea");
     BOOST_TEST(theirs.find(1)->at(&person::name).size() == 2U);
     BOOST_TEST(*theirs.find(1)->at(&person::age).value() == 40);
-    // The removal clears the values that it has seen. Only the concurrent rename survives.
+    // The removal clears the values that Alice had seen. Only the concurrent rename survives.
     const auto erased = mine.remove(alice, 1);
     (void)rename(theirs, bob, {1, 0}, "cat");
     theirs.join(erased);
@@ -486,7 +486,7 @@ BOOST_AUTO_TEST_CASE(works_as_a_field_in_a_map_of_composites) {
 }
 
 BOOST_AUTO_TEST_CASE(a_map_does_not_restore_a_value_that_a_resolution_has_replaced) {
-    // Use enough keys for the map to have an index by dot.
+    // Use so many keys that the map builds an index of its dots.
     using map = or_map<int, causal_register_store<int>>;
     map mine;
     map batch;

@@ -40,7 +40,7 @@ std::vector<Element> sorted(const rw_set<Element>& set) {
     return elements;
 }
 
-/// Sets with few elements have no index. A small `range` tests such sets, and a large one tests sets with an index.
+/// Only large sets have an index. Use a small `range` to test sets without an index, and a large one to test the index.
 laws::subject<numbers> subject(std::uint64_t range) {
     return {.mutate = [range](numbers& set, const replica_id& here, laws::random_source& random) {
         const std::uint64_t element = random.below(range);
@@ -64,8 +64,8 @@ laws::subject<numbers> subject(std::uint64_t range) {
             return batch;
         }
         case 6: {
-            // The dots in this random context need not be stable, that is, seen by all replicas. Removed elements can
-            // then reappear, but the replicas still converge.
+            // Compact with random dots, even if some replicas have not seen them. This can make removed elements
+            // reappear, but the replicas must still converge.
             causal_context some;
             set.context().for_each_interval(
                 [&](const replica_id& replica, std::uint64_t, std::uint64_t last) {
@@ -238,7 +238,7 @@ BOOST_AUTO_TEST_CASE(removing_an_unknown_element_wins_over_a_concurrent_addition
 }
 
 BOOST_AUTO_TEST_CASE(trap_remove_without_context) {
-    // clear() removes only elements that it has seen.
+    // clear() removes only the elements that its replica has seen.
     words set;
     const auto nothing = set.clear(alice);
     BOOST_TEST(nothing.is_bottom());
@@ -257,7 +257,7 @@ BOOST_AUTO_TEST_CASE(clear_drops_earlier_additions_and_removals_but_keeps_concur
     BOOST_TEST(mine.empty());
     BOOST_TEST(mine.removals() == 0U);
     BOOST_TEST(mine.store().empty());
-    // A removal that clear() had seen no longer wins over additions. A removal concurrent with clear() still does.
+    // A removal made before clear() no longer wins over additions. A removal concurrent with clear() still wins.
     words absent;
     (void)absent.add(carol, "milk");
     (void)absent.add(carol, "rum");
@@ -296,8 +296,8 @@ BOOST_AUTO_TEST_CASE(iteration_skips_removed_elements) {
 }
 
 BOOST_AUTO_TEST_CASE(trap_present_in_both_still_removed) {
-    // Each set contains its own addition of "tea", and has seen the removal of the other set's addition. Their join
-    // therefore has no "tea".
+    // Each set contains its own addition of "tea", and has seen the removal of the other set's addition. Joining the
+    // two sets therefore removes "tea".
     words mine;
     words theirs;
     const auto first = mine.add(alice, "tea");
@@ -318,7 +318,7 @@ BOOST_AUTO_TEST_CASE(trap_present_in_both_still_removed) {
 }
 
 BOOST_AUTO_TEST_CASE(trap_update_carries_superseded_dots) {
-    // A delta also lists the dots (write ids) that its change replaces, so that other replicas drop them.
+    // A delta also lists the dots (ids) of the writes that it replaces, so that other replicas drop those writes.
     words mine;
     words theirs;
     theirs.join(mine.add(alice, "tea"));
@@ -383,7 +383,7 @@ BOOST_AUTO_TEST_CASE(trap_timed_tombstone_gc) {
     theirs.join(mine.remove(alice, "tea"));
     // Carol was offline, and added the element that Alice removed.
     const auto addition = asleep.add(carol, "tea");
-    // Carol has not acknowledged the removal, so it is not stable and must be kept.
+    // Carol has not acknowledged the removal, so the removal is not stable and must be kept.
     for (int days = 0; days < 1000; ++days) {
         (void)mine.add(alice, "milk");
         theirs.join(mine);
@@ -456,7 +456,7 @@ BOOST_AUTO_TEST_CASE(compaction_keeps_visible_elements) {
     BOOST_TEST(testing::compact(set, set.context()).is_bottom());
 }
 
-/// Compares replicas that compact stable dots with replicas that never compact.
+/// Compares two kinds of replicas: `lean` compacts its stable dots, and `plain` never compacts.
 BOOST_AUTO_TEST_CASE(compacting_stable_dots_does_not_change_the_visible_elements) {
     constexpr std::size_t replicas = 3;
     constexpr std::uint64_t range = 4;
@@ -479,7 +479,7 @@ BOOST_AUTO_TEST_CASE(compacting_stable_dots_does_not_change_the_visible_elements
             case 0:
             case 1:
             case 2: {
-                // Join the full state of another node, and its record of acknowledged dots.
+                // Join another node's full state and its record of acknowledged dots.
                 const node& from = nodes[random.below(replicas)];
                 if (&from == &mine) {
                     break;
@@ -597,7 +597,7 @@ BOOST_AUTO_TEST_CASE(works_as_a_value_in_a_map) {
     BOOST_TEST((decode<map>(encode(mine)) == mine));
     mine.compact(mine);
     BOOST_TEST(mine.find("guests")->removals() == 0U);
-    // A key whose set holds only removals is invisible. Removing it does nothing; clearing its set drops the removals.
+    // If a set holds only removals, its key is hidden. Removing that key does nothing, but clear() drops the removals.
     map marks;
     (void)marks.update(alice, "guests", [](auto&& set) { set.remove(7); });
     BOOST_TEST(marks.remove(alice, "guests").is_bottom());

@@ -1,5 +1,5 @@
-// Compares crdt::sequence with a simple implementation of its algorithm, Fugue. Also tests unusual tree shapes, and
-// forged encodings that no correct replica would produce.
+// Compares `crdt::sequence` with a simple implementation of the same algorithm, Fugue. Also tests unusual tree shapes
+// and forged encodings that no correct replica would produce.
 #include <phoenix/crdt/sequence.hpp>
 
 #include "causal_history.hpp"
@@ -38,7 +38,7 @@ struct plain_fugue {
 
     void walk(const dot& at, std::vector<dot>& list) const {
         const auto children = [&](bool left) {
-            // The map is sorted by dot, as siblings must be.
+            // Siblings must be visited in order of their dots, and `nodes` is already sorted that way.
             for (const auto& [id, node] : nodes) {
                 if (node.first == hook{at, left}) {
                     walk(id, list);
@@ -176,7 +176,7 @@ std::string run_history(std::uint64_t seed, std::size_t replicas, int steps) {
     return disagreement(together);
 }
 
-/// An insertion or erasure of `text` at index `at`. Each letter is inserted only once, so it identifies its insertion.
+/// An insertion or erasure of `text` at index `at`. No two insertions use the same letter.
 struct edit {
     bool types;
     std::size_t at;
@@ -475,7 +475,7 @@ BOOST_AUTO_TEST_CASE(if_a_dot_has_two_values_the_first_received_value_is_kept) {
 }
 
 BOOST_AUTO_TEST_CASE(siblings_of_one_replica_are_sorted_by_counter) {
-    // Only in forged bytes can one replica give a parent two children on the same side. They may arrive in any order.
+    // In these forged bytes, one replica gives a parent two children on the same side. Arrival order must not matter.
     const page all = forged({alice})
                          .numbers({4, head(1, right), 0})
                          .text("a")

@@ -287,14 +287,14 @@ BOOST_AUTO_TEST_CASE(consecutively_typed_text_is_stored_and_serialized_as_one_un
     for (int i = 0; i < 10'000; ++i) {
         const auto delta = typed.insert(alice, typed.size(), 'a');
         heard.join(delta);
-        // Text that Bob inserts elsewhere does not split Alice's text.
+        // Bob's insertions elsewhere do not split Alice's text.
         (void)heard.insert(bob, i, 'b');
     }
     BOOST_TEST(encode(typed).size() < 10'020U);
     BOOST_TEST(typed.passage_count() == 1U);
     BOOST_TEST(encode(heard).size() < 20'040U);
     BOOST_TEST(heard.passage_count() == 2U);
-    // First erase from the middle outwards, then erase the rest from both ends.
+    // First erase from the middle outwards, then erase the remaining text from both ends.
     page nothing = typed;
     for (int i = 0; i < 4'000; ++i) {
         (void)nothing.erase(alice, nothing.size() / 2);

@@ -48,7 +48,7 @@ BOOST_AUTO_TEST_CASE(sets_of_strings_and_of_short_strings_are_serialized_identic
     or_set<std::string> strings;
     or_set<short_string> shorts;
     for (int number = 0; number < 100; ++number) {
-        // Texts of up to 29 bytes, most of them with bytes above 127, which sort last.
+        // The texts have up to 29 bytes. Most contain bytes above 127, which must sort after all other bytes.
         const std::string text =
             std::string(static_cast<std::size_t>(number) % 28, '\xff') + std::to_string(number);
         (void)strings.add(alice, text);

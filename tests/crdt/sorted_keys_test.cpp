@@ -29,7 +29,7 @@ struct shuffled {
     std::vector<std::string> all;
 };
 
-/// Returns `shared` and up to 11 more bytes. Only five different bytes are used, so that common prefixes are frequent.
+/// Returns `shared` followed by up to 11 random bytes. Uses only five byte values, so texts often share a prefix.
 std::string random_text(laws::random_source& random, const std::string& shared) {
     static const std::string letters("\0a\x7f\x80\xff", 5);
     std::string text = shared;

@@ -1,4 +1,4 @@
-// Adapters that let agrees_with_the_rules (store_rules.hpp) change and read the stores of causal types.
+// Adapters that let agrees_with_the_rules() (store_rules.hpp) change and read the stores of causal types.
 #pragma once
 
 #include <phoenix/crdt/composite.hpp>
@@ -24,7 +24,7 @@ namespace phoenix::crdt::testing {
 
 using number = std::uint64_t;
 
-/// The adapter for a store type, with shape_of(keys), change(editor, call, depth) and read(store, where, all).
+/// The adapter for a store type. It has `shape_of(keys)`, `change(editor, call, depth)` and `read(store, where, all)`.
 template <class Store>
 struct modelled;
 

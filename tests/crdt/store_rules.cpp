@@ -68,8 +68,8 @@ reading expected_reading(const shape& root, const placed_calls& history, const p
     return expected;
 }
 
-/// Returns the leaves (stores without nested stores) that a reset or a removal clears on a replica that has seen the
-/// calls in `seen`. Only keys that are present are removed or reset. The fields of a record are always present.
+/// Returns the leaves (innermost stores) that are cleared by `call`, a reset or a removal. The calling replica has seen
+/// the calls in `seen`. The call affects only keys that are present. The fields of a record are always present.
 std::set<place> leaves_taken(const placed_call& call, const shape& root, const placed_calls& history,
                              const placed_calls::seen_set& seen) {
     const reading there = expected_reading(root, history, seen);
@@ -178,8 +178,8 @@ std::string add_wins(const words& said) {
 }
 
 std::string remove_wins(const words& said) {
-    // A replica that adds or removes an element replaces all additions and removals of this element that it has seen.
-    // A removal wins over concurrent additions.
+    // Adding or removing an element replaces all earlier additions and removals of that element, provided that the
+    // writer has seen them. A removal wins over concurrent additions.
     const auto answered = [](const word& later, const word& earlier) {
         return later.what == kind::reset || later.value == earlier.value;
     };

@@ -1,6 +1,6 @@
-// A reference model for nested stores: rules that derive a store's content from the calls that a replica has
-// seen (causal_history.hpp). A place is the path of keys and fields that leads to a store. A leaf is a store
-// that contains no other stores. Resets and removals record the leaves that they clear.
+// A reference model for nested stores: rules that derive a store's content from the calls that a replica has seen
+// (causal_history.hpp). A place is the path of keys and fields that leads to a store. A leaf is a store that contains
+// no other stores. For each reset or removal, the model records which leaves it cleared.
 #pragma once
 
 #include "causal_history.hpp"
@@ -45,8 +45,8 @@ struct words {
     std::vector<word> all;
     std::vector<std::size_t> events;
 
-    /// Returns the words of kind `what` that no later word replaces. A later word replaces an earlier one if its writer
-    /// had seen the earlier one, and answers(later, earlier) is true.
+    /// Returns the words of kind `what` that no later word replaces. A word `later` replaces a word `earlier` if the
+    /// writer of `later` had seen `earlier`, and `answers(later, earlier)` is true.
     template <class Answers>
     [[nodiscard]] std::vector<const word*> standing(placed_call::kind what, Answers&& answers) const {
         std::vector<const word*> found;
@@ -65,7 +65,7 @@ struct words {
     }
 };
 
-/// A function that derives the content of a leaf from the calls on it. The text is empty if the leaf has no content.
+/// A function that derives a leaf's content from the calls on that leaf. Returns "" if the leaf has no content.
 using rule = std::string (*)(const words&);
 
 [[nodiscard]] std::string add_wins(const words& said);
@@ -76,13 +76,13 @@ using rule = std::string (*)(const words&);
 [[nodiscard]] std::string last_write_is_seen(const words& said);
 [[nodiscard]] std::string counts_what_no_reset_saw(const words& said);
 
-/// The timestamp for writing a value to a last-writer-wins register.
+/// Returns the timestamp with which the tests write `value` to a last-writer-wins register.
 [[nodiscard]] constexpr std::uint64_t time_of(std::uint64_t value) {
     return value % 3;
 }
 
 /// The structure of a store. `leaf` is set only for a leaf. `keys`, the number of possible keys, is set only for a map.
-/// `below` contains one shape for all values of a map, or one for each field of a record.
+/// For a map, `below` holds the one shape that all values share. For a record, it holds one shape per field.
 struct shape {
     rule leaf = nullptr;
     std::uint64_t keys = 0;
@@ -91,7 +91,7 @@ struct shape {
     [[nodiscard]] const shape& at(const place& where, std::size_t depth) const;
 };
 
-/// A type-erased state that is changed and read by place.
+/// A type-erased state. Callers identify its nested stores by their `place`.
 class any_state {
 public:
     virtual ~any_state() = default;
@@ -103,7 +103,7 @@ public:
     [[nodiscard]] virtual reading read() const = 0;
 };
 
-/// Makes random calls on several replicas that start as `bottom`, and compares their content with the rules.
+/// Makes random calls on several replicas, and checks each replica against the rules. All replicas start as `bottom`.
 void agrees_with_the_rules(const shape& root, const any_state& bottom);
 
 } // namespace phoenix::crdt::testing

@@ -1,4 +1,4 @@
-// Replaces operator new in this test binary, to count allocations and to make them fail.
+// Replaces `operator new` in this test binary, to count allocations and to make them fail.
 #pragma once
 
 #include <cstddef>
@@ -14,7 +14,7 @@ template <class Call>
     return allocations() - before;
 }
 
-/// After `more` further allocations of this thread, the next one throws. If `for_good`, all later ones throw as well.
+/// Lets this thread allocate `more` times. The next allocation throws, and so do all later ones if `for_good` is true.
 void end_memory_after(int more, bool for_good) noexcept;
 
 /// Lets allocations succeed again. Returns true if an allocation has failed.

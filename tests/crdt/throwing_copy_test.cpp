@@ -136,7 +136,7 @@ void survives_changes(const State& before, Change&& change) {
     BOOST_TEST(copy > 1);
 }
 
-/// Tests sets of `few` elements. `few` may also be large, because large sets are stored differently.
+/// Checks sets of `few` elements. Callers also pass large numbers, because large sets are stored differently.
 template <class Set>
 void sets_survive(int few) {
     Set mine;

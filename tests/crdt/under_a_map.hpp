@@ -1,6 +1,6 @@
-// Checks that a map whose values are stores, such as or_set_store, obeys the laws of CRDTs (laws.hpp). A map with many
-// keys keeps an index of the dots in its stores. The index is correct only if the stores report each dot that they add
-// or remove.
+// Checks the laws of CRDTs (laws.hpp) for a map whose values are stores, such as `or_set_store`. A map with many keys
+// keeps an index of the dots in its stores. The index is correct only if the stores report each dot that they add or
+// remove.
 #pragma once
 
 #include <phoenix/crdt/or_map.hpp>

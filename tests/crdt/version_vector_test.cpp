@@ -100,7 +100,7 @@ BOOST_AUTO_TEST_CASE(receive_merges_and_then_ticks) {
     BOOST_TEST(mine.receive(bob, sender) == 1U);
     BOOST_TEST((mine == vector_of({{alice, 1}, {bob, 1}})));
     BOOST_TEST(sender.happens_before(mine));
-    // If the receiver was restored from a backup, its own counter may be lower than in the received vector.
+    // If the receiver was restored from a backup, the received vector may have a higher counter for the receiver.
     BOOST_TEST(mine.receive(bob, vector_of({{bob, 7}})) == 8U);
 }
 
@@ -241,7 +241,7 @@ BOOST_AUTO_TEST_CASE(incarnations_of_a_node_have_separate_entries) {
 BOOST_AUTO_TEST_CASE(the_encoding_is_compact) {
     version_vector mine;
     for (std::uint64_t node = 1; node <= 15; ++node) {
-        // Incarnations are start times in microseconds since 1970, all within a day.
+        // An incarnation is a start time in microseconds since 1970. These replicas all started within one day.
         const replica_id replica{node, 1'700'000'000'000'000 + (node * 7919 % 15) * 5'000'000'000};
         for (int i = 0; i < 100; ++i) {
             mine.tick(replica);

@@ -27,7 +27,7 @@ namespace {
 using namespace phoenix::codec;
 
 constexpr limits reading{.frame_bytes_max = 64 * 1024};
-/// Lists in a malicious payload may share bytes. Encoding the message again separates them, so it can get larger.
+/// In a malicious payload, lists may overlap. Re-encoding gives each list its own bytes, so the message can grow.
 constexpr limits writing{.frame_bytes_max = 16 * 1024 * 1024};
 
 void expect(bool holds) {
@@ -79,7 +79,7 @@ struct cut_stream {
         frame_reader reader(reading);
         try {
             while (!stream.empty()) {
-                // A separate allocation of the exact size, so that AddressSanitizer finds reads beyond the end.
+                // A separate allocation of the exact size, so that AddressSanitizer detects out-of-bounds reads.
                 const auto piece = stream.first(std::min(piece_size, stream.size()));
                 const std::vector<std::byte> exact(piece.begin(), piece.end());
                 reader.feed(exact, [&](const received_frame& received) {

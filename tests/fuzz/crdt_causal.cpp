@@ -1,4 +1,4 @@
-// Decodes arbitrary bytes as each of the replicated types that derive from crdt::causal.
+// Decodes arbitrary bytes as each of the replicated types that derive from `crdt::causal`.
 #include <phoenix/crdt/composite.hpp>
 #include <phoenix/crdt/flag.hpp>
 #include <phoenix/crdt/mv_register.hpp>

@@ -1,5 +1,5 @@
-// Decodes arbitrary bytes as replicated types that do not derive from crdt::causal, and as clocks, containers and the
-// values used by conflict strategies.
+// Decodes arbitrary bytes as clocks, containers, the values of conflict strategies, and the replicated types that do
+// not derive from `crdt::causal`.
 #include <phoenix/crdt/bounded_counter.hpp>
 #include <phoenix/crdt/causal_context.hpp>
 #include <phoenix/crdt/conflict/metrics.hpp>

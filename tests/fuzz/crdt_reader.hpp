@@ -1,9 +1,9 @@
-// Checks decoders with arbitrary bytes. A decoder must report the offset of an error, or return a value that encodes to
-// the same bytes. A decoded state must behave like any other state, even after a join with a contradictory one.
+// Feeds arbitrary bytes to decoders. A decoder must report the offset of an error, or return a value that encodes to
+// the same bytes. A decoded state must behave like any other state, even after joining a state that contradicts it.
 //
-// The first byte of an input selects the type. For replicated types, the second byte selects the check, and the third
-// is the length of the first value if the check needs two values. PHOENIX_FUZZ_TYPE=<name> tests only one type; an
-// unknown name lists all types.
+// The first byte of an input selects the type. For replicated types, the second byte selects the check. If the check
+// needs two values, the third byte is the length of the first value. Set `PHOENIX_FUZZ_TYPE=<name>` to test only one
+// type. If the name is unknown, the target lists all types.
 #pragma once
 
 #include <phoenix/crdt/error.hpp>
@@ -35,7 +35,7 @@ inline void expect(bool holds) {
 /// Returns the decoded value, or nothing if the bytes are refused.
 template <byte_value Value>
 std::optional<Value> read(bytes from) {
-    // A separate allocation of the exact size, so that AddressSanitizer finds reads beyond the end.
+    // A separate allocation of the exact size, so that AddressSanitizer detects out-of-bounds reads.
     const std::vector<std::byte> exact(from.begin(), from.end());
     std::optional<Value> found;
     try {
@@ -74,7 +74,7 @@ void read_state(bytes from) {
     State empty;
     expect(empty.delta_and_merge(*found) == *found);
     expect(found->delta_since(found->digest()).is_bottom());
-    // decompose() returns a part for each dot. A few bytes can describe so many dots that this would take too long.
+    // decompose() returns a part for each dot. A few bytes can describe so many dots that the call would be too slow.
     if (dots_of(*found) <= 1000) {
         State whole;
         for (const State& part : found->decompose()) {

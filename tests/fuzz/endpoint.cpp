@@ -1,4 +1,4 @@
-// Checks that endpoint::parse never crashes and agrees with try_parse. An accepted endpoint must survive the
+// Checks that endpoint::parse() agrees with try_parse() and never crashes. An accepted endpoint must survive the
 // conversions to text and back, and to the native address and back.
 #include <phoenix/net/endpoint.hpp>
 

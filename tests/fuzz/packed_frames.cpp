@@ -1,8 +1,8 @@
-// Decompresses arbitrary frames of kind `packed`, and reads the frames in them.
+// Decompresses arbitrary frames of kind `packed`, and reads the inner frames.
 //
 // The mutator makes valid streams with each compression method, and changes the payloads and headers of their frames.
-// It corrects the checksums, so that the changed frames reach the decompressors. At exit, the target prints for each
-// method how many frames were unpacked and how many were refused.
+// It corrects the checksums, so that the changed frames reach the decompressors. At exit, the target prints the numbers
+// of unpacked and refused frames for each method.
 #include <phoenix/codec/crc32c.hpp>
 #include <phoenix/codec/error.hpp>
 #include <phoenix/codec/packing.hpp>

@@ -1,9 +1,9 @@
 // Feeds the RESP server with arbitrary bytes, executes the commands, and checks the replies.
 //
-// The first byte of an input determines how the rest, a stream of requests, is cut into pieces. The parser must find
-// the same requests if it gets the whole stream at once. Each request must get one valid reply in the client's protocol
-// version, except for WAIT, HTTP and empty requests. In the end, all states must survive encoding and decoding,
-// and the number of keys must be right. At exit, the target prints how often each command succeeded and failed.
+// An input is one byte followed by a stream of requests. The byte determines how the stream is cut into pieces. The
+// parser must find the same requests in the pieces as in the whole stream. Except for WAIT, HTTP and empty requests,
+// each request must get one valid reply in the client's protocol version. In the end, all states must survive a round
+// trip, and the key count must be right. At exit, the target prints how often each command succeeded and failed.
 #include <phoenix/crdt/laws/history.hpp>
 
 #include <cstdint>
@@ -125,7 +125,7 @@ using requests = std::vector<std::vector<std::string>>;
 constexpr request_limits limits{
     .arguments_max = 64, .inline_bytes_max = 256, .bulk_bytes_max = 512, .request_bytes_max = 1024};
 
-/// Calls each(arguments) for the requests in one piece of the stream. Returns false after a protocol error.
+/// Calls `each(arguments)` for the requests in one piece of the stream. Returns false after a protocol error.
 template <class Each>
 bool read_piece(request_parser& parser, std::string_view piece, Each&& each) {
     parser.feed(piece);

@@ -1,4 +1,4 @@
-// Decodes arbitrary bytes as values of the RESP server's keys, and as the digests that peers send to repair them.
+// Decodes arbitrary bytes as values that the RESP server stores, and as digests that peers send during repair.
 //
 // The first byte of an input selects the check. If the check needs two values, the second byte is the length of
 // the first value.

@@ -1,15 +1,15 @@
-// Sends arbitrary frames to a handshake, or to a delta machine (delta_machine.hpp), which synchronizes replicas.
+// Sends arbitrary frames to a handshake or to a delta machine. Delta machines (delta_machine.hpp) synchronize replicas.
 //
-// An input consists of eight bytes that select the test, and a stream of frames. Before these frames, a handshake
-// receives nothing, a correct hello, or a correct hello and proof. In some inputs, all proofs are replaced by correct
-// ones, so that mutated hellos are accepted.
+// The first eight bytes of an input select the test, and a stream of frames follows. Before these frames, a handshake
+// may receive a correct hello, optionally followed by a correct proof. For some inputs, the test replaces all proofs by
+// correct ones, so that the handshake accepts mutated hellos.
 //
 // The delta machine under test, the "victim", has two links: one to an honest machine, and one to a malicious peer, the
-// "stranger", which sends the input. The victim may throw only std::system_error, and its memory must stay bounded. In
-// the end, the victim and the honest machine must have the same batches. Their states must be equal, too, except for
-// differences that a node cannot detect (see hearsay.hpp and is_alike()). Frames in which the stranger impersonates an
-// honest node are skipped, because a node cannot detect this either. At exit, the target prints how many frames of each
-// kind were accepted and refused.
+// "stranger", which sends the input. The victim may throw only `std::system_error`, and its memory must stay bounded.
+// In the end, the victim and the honest machine must have the same batches. Their states must be equal, too, except for
+// differences that a node cannot detect (see hearsay.hpp and is_alike()). A node cannot detect impersonation either, so
+// the test skips frames in which the stranger poses as an honest node. At exit, the target prints how many frames of
+// each kind were accepted and refused.
 #include <phoenix/codec/error.hpp>
 #include <phoenix/codec/frame_reader.hpp>
 #include <phoenix/codec/messages.hpp>
@@ -86,7 +86,7 @@ tally in_machines{"delta machine"};
 constexpr codec::limits bounds{
     .frame_bytes_max = 16 * 1024, .key_bytes_max = 256, .object_bytes_max = 64 * 1024};
 
-/// Returns the frames of a stream before the first malformed one.
+/// Returns the frames of a stream, and stops at the first malformed frame.
 std::vector<codec::frame> frames_of(std::span<const std::byte> stream) {
     std::vector<codec::frame> found;
     try {
@@ -327,7 +327,7 @@ struct cluster {
     link_id honest_link{1};
     std::uint64_t links = 1;
     bool is_linked = false;
-    /// Data that the stranger sent outside of accepted batches.
+    /// Data that the stranger sent in state transfers or in refused batches.
     testing::hearsay said_aside{bounds};
 
     void link_honest() {
@@ -448,8 +448,8 @@ struct cluster {
         }
     }
 
-    /// Checks that the victim has everything that the honest node has, and beyond that only the data that hearsay.hpp
-    /// describes.
+    /// Checks that the victim has everything that the honest node has. The victim may have additional data only in the
+    /// cases that hearsay.hpp describes.
     template <class T>
     void expect_equal(std::string_view key) const {
         const T& mine = victim.objects.read<T>(key);

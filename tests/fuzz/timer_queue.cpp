@@ -1,4 +1,4 @@
-// Compares the timer queue with a map of deadlines. Timers are armed and disarmed in any order, even by firing timers.
+// Compares the timer queue with a map of deadlines. Timers are armed and disarmed in any order, even in callbacks.
 #include <phoenix/net/core/timer_queue.hpp>
 
 #include <phoenix/config.hpp>
@@ -18,7 +18,7 @@ using namespace phoenix::net;
 
 constexpr std::size_t timer_count = 32;
 
-/// The queue, and the timers that it should contain, ordered by deadline and then by the order of arming.
+/// The queue and a model of its contents. The model orders timers by deadline, and then by when they were armed.
 class script {
 public:
     explicit script(std::span<const std::uint8_t> bytes) : bytes_(bytes) {
@@ -87,7 +87,7 @@ private:
         }
         const monotonic_time deadline = now_ + nanoseconds(next() % 64 - 16);
         queue_.arm(chosen, deadline);
-        // If a timer is armed while others fire, the queue replaces a deadline in the past by the current time.
+        // If a timer is armed during expire() and its deadline has passed, the queue uses the current time instead.
         chosen.where = place(is_expiring_ ? std::max(deadline, now_) : deadline, armed_++);
         expected_.emplace(chosen.where, chosen.number);
     }

@@ -1,9 +1,9 @@
 """The coroutine law: co_await is used only in forms that g++ 12.2 compiles correctly.
 
-These are `co_await x;`, `auto r = co_await x;` (or another declaration with =), `r = co_await x;` and `co_return co_await x;`,
-where x contains neither a brace nor a lambda. In addition, a lambda with captures must not be a coroutine, co_await must not be
-inside a test or assertion macro, and await_suspend must return void or bool, not a coroutine handle. tests/README.md lists the effects
-of the other forms, and there is a fixture for each of them.
+The forms are `co_await x;`, `auto r = co_await x;` (or another declaration with `=`), `r = co_await x;` and
+`co_return co_await x;`, where `x` contains neither a brace nor a lambda. In addition, a lambda with captures must not
+be a coroutine, `co_await` must not be inside a test or assertion macro, and `await_suspend` must return void or bool,
+not a coroutine handle. tests/README.md lists the forbidden forms and their effects. Each such form has a fixture.
 """
 
 import re
@@ -23,9 +23,9 @@ MACRO = re.compile(r"\b(?:BOOST_[A-Z_]+|[A-Z]+_ASSERT)\s*(?=\()")
 # are removed before this check.
 DECLARATION_OR_ASSIGNMENT = re.compile(r"(?:\[\[[^\]]*\]\]\s*)*\*?[A-Za-z_](?:[\w:<>,.&*\s]|->)*(?<=\w)\s*=")
 RETURN = re.compile(r"co_return")
-# An operand without its argument lists: names joined by ::, . and ->, possibly dereferenced.
+# An operand without its argument lists: names joined by `::`, `.` and `->`, possibly dereferenced.
 OPERAND = re.compile(r"[*&]?\s*(?:\w|::|\.|->|\(\)|\s)+")
-# Matches text that ends with a name or a closing bracket. A [ after such text begins a subscript. Any other [
+# Matches text that ends with a name or a closing bracket. A `[` after such text begins a subscript. Any other `[`
 # begins a lambda.
 SUBSCRIPTED = re.compile(r"[\w)\]]\s*\Z")
 OPERATOR_WORDS = re.compile(r"\b(?:and|or|not|xor|bitand|bitor|not_eq|new|delete|throw|sizeof|co_yield|co_return)\b")
@@ -48,8 +48,8 @@ def matching(code, position):
 
 
 def statement_start(code, position):
-    """Returns the start of the statement at `position`: just after the last preceding ; { or } outside of brackets.
-    Parentheses around `position` do not end the search."""
+    """Returns the start of the statement at `position`: just after the previous `;`, `{` or `}` that is not inside
+    brackets. Parentheses that enclose `position` are ignored."""
     depth = 0
     for place in range(position - 1, -1, -1):
         char = code[place]
@@ -67,7 +67,7 @@ def statement_start(code, position):
 
 
 def without_headers(prefix):
-    """Removes labels, else, do, and the headers of if, for, while and switch from the start of a statement."""
+    """Strips from the start of a statement: labels, `else`, `do`, and `if`, `for`, `while` or `switch` headers."""
     while True:
         prefix = prefix.strip()
         label = re.match(r"(?:case\b(?:[^?:]|::)*|default\s*|[A-Za-z_]\w*\s*):(?!:)", prefix)
@@ -88,7 +88,7 @@ def balanced(text):
 
 
 def without_arguments(operand):
-    """Replaces each argument list of the operand by (), and removes subscripts and template arguments."""
+    """Replaces each argument list of the operand by `()`, and removes subscripts and template arguments."""
     text, place = "", 0
     while place < len(operand):
         if operand[place] == "(":

@@ -1,4 +1,4 @@
-"""The determinism law: the libraries use no clocks, threads, random devices or containers ordered by address.
+"""The determinism law: the libraries use no clocks, threads, random devices or address-ordered containers.
 
 Simulations rely on this law: a run can be repeated exactly only if time and random numbers come from the driver, and no
 order depends on addresses. ALLOWED lists the exceptions, such as the drivers. Examples and tests are exempt.
@@ -37,7 +37,7 @@ RULES = {
     ),
 }
 
-# Files in net/ that are exempt from this law. Add a file only if its purpose requires it.
+# Files in net/, each with the rules from which it is exempt. Add a file only if it cannot do its job otherwise.
 ALLOWED = {
     "net/uring/*": ("clock", "random"),
     "net/asio/*": ("clock", "random"),

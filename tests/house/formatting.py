@@ -1,6 +1,6 @@
 """The format law: all C and C++ files are formatted by clang-format 19 with .clang-format.
 
-Without options, the script only checks this. With --fix, it formats the files.
+Without options, the script only checks the formatting. With --fix, it formats the files.
 """
 
 import os
@@ -32,7 +32,7 @@ def check(root, files):
         return []
     places = re.findall(r"^(.+?):(\d+):\d+: error: (.*)$", result.stderr, re.MULTILINE)
     first = {}
-    for path, line, message in places: # clang-format reports each badly formatted place, but one per file is enough
+    for path, line, message in places: # clang-format reports every violation; keep only the first of each file
         first.setdefault(path, tree.Finding(path, int(line), f"{message}: run scripts/format"))
     return list(first.values()) or [tree.Finding(".clang-format", 1, result.stderr.strip())]
 

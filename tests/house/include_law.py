@@ -1,10 +1,10 @@
 """The include law: which headers the files of each folder may include.
 
-net, crdt and codec do not include each other. replication includes all three, and has layers of its own. Examples include only public
-headers. A detail/ folder is private to the folder around it and that folder's tests. It is not installed, so no public header may
-include from it. In the libraries, only net/uring includes liburing, only net/asio includes Asio, and only a driver itself and
-net/default_driver.cpp include the driver's headers. Includes have the form <phoenix/...>, with two exceptions: tests
-may use relative paths, and an example with a folder of its own may include files of that folder. Cycles are errors.
+net/, crdt/ and codec/ do not include each other. replication/ includes all three, and has its own layers. Examples
+include only public headers. A detail/ folder is private to its parent folder and the parent's tests. Its files are not
+installed, so no public header may include them. In the libraries, only net/uring includes liburing, only net/asio
+includes Asio, and a driver's headers are private to that driver and net/default_driver.cpp. Cycles are errors. Includes
+have the form <phoenix/...>, but tests may use relative paths, and so may a multi-file example within its own folder.
 """
 
 import posixpath

@@ -1,6 +1,6 @@
 """The source lists: each sources.txt lists exactly the .cpp and .c files in its folder and below, sorted, one per line.
 
-Subfolders that have a list of their own are left out. CMake and Meson both read the lists. With --fix, the script updates them.
+Subfolders that have a list of their own are left out. CMake and Meson read the lists; --fix updates the lists.
 """
 
 import sys
@@ -23,7 +23,7 @@ def owner(path, folders):
 
 
 def wanted(files):
-    """Returns the correct content of each list, by folder, and the sources without a list."""
+    """Returns two things: the correct content of each list (by folder), and the sources that no list covers."""
     folders = {str(PurePosixPath(path).parent) for path in files if PurePosixPath(path).name == LIST}
     content, homeless = {folder: [] for folder in folders}, []
     for path in files:

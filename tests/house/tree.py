@@ -1,10 +1,9 @@
-"""Shared code of the scripts in this folder that check the conventions of the source tree. These scripts are
-called laws.
+"""Code shared by the laws. A law is a script in this folder that checks a convention of the source tree.
 
-A law is a module with a function `check(root, files)`, which returns a list of Finding. The module ends with `sys.exit(tree.main(__doc__, check))`.
-When it is run, it first tests itself on fixtures/<law>/ and then checks the tree. Each folder in fixtures/<law>/ is a
-small source tree. Each line that the law must reject ends with `// red:` or `# red:` and some words of the expected
-message. The law must accept all other lines.
+Each law defines a function `check(root, files)`, which returns a list of `Finding`, and ends with
+`sys.exit(tree.main(__doc__, check))`. When a law is run, it first tests itself on fixtures/<law>/ and then checks the
+tree. Each folder in fixtures/<law>/ is a small source tree. There, each line that the law must reject ends with
+`// red:` or `# red:`, followed by some words of the expected message. The law must accept all other lines.
 """
 
 import os
@@ -113,8 +112,9 @@ def prove_on_fixtures(law, check):
 
 
 def main(what, check, prove=None):
-    """Tests a law on its fixtures, or with its own function `prove`, and then checks the tree. If the command line names files, only
-    these are checked, and the tests are skipped. The files may belong to another project. Returns the exit status."""
+    """Tests a law with `prove`, if given, or else on its fixtures. Then checks the tree, and returns the exit status.
+    If the command line names files, skips the tests and checks only those files, which may belong to another
+    project."""
     law = Path(sys.argv[0]).stem
     named = sys.argv[1:]
     missing = [path for path in named if not Path(path).is_file()]

@@ -1,7 +1,7 @@
-"""The words law: comments, documents and messages are in plain English. No file contains paths or names of a particular
-machine, or notes about unfinished work.
+"""The words law: comments, documents and messages are in plain English. No file contains notes about unfinished work,
+or the paths or names of a particular machine.
 
-Forbidden words are written with brackets, as in `T[O]DO`, or in two pieces, so that this file does not contain them.
+To pass its own check, this file writes forbidden words with brackets, as in `T[O]DO`, or splits them in two.
 """
 
 import re
@@ -38,7 +38,7 @@ PARAPHRASES = (
 
 
 class Passage:
-    """Text without line breaks, and the line number of each of its parts."""
+    """Several lines joined into one text, together with their original line numbers."""
 
     def __init__(self, kind):
         self.kind = kind
@@ -82,7 +82,7 @@ def read_markdown(text):
 
 
 def read_literals(text, pattern):
-    """Returns the comments and strings of a source. Joins the lines of a comment, and adjacent strings."""
+    """Returns the comments and strings of a source. Merges a comment's lines, and merges adjacent strings."""
     passages, comment, string, end = [], [], [], 0
     previous = None  # marker, column and line of the previous `//` or `#` comment
 
@@ -123,8 +123,8 @@ def read_passages(path, text):
 
 
 def check_english(path, text):
-    """Yields a Finding for each sentence or test name that begins with a clause such as `what the caller wants` instead of
-    a noun, for each comment that begins with `Whether`, and for each match of PARAPHRASES."""
+    """Yields a `Finding` for each match of `PARAPHRASES`, each comment that begins with `Whether`, and each sentence or
+    test name that begins with a clause (such as `what the caller wants`) instead of a noun."""
     text = MARK.sub("", text)
     for match in TEST_NAME.finditer(text):
         yield tree.Finding(path, tree.line_of(text, match.start()), f"expected a test named after the behaviour, found '{match[1]}'")
@@ -164,7 +164,7 @@ def check(root, files):
 
 
 def prove():
-    """Tests the patterns for paths and unfinished work on a temporary file, and all other rules on fixtures."""
+    """Tests `MACHINE` and `UNFINISHED` on a temporary file, and tests all other rules on fixtures."""
     refused = ["/w" "ork/main/x", "/h" "ome/someone", "// T" "ODO: later", "F" "IXME", "throw error(\"not i" "mplemented\")"]
     accepted = ["a working tree", "the network/main loop", "a home for it", "mastodon", "implemented"]
     with tempfile.TemporaryDirectory() as folder:

@@ -2,32 +2,33 @@
 """A model of the rules by which nodes forget removals and fold the counter shares of former incarnations.
 Usage: forgetting.py [SCHEDULES [FIRST_SEED]]
 
-The code is in crdt/core/share_table.hpp, replication/forgetting and replication/membership. Three or four nodes replicate one
-add-wins set and one counter. They restart empty, are taken off the list while cut off, go on writing, and return. A batch of a
-dead process can arrive at any later time. A ghost state that never forgets gives the values that all nodes must read in the end.
-Increment i adds 10**i, so each digit of the counter shows whether one increment was lost or doubled. A reset by a dead or
-dismissed process may miss folded increments. The run passes if no random schedule fails with all switches on, and if the schedule
-of each switch fails with that switch off. A clean run is no proof.
+The modelled code is in crdt/core/share_table.hpp, replication/forgetting and replication/membership. Three or four
+nodes replicate one add-wins set and one counter. A node can restart empty. It can also be cut off and taken off the
+member list, go on writing, and return. A batch of a dead process can arrive at any later time. A ghost state, which
+never forgets, gives the values that all nodes must read in the end. Increment number `i` adds `10**i`, so each digit of
+the counter shows whether one increment was lost or doubled. A counter reset by a dead or dismissed process is allowed
+to miss folded increments. Each rule has an on/off switch. The run passes if no random schedule fails with all switches
+on, and if each rule's own schedule fails with that rule switched off. A passing run is not a proof.
 
-Known gaps of the implementation. The library lacks the rules that prevent these failures; their switches are on in the clean run.
+Known gaps of the implementation. The model has rules that prevent the following failures, but the library does not.
 - pin: a removal overtakes its addition, the remover restarts, and the adder is taken off the list; the element returns
     add 0, send 0 1 0, remove 1, send 1 2 1, unlist 0, restart 1, load 2 1, FORGET 2
-- load_first: a node resets a counter before it has caught up, as it can once loading has timed out; the reset misses a fold
+- load_first: a node's loading times out, and it resets a counter before it has caught up; the reset misses a fold
     SHARES, FOLD 0, restart 2, send_one 1 2 0, reset 2
-- reset_seen: a node resets a prepared share without all its sources, and dies or is dismissed; unseen increments are lost
+- reset_seen: unseen increments are lost if a node resets a prepared share that sums them, then dies or is dismissed
     UNEVEN, fold 0, send_own 0 2, reset 2, restart 2, PASS 0, poll 0, fold 0
 
 Simplifications:
 - Logs are unbounded, all nodes see the same list, nodes have no disks, and a counter has one lane.
-- Two nodes that lack each other's watermarks exchange batches here, but state transfers in the library.
+- Two nodes that lack each other's watermarks exchange batches here. In the library, they use state transfers.
 - A node that lacks a watermark of the receiver sends no transfer here. In the library, a stale node sends a filtered one.
-- A fold compares only the sum of its sources. With the amounts used here, a reset and a late increment never cancel out in that
-  sum. If they do, the fold completes, and a concurrent reset can remove the late increment without having seen it.
+- A fold checks only the sum of its sources for changes. With the amounts used here, a reset and a late increment never
+  cancel out. If they did, the fold would complete, and a concurrent reset could remove that increment unseen.
 """
 import collections, itertools, math, random, re, sys
 from types import SimpleNamespace as Record
 
-# Each switch has a rule, and a schedule that fails without it. Steps are methods of World; capitals refer to PHRASES.
+# Each switch has a rule, and a schedule that fails without it. Steps name `World` methods or, in capitals, `PHRASES`.
 RULES = dict(
     start_above=('own dots and totals start above those that were dropped', 'increment 0, reset 0, FORGET 0, increment 0'),
     raise_own=('an own share that a join brings back is raised to that start, too',
@@ -76,21 +77,20 @@ def removals(key, entries):
     if key == 'set': return {dot: None for dot, element in entries.items() if not element}
     return {name: (floor, floor, NO_START) for name, (_, floor, _) in entries.items() if floor}
 
-# A state or a delta. `needs` is the vector of the batches that it reflects. `added` and `removed` are the ghost state.
+# A state or a delta. `needs` is the version vector of the batches in it. `added` and `removed` are the ghost state.
 Object = collections.namedtuple('Object', 'entries needs added removed', defaults=({}, {}, frozenset(), frozenset()))
 
 class Node:
-    """One incarnation of a node."""
     def __init__(self, index, incarnation):
         self.index, self.origin, self.vector, self.watermarks = index, (index, incarnation), {}, []
         self.objects = {'set': Object(), 'counter': Object()}
-        self.highest = {'set': 0, 'counter': 0}     # The highest own dot and own total that were dropped.
-        self.content = []                           # Pairs of origins and the vector of the transfer that brought them.
+        self.highest = {'set': 0, 'counter': 0}     # The highest dot and total of its own that this node has dropped.
+        self.content = []                           # Pairs: (a set of origins, the vector of their transfer).
         self.incarnations = {index: incarnation}    # The latest known incarnation of each node; 1 if it is missing.
         self.heard = []                             # The watermarks of peers that this node lacked.
         self.leftovers = {}                         # The batches whose changes may have arrived in transfers.
         self.round, self.fold, self.incoming, self.has_folded, self.loading = None, None, None, False, incarnation > 1
-        self.excused = False                        # True while its state may predate a fold that did not wait for it.
+        self.excused = False                        # True if a fold may have ignored this node since it last caught up.
 
     def lacks(self, peer): return [mark for mark in peer.watermarks if not covers(self.vector, mark)]
     def is_stale(self, peer):
@@ -105,10 +105,10 @@ class World:
         self.on = Record(**{rule: rule not in without for rule in SWITCHES})
         self.indexes, self.nodes = range(size), [Node(index, 1) for index in range(size)]
         self.unlisted, self.dismissed, self.list_changes, self.transfers = set(), set(), 0, {}
-        self.sources = {}       # The batches that each folded share sums.
+        self.sources = {}       # For each folded share, the batches that were summed into it.
         self.log = {}           # All batches, by origin. A node can send those that its vector covers.
         self.spread = {}        # The batches that have affected a node other than their writer.
-        self.writers, self.folded = [], set()   # The origin of each element and increment; the increments ever folded.
+        self.writers, self.folded = [], set()   # The origin of each element and increment; all folded increments.
 
     def join(self, node, key, delta):
         old = node.objects[key]
@@ -166,7 +166,7 @@ class World:
         return True
 
     def send(self, p, q, z=None, limit=math.inf, since=1):
-        """Sends batches from p to q: those written by node z, or all."""
+        """Sends batches from `p` to `q`. If `z` is given, sends only the batches that node `z` wrote."""
         a, b = self.nodes[p], self.nodes[q]
         if not self.meet(p, q) or b.lacks(a) and not (self.on.mutual_lack and a.lacks(b)): return
         for origin in sorted(origin for origin in a.vector if z in (None, origin[0]) and origin[1] >= since):
@@ -180,13 +180,13 @@ class World:
             if not covers(b.vector, a.vector): self.send(a.index, b.index)
 
     def late(self, q, z):
-        """Delivers to q the next batch of a dead process of node z."""
+        """Delivers to `q` the next batch that was written by a dead process of node `z`."""
         for origin, log in sorted(self.log.items()):
             dead = origin[0] == z and origin != self.nodes[z].origin
             if dead and self.nodes[q].vector.get(origin, 0) < len(log): return self.join_next(self.nodes[q], origin)
 
     def request(self, p, q):
-        """Begins a transfer from p to q. Its vector is captured now, its objects later."""
+        """Begins a transfer from `p` to `q`. The sender's vector is captured now; its objects are copied later."""
         source, node = self.nodes[p], self.nodes[q]
         if node.incoming or not self.meet(p, q) or self.refuses(node, source) or self.on.hand_over and source.lacks(node): return
         transfer = Record(source=source, vector=source.vector, watermarks=source.watermarks[:], objects=None, read=False)
@@ -216,12 +216,12 @@ class World:
         if self.transfers.pop((p, q), None): self.nodes[q].incoming = None
 
     def load(self, p, q):
-        """Runs a whole transfer. A stale receiver first drops its state, provided that p has its whole vector."""
+        """Runs a whole transfer. If `q` is stale and `p` has all of `q`'s batches, `q` first drops its state."""
         source, node = self.nodes[p], self.nodes[q]
         if self.meet(p, q) and self.refuses(node, source) and covers(source.vector, node.vector): self.renew(q)
         for step in self.request, self.read, self.read, self.meet: step(p, q)
 
-    # Membership. One listed node always survives that is loaded and not excused.
+    # Membership. There is always at least one listed node that has finished loading and is not excused.
     def can_spare(self, p): return any(n.index not in self.unlisted | {p} and not (n.loading or n.excused) for n in self.nodes)
     def renew(self, p):
         for (a, b), transfer in list(self.transfers.items()):
@@ -243,9 +243,8 @@ class World:
             if entries := removals(key, state.entries): self.write(node, key, entries, state.needs)
         self.set_unlisted(self.unlisted - {p})
 
-    # Barriers. A node asks and answers only while its batches contain all changes of its objects.
+    # Barriers. A node starts or answers a barrier only if its batches contain all changes to its objects.
     def answer(self, p, q):
-        """Lets q answer the barriers of p."""
         asker, peer = self.nodes[p], self.nodes[q]
         for barrier in filter(None, (asker.round, asker.fold) if self.meet(p, q) and peer.is_covered() else ()):
             if (joined := covers(peer.vector, barrier.vector)) or not self.on.answer_late:
@@ -255,13 +254,13 @@ class World:
         for q in self.indexes: self.answer(p, q)
 
     def has_passed(self, node, barrier):
-        """A barrier that has passed stays so, even if the members change."""
+        """Once this returns true for a barrier, it always does, even if the members change."""
         answers = [barrier.answers.get((q, node.incarnations.get(q, 1))) for q in {*self.indexes} - self.unlisted - {node.index}]
         barrier.passed |= node.index not in self.unlisted and all(a and a.joined and covers(node.vector, a.has) for a in answers)
         return barrier.passed
 
     def forget(self, p):
-        """Advances a collection: notes the state, passes the first barrier, or passes the second and erases."""
+        """Runs one step of forgetting: notes the state, passes the first barrier, or passes the second and erases."""
         node, current = self.nodes[p], self.nodes[p].round
         asks = not current or current.is_first
         if current and not self.has_passed(node, current) or asks and not node.is_covered(): return
@@ -285,7 +284,7 @@ class World:
         node.objects[key] = state._replace(entries=entries, needs=state.needs if entries else {})
 
     def fold(self, p):
-        """Advances the one fold of an incarnation: prepares it, repeats its barrier, or completes it."""
+        """Prepares a fold, repeats its barrier, or completes it. Each incarnation folds at most once."""
         node, members = self.nodes[p], (self.list_changes, [self.nodes[p].incarnations.get(q, 1) for q in self.indexes])
         if node.has_folded or not node.is_covered() or self.on.fold_waits and self.unlisted - self.dismissed: return
         former = {name: share for name, share in node.objects['counter'].entries.items() if is_former(name, node.origin)}
@@ -304,7 +303,7 @@ class World:
         return True
 
     def complete(self, node, former):
-        """Makes the folded share count instead of the former ones, or resets it, like share_table::complete_fold()."""
+        """Like share_table::complete_fold(): replaces the former shares by the folded one, or resets the folded one."""
         state, name, node.fold, node.has_folded = node.objects['counter'], (*node.origin, True), None, True
         total, floor, _ = prepared = state.entries.get(name, (0, 0, NO_START))
         if is_reset(prepared): return
@@ -345,7 +344,7 @@ class World:
             if any(value != expected + tolerated for value in values): return f'the {key} reads {values}, expected {expected}'
 
     def check(self):
-        """Returns a description of the failure, or None. Checks first without the batches that no node has, then with them."""
+        """Returns a description of the failure, or None. Checks before and after delivering the lost batches."""
         if not self.heal(): return 'the vectors never converge'
         failure = covers(self.nodes[0].vector, self.spread) and self.compare()
         for node, (origin, log) in itertools.product(self.nodes, self.log.items()):
@@ -370,7 +369,7 @@ def parse(story):
         yield from parse(PHRASES[name].format(*arguments)) if name in PHRASES else [(name, *map(int, arguments))]
 
 def schedule(seed):
-    """Returns the cluster size and the steps for a seed: up to three stories with steps left out, swapped and woven in."""
+    """Returns a seed's cluster size and steps: up to three `STORIES`, with random omissions, swaps and insertions."""
     rng = random.Random(seed)
     size, steps = rng.choice((3, 3, 4)), []
     for _ in range(rng.choice((0, 1, 1, 1, 1, 2, 2, 3))):
@@ -378,7 +377,7 @@ def schedule(seed):
         steps += [(name, *(names[x] for x in xs)) for name, *xs in parse(rng.choice(STORIES)) if max(xs, default=0) < size]
     for i in sorted(rng.sample(range(len(steps) - 1), rng.choice((0, 0, 1, 3))) if steps else [], reverse=True):
         steps[i:i + 2] = rng.choice((steps[i + 1:i + 2], steps[i:i + 2][::-1]))
-    weights = [weight * rng.choice((0, 1, 1, 3)) + 0.01 for _, weight in STEPS.values()]    # Each seed prefers other steps.
+    weights = [weight * rng.choice((0, 1, 1, 3)) + 0.01 for _, weight in STEPS.values()]    # Weights vary by seed.
     for name in rng.choices(list(STEPS), weights, k=rng.choice((0, 2, 5, 10, 25)) if steps else 80):
         steps.insert(rng.randrange(len(steps) + 1), (name, *(rng.randrange(size) for _ in range(STEPS[name][0]))))
     return size, steps

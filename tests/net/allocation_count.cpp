@@ -16,7 +16,7 @@ constinit thread_local allocation_count* counting = nullptr;
 } // namespace
 
 void note_allocation() noexcept {
-    // Allocations of backtrace() itself must not be counted.
+    // Allocations made by backtrace() itself must not be counted.
     allocation_count* const here = std::exchange(counting, nullptr);
     if (here == nullptr) {
         return;

@@ -5,8 +5,8 @@
 //   const std::size_t count = taken.stop();
 //   BOOST_TEST(count == 0u, taken.first_place());
 //
-// The test binary replaces malloc and its relatives, which operator new uses as well. Nothing is counted under the
-// address and thread sanitizers, which have their own heaps.
+// The test binary replaces malloc() and related functions, so `operator new` is counted too. Nothing is counted under
+// the address and thread sanitizers, which have their own heaps.
 #pragma once
 
 #include <cstddef>
@@ -27,7 +27,7 @@ public:
     /// Stops counting, and returns the number of allocations.
     std::size_t stop() noexcept;
 
-    /// Returns the call stack of the first allocation, one call per line. addr2line finds missing function names.
+    /// Returns the call stack of the first allocation, one call per line. Use addr2line if function names are missing.
     [[nodiscard]] std::string first_place() const;
 
 private:

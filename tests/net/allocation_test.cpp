@@ -1,4 +1,4 @@
-// Repeated operations must not allocate. Each test runs them first to warm up, and then again to count allocations.
+// Repeated operations must not allocate. Each test runs its operations once to warm up, and again to count allocations.
 #include <phoenix/net/asio/asio_driver.hpp>
 #include <phoenix/net/channel.hpp>
 #include <phoenix/net/deadline.hpp>
@@ -271,7 +271,7 @@ task<> wait_for(event& gate) {
 BOOST_AUTO_TEST_SUITE(allocation_test, *boost::unit_test::precondition(&counted_here))
 
 BOOST_AUTO_TEST_CASE(all_ways_to_allocate_memory_are_counted) {
-    // volatile, so that the optimizer does not remove the allocations.
+    // The pointer is `volatile`, so that the optimizer does not remove the allocations.
     void* volatile kept = nullptr;
     allocation_count taken;
     kept = ::operator new(10);

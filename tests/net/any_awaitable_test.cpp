@@ -124,7 +124,7 @@ task<> count_lives() {
     BOOST_TEST(alive == 0);
 }
 
-// An awaiter must be awaited in the expression that creates it, since it refers to temporaries of that expression.
+// An awaiter must be awaited in the expression that creates it, since it refers to that expression's temporaries.
 template <class T>
 concept takes_lvalue = requires(T& kept) { with_deadline(kept, 1s); };
 static_assert(!takes_lvalue<sleep_awaiter>);

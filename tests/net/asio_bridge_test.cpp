@@ -187,7 +187,7 @@ BOOST_AUTO_TEST_CASE(
     work_off();
     asio::post(here.context, [&] {
         std::this_thread::sleep_for(5ms);
-        // The timer has expired by now, but Asio runs its handler only after the one posted here.
+        // The timer has expired by now, but Asio runs the timer's handler only after the handler posted here.
         asio::post(here.context, [&] {
             first.cancel();
             work_off();
@@ -332,7 +332,7 @@ BOOST_AUTO_TEST_CASE(cancelling_a_name_lookup_does_not_wait_for_its_result) {
                                                [&](std::exception_ptr error, std::vector<net::endpoint>) {
                                                    was_canceled = is_canceled(error);
                                                }));
-    // This handler runs right after the lookup has started, before its result can arrive.
+    // This handler runs right after the lookup has started, before the lookup's result can arrive.
     asio::post(here.context, [&] { signal.emit(asio::cancellation_type::terminal); });
     here.context.poll();
     BOOST_TEST(was_canceled);

@@ -186,7 +186,7 @@ task<> cancelled_sender() {
     co_await yield();
     co_await first.close();
     BOOST_TEST((code == errc::canceled));
-    // The cancelled send added no value, so the next sender's value follows the first one.
+    // The cancelled send added no value, so 1 is followed by the next sender's value, 3.
     numbers seen;
     co_await note_receive(values, seen);
     co_await note_receive(values, seen);

@@ -178,7 +178,7 @@ task<> nested() {
     BOOST_TEST(went_on == 1);
     std::error_code inner;
     const std::error_code outer = co_await error_of(within(outer_first(inner), 1ms));
-    // The outer deadline expired first. The inner call reports this as a cancellation.
+    // The outer deadline expired first. The inner with_deadline() reports this as a cancellation.
     BOOST_TEST((inner == errc::canceled));
     BOOST_TEST((outer == errc::timed_out));
 }

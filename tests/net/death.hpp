@@ -1,4 +1,4 @@
-// Helper for tests of assertions that must fail. Such an assertion aborts a forked child process, not the test.
+// Helper for tests that expect an assertion to fail. The code runs in a forked child, so only the child aborts.
 #pragma once
 
 #include <boost/test/unit_test.hpp>

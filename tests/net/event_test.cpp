@@ -132,7 +132,7 @@ task<> sharing_the_turn() {
     co_await pass_many(open, 10 * budget);
     over = true;
     co_await children.join();
-    // Waits for a set event complete immediately, but after every `budget` of them, other tasks get to run.
+    // A wait completes immediately if the event is set, but other tasks get to run after every `budget` such waits.
     BOOST_TEST(turns >= 9);
 }
 

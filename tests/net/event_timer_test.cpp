@@ -30,7 +30,7 @@ task<> rings_at_its_time() {
     work.reset();
     co_await sleep_for(3ms);
     BOOST_TEST(!work.is_set());
-    // After the timer has fired, setting it to the same time sets the event again, even though that time has passed.
+    // If a timer that has fired is set to the same time again, it fires again, even though that time has passed.
     at.set(due);
     co_await work.wait();
 }

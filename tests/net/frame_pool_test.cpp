@@ -27,7 +27,7 @@ std::uint32_t kept(std::size_t bytes) {
 /// Under the address sanitizer, blocks are not pooled. The tests must still run without errors.
 const bool pooling = PHOENIX_UNDER_ASAN == 0;
 
-// Frees a block in its destructor. A thread-local late_free outlives the thread's freelists if it is constructed first.
+// Frees a block in its destructor. A thread-local instance that is created before the thread's freelists outlives them.
 struct late_free {
     void* block = nullptr;
     std::size_t bytes = 0;
@@ -149,7 +149,7 @@ BOOST_AUTO_TEST_CASE(a_thread_releases_its_freelists_when_it_ends) {
             frame_deallocate(block, bytes);
         }
     };
-    // The first thread may make one-time allocations that are never freed, so measure only after it has ended.
+    // The first thread may make one-time allocations that are never freed, so measure only after that thread ends.
     std::thread(fill_lists).join();
     const std::size_t before = phoenix::net::testing::heap_in_use_bytes();
     for (int i = 0; i < 10; ++i) {

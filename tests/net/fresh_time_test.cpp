@@ -1,5 +1,5 @@
 // A running loop reads the clock once in each turn (iteration), so now() is out of date after a long computation.
-// Sleeps and timeouts must still start at the time of the call. While the loop does not run, now() is up to date.
+// Sleeps and timeouts must still start at the time of the call. When the loop is not running, now() is up to date.
 #include <phoenix/net/asio/asio_driver.hpp>
 #include <phoenix/net/deadline.hpp>
 #include <phoenix/net/error.hpp>

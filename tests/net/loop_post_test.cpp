@@ -72,7 +72,7 @@ struct alignas(64) cache_line {
 task<> post_aligned(int& misaligned, int& calls) {
     loop& here = co_await this_loop();
     for (int i = 0; i < 16; ++i) {
-        // The compiler assumes that the capture is aligned. Without the volatile address, it would remove the check.
+        // The compiler assumes that the capture is aligned. It would remove the check if `where` were not `volatile`.
         here.post([line = cache_line(), &misaligned, &calls] {
             const volatile auto where = reinterpret_cast<std::uintptr_t>(line.bytes);
             misaligned += where % alignof(cache_line) == 0 ? 0 : 1;
@@ -203,7 +203,7 @@ ON_EACH_DRIVER(many_threads_post_through_a_small_queue_without_loss) {
     for (std::size_t producer = 0; producer < producers; ++producer) {
         threads.emplace_back([&, producer] {
             for (int i = 0; i < calls; ++i) {
-                // Every second call is too large to be stored in the queue itself.
+                // Every other call is too large to be stored in the queue itself.
                 const auto note = [&seen, producer, i] {
                     seen.out_of_order += seen.next[producer] == i ? 0 : 1;
                     seen.next[producer] = i + 1;
@@ -267,7 +267,7 @@ ON_EACH_DRIVER(two_loops_post_to_each_other) {
         game played{left, right, left_done, right_done, left_count, right_count};
         left.post([&played] { played.serve(); });
         right.run(wait_for(right_done));
-        // Wait until the last posted call has run, because it uses local variables of this function.
+        // The last posted call uses local variables of this function, so wait until that call has run.
         while (!over) {
             std::this_thread::yield();
         }

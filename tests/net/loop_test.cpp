@@ -136,7 +136,7 @@ task<> note_sleep(trace& seen, nanoseconds duration) {
     seen.push_back(how);
 }
 
-/// Makes the library start worker threads: for a DNS lookup and, without io_uring, for opening a file.
+/// Makes the library start worker threads: one for a DNS lookup and, unless io_uring is used, one for opening a file.
 task<> use_threads() {
     const std::vector<endpoint> found = co_await resolve("localhost", 80);
     const file opened = co_await file::open("/proc/self/status");
@@ -324,8 +324,8 @@ ON_EACH_DRIVER(run_throws_canceled_if_a_task_with_a_result_is_stopped) {
     l.stop();
     BOOST_CHECK_EXCEPTION(l.run(wait_for_number(never)), std::system_error,
                           [](const std::system_error& e) { return e.code() == errc::canceled; });
-    // Only the first run() after stop() ignores errc::canceled from a task<void>. Here, that is the run of nothing(),
-    // so the next run() throws the error.
+    // Only the first run() after stop() ignores errc::canceled from a task<void>. Here, the first run() executes
+    // nothing(), so the second run() throws the error.
     l.stop();
     l.run(nothing());
     BOOST_CHECK_THROW(l.run([]() -> task<> {

@@ -64,7 +64,7 @@ BOOST_AUTO_TEST_CASE(random_numbers_differ_and_their_bits_are_balanced) {
 
 BOOST_AUTO_TEST_CASE(random_bytes_fill_the_whole_span) {
     machine::random_bytes({});
-    // If more than 256 bytes are requested, a signal can interrupt getrandom(2). The rest then needs another call.
+    // If more than 256 bytes are requested, a signal can interrupt getrandom(2). Another call must then fill the rest.
     std::vector<std::byte> bytes(1000);
     machine::random_bytes(bytes);
     std::vector<std::byte> others(1000);

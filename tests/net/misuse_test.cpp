@@ -1,4 +1,4 @@
-// If a program makes a mistake that would later cause a crash or a hang, it aborts immediately with an explanation.
+// A mistake that would later cause a crash or a hang must abort the program immediately, with an explanation.
 #include <phoenix/net/connect.hpp>
 #include <phoenix/net/endpoint.hpp>
 #include <phoenix/net/file.hpp>

@@ -1,11 +1,11 @@
-// A macro that runs a test case on each available I/O driver (io_uring and Asio), and helpers for such tests.
+// Helpers for tests that run on each available I/O driver (io_uring and Asio). ON_EACH_DRIVER defines such a test.
 //
 //   ON_EACH_DRIVER(a_sleep_ends_after_its_time) {
 //       loop l(options_on(driver));
 //       l.run(sleeper());
 //   }
 //
-// This creates a suite with the given name and the cases `uring` and `asio`. The body can use `driver`, a driver_kind.
+// This creates a suite with the given name and the cases `uring` and `asio`. The body gets a `driver_kind driver`.
 #pragma once
 
 #include <phoenix/net/error.hpp>
@@ -134,7 +134,7 @@ private:
 
 } // namespace phoenix::net::testing
 
-// The function is called `name_on`, since Boost.Test creates a namespace `name` for the suite.
+// The function's name has the suffix `_on`, since Boost.Test uses the plain name for the suite's namespace.
 #define ON_EACH_DRIVER(name)                                                                                 \
     static void name##_on(phoenix::net::driver_kind driver);                                                 \
     BOOST_AUTO_TEST_SUITE(name)                                                                              \

@@ -1,5 +1,5 @@
-// A long loop that awaits completed operations must not make the stack or the heap grow, in any build and under any
-// sanitizer.
+// A coroutine may await any number of operations that complete immediately, without making the stack or the heap grow.
+// This must hold in every build and under every sanitizer.
 #include <phoenix/net/channel.hpp>
 #include <phoenix/net/event.hpp>
 #include <phoenix/net/loop.hpp>

@@ -82,7 +82,7 @@ task<> body_of_order() {
     children.spawn(note(seen, "second"));
     children.spawn(note(seen, "third"));
     BOOST_TEST(children.size() == 3u);
-    // Children start when the task that spawned them waits.
+    // Children start only when their parent task suspends.
     BOOST_TEST(seen.empty());
     co_await children.join();
     BOOST_TEST(children.empty());
@@ -178,7 +178,7 @@ task<> body_of_stopped_joiner() {
     scope children(here);
     children.spawn(wait_to_be_stopped(seen, "child"));
     const std::error_code code = co_await error_of(join_within(children, 1ms));
-    // The deadline stops join(), which cancels the child, waits for its end and returns normally.
+    // When the deadline expires, join() cancels the child, waits for the child to end, and returns normally.
     BOOST_TEST(!code);
     BOOST_TEST(seen == trace({"child stopped"}), boost::test_tools::per_element());
     BOOST_TEST(children.empty());

@@ -123,7 +123,7 @@ task<> woken_and_cancelled() {
     held.reset();
     children.cancel();
     co_await children.join();
-    // The task had already received the permit. Its next wait was cancelled, and it released the permit.
+    // The task had already received the permit. Its next wait was cancelled, so the task released the permit.
     BOOST_TEST(seen == numbers({1, -1}), boost::test_tools::per_element());
     BOOST_TEST(slots.available() == 1u);
     children.spawn(acquire(slots));

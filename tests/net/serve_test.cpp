@@ -55,7 +55,7 @@ task<char> ask_once(endpoint where, char sent) {
     co_return answer;
 }
 
-/// Counts a handler's connections: the current number, the peak and the total. They stay open until `leave` is set.
+/// The current, peak and total number of a handler's connections. The connections stay open until `leave` is set.
 struct hall {
     int now = 0;
     int most = 0;
@@ -118,7 +118,7 @@ task<> read_frames(stream peer) {
     }
 }
 
-/// Runs clients that send nothing, a complete frame or a part of a frame, and then close or reset the connection.
+/// Runs several clients. Each sends a whole frame, part of a frame or no data, and then closes or resets its stream.
 task<> clients_that_leave(scope& children) {
     loop& here = co_await this_loop();
     listener door(here, endpoint::loopback_v4(0));
@@ -258,7 +258,7 @@ task<> until_logged(captured_log& log, std::string part) {
 /// Connects eight clients to a server whose process has too few file descriptors to accept all of them.
 task<> outlive_famine(scope& children, captured_log& log) {
     loop& here = co_await this_loop();
-    // The limit must be lowered before serve() starts, because io_uring reads it when an accept is submitted.
+    // Lower the limit before serve() starts, because io_uring reads the limit when an accept is submitted.
     allow_descriptors(12);
     listener door(here, endpoint::loopback_v4(0));
     const endpoint where = door.local_endpoint();

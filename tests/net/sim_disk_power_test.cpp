@@ -22,7 +22,7 @@ using namespace sim_disk_steps;
 
 constexpr std::uint64_t page_bytes = 4096;
 
-/// Adds all paths below the directory `below` to `found`. `below` ends with a slash.
+/// Adds the paths of all files and directories under `below` to `found`. The path `below` must end with a slash.
 void add_all(disk& on, const std::string& below, std::vector<std::string>& found) {
     for (const std::string& name : names(on, below)) {
         found.push_back(below + name);
@@ -44,7 +44,7 @@ BOOST_AUTO_TEST_CASE(synchronized_data_survives_and_any_other_sector_may_be_lost
         disk its(seed);
         sim::random_source random(seed);
         descriptor file = durable(its, "/a", "");
-        // All contents that the file has had since the last synchronization.
+        // Each version of the file's contents since the last synchronization.
         std::vector<std::string> seen{""};
         for (std::uint64_t steps = random.below(12); steps > 0; --steps) {
             const std::uint64_t what = random.below(6);
@@ -238,7 +238,7 @@ BOOST_AUTO_TEST_CASE(trap_fsync_failure_of_a_disk) {
         BOOST_TEST(its.counted().sync_errors == 1U);
         its.behave({});
         read_after.insert(content(its, file).substr(0, 1));
-        // The next synchronization succeeds, even if the failed one has dropped the new data.
+        // The next synchronization succeeds, even if the failed synchronization has dropped the new data.
         BOOST_TEST(sync(its, file) == 0);
         const bool was_dropped = its.counted().dropped_sectors == 1;
         its.lose_power();

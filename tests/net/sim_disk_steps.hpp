@@ -62,7 +62,7 @@ inline void sync_names(disk& on, std::string_view path) {
     BOOST_TEST_REQUIRE(sync(on, opened) == 0);
 }
 
-/// Creates a file, and synchronizes its contents and the names in the root directory.
+/// Creates a file that contains `text`. Synchronizes the file and the root directory.
 inline descriptor durable(disk& on, std::string_view path, std::string_view text) {
     descriptor made = open(on, path);
     BOOST_TEST_REQUIRE(write(on, made, 0, text) == static_cast<int>(text.size()));

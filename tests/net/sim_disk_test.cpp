@@ -90,7 +90,7 @@ BOOST_AUTO_TEST_CASE(a_write_that_is_too_large_fills_the_disk_and_the_next_one_f
     BOOST_TEST(its.preallocate(file, 0, 7 * sector_bytes) == -ENOSPC);
     BOOST_TEST(its.counted().full == 2U);
     BOOST_TEST(content(its, file) == sectors(4, 'a') + sectors(2, 'c'));
-    // Overwriting needs no space, and truncation frees some.
+    // Overwriting needs no space, and truncation frees space.
     BOOST_TEST(write(its, other, 0, sectors(4, 'x')) == 4 * 512);
     BOOST_TEST(its.resize(other, 2 * sector_bytes) == 0);
     BOOST_TEST(its.preallocate(file, 6 * sector_bytes, 2 * sector_bytes) == 0);
@@ -104,7 +104,7 @@ BOOST_AUTO_TEST_CASE(a_preallocation_that_is_too_large_takes_all_free_space) {
     descriptor file = durable(its, "/a", "a");
     BOOST_TEST(its.preallocate(file, 0, 100 * sector_bytes) == -ENOSPC);
     BOOST_TEST(its.counted().full == 1U);
-    // The file has nine sectors now: its first one, and all that were free.
+    // The file has nine sectors now: the sector that it had before, and the eight that were free.
     BOOST_TEST(content(its, file).size() == 9 * sector_bytes);
     BOOST_TEST(write(its, other, sector_bytes, "b") == -ENOSPC);
     BOOST_TEST(write(its, file, 0, sectors(9, 'a')) == 9 * 512);
@@ -173,7 +173,7 @@ BOOST_AUTO_TEST_CASE(preallocated_space_is_counted_once) {
     descriptor other = open(its, "/b");
     BOOST_TEST(write(its, other, 0, sectors(10, 'b')) == 5 * 512);
     BOOST_TEST(its.resize(other, 4 * sector_bytes) == 0);
-    // Of the sectors 1 to 4, the file lacks only sector 3, which takes the last free space.
+    // Of sectors 1 to 4, the file lacks only sector 3. Preallocating that sector uses up the last free space.
     BOOST_TEST(its.preallocate(file, sector_bytes, 4 * sector_bytes) == 0);
     BOOST_TEST(write(its, other, 4 * sector_bytes, "b") == -ENOSPC);
     BOOST_TEST(its.resize(file, sector_bytes) == 0);

@@ -147,7 +147,7 @@ task<> read_it(const file& from, std::string& text) {
     BOOST_TEST(taken == text.size());
 }
 
-/// Changes the buffer of a running write. This is a mistake: the buffer belongs to the kernel until the write ends.
+/// Makes a deliberate mistake: changes a buffer during a write, although the kernel owns it until the write ends.
 task<> change_while_it_is_written(std::set<std::string>& written) {
     file made = co_await file::open("/a", writable());
     std::string text = "old";
@@ -171,7 +171,7 @@ task<> stand_still(alone& here) {
     BOOST_TEST(found == "new");
     here.behave([](sim::disk_plan& how) { how.stall_rate = always; });
     const nanoseconds begun = here.all.elapsed();
-    // This write stalls the disk. It is cancelled only after it has started, so it still completes.
+    // This write stalls the disk. The cancellation comes after the write has started, so the write still completes.
     co_await when_any(put(made, 0, "end"), sleep_for(1us));
     here.behave([](sim::disk_plan&) {});
     BOOST_TEST((here.all.elapsed() - begun > 20us));
@@ -298,7 +298,7 @@ task<> be_interrupted(alone& here) {
     }
 }
 
-/// Writes without synchronizing. After a restart, records whether the data still exists.
+/// Writes a file without synchronizing it. After a restart, records whether the data still exists.
 task<> write_unsynced(sim::node& self, bool& is_left) {
     if (self.starts() == 1) {
         file made = co_await file::open("/a", writable());
@@ -491,7 +491,7 @@ BOOST_AUTO_TEST_CASE(a_task_that_waits_for_a_cancelled_operation_ends_if_its_pro
         alone here;
         std::optional<std::string> ended;
         here.node.here().spawn(keep_failure(stand_still(here), ended));
-        // The task is stopped while its operation runs, so it has to wait for the operation.
+        // The task is stopped during a disk operation, so the task cannot end until that operation completes.
         here.behave([](sim::disk_plan& how) { how.stall_rate = always; });
         here.all.run_for(30us);
         here.node.here().stop();
@@ -554,7 +554,7 @@ BOOST_AUTO_TEST_CASE(the_same_seed_gives_the_same_disk_faults) {
 }
 
 BOOST_AUTO_TEST_CASE(the_trace_of_file_operations_does_not_depend_on_the_compiler) {
-    // Update the expected hash if simulated disks use random numbers differently, or phoenix::net behaves differently.
+    // Update the expected hash after a change to phoenix::net or to the way simulated disks use random numbers.
     std::uint64_t done = 0;
     sim::plan how;
     how.disk.sync_error_rate = 20'000;

@@ -273,7 +273,7 @@ BOOST_AUTO_TEST_CASE(a_page_escapes_hostile_text) {
     BOOST_TEST(page.str().find("\"title\":\"" + escaped + "\",\"verdict\":\"" + escaped + "\"") !=
                std::string::npos);
     BOOST_TEST(page.str().ends_with("[0,\"note\",0,0,0,0,\"" + escaped + "\"]\n"));
-    // If the journal's text were not escaped, the page would have more tags than the plain page.
+    // If the journal's text were not escaped, `page` would have more HTML tags than `plain`.
     BOOST_TEST(std::ranges::count(page.str(), '<') == std::ranges::count(plain.str(), '<'));
 }
 

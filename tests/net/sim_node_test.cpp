@@ -65,7 +65,7 @@ task<> accept_and_rest(sim::node& self) {
     co_await sleep_for(24h);
 }
 
-/// Ends before its peer has received all data.
+/// Writes to a peer, and ends before the peer has received all the data.
 task<> write_and_end(endpoint to) {
     stream peer = co_await connect(to);
     const std::string text(10'000, 'x');
@@ -83,7 +83,7 @@ task<> fail_soon(sim::node&) {
     throw std::runtime_error("no tea");
 }
 
-/// Repeatedly starts operations that the simulator may delay (plan::late_rate), and cancels them at a deadline.
+/// Repeatedly starts operations that the simulator may delay (`plan::late_rate`), and cancels them at a deadline.
 task<> ask_and_give_up(endpoint to) {
     for (;;) {
         try {
@@ -99,7 +99,7 @@ task<> ask_and_give_up(endpoint to) {
     }
 }
 
-/// Writes until the buffers are full. When its node stops, the stream keeps sending for up to close_timeout.
+/// Writes until the buffers are full. When the node stops, the stream keeps sending for up to `close_timeout`.
 task<> write_much(endpoint to) {
     stream peer = co_await connect(to);
     const std::string text(1'000, 'x');
@@ -210,7 +210,7 @@ BOOST_AUTO_TEST_CASE(a_program_that_throws_is_restarted_if_the_plan_says_so) {
     BOOST_TEST(node.starts() == 10U);
     BOOST_TEST(all.counted().crashes == 10U);
     BOOST_TEST(node.failure().empty());
-    // Each of the ten processes has added 2 to `rested`: at the start and at the end of counting_program::run().
+    // Each of the ten processes has incremented `rested` twice: when counting_program::run() began and when it ended.
     BOOST_TEST(rested == 20);
 }
 
@@ -271,7 +271,7 @@ BOOST_AUTO_TEST_CASE(other_nodes_continue_while_a_process_sends_its_remaining_da
     all.run_for(100ms);
     BOOST_TEST((all.elapsed() == 100ms));
     BOOST_TEST(client.is_up());
-    // The process ends after stream_options::close_timeout, which is 5 s by default.
+    // The process ends after `stream_options::close_timeout`, which is 5 s by default.
     all.run_for(5s);
     BOOST_TEST(!client.is_up());
     all.start(client);

@@ -1,4 +1,4 @@
-// A simulated echo server and its client, for tests of faults between the two.
+// A simulated echo server and its client, for tests that disturb the connection between them.
 #pragma once
 
 #include <phoenix/net/connect.hpp>

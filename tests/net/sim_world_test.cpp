@@ -159,7 +159,7 @@ BOOST_AUTO_TEST_CASE(the_trace_depends_on_all_data_sent_and_written) {
 }
 
 BOOST_AUTO_TEST_CASE(the_trace_does_not_depend_on_the_compiler) {
-    // Update the expected hash if the simulator's use of random numbers or the behaviour of phoenix::net changes.
+    // Update the expected hash after a change to phoenix::net or to the way the simulator uses random numbers.
     BOOST_TEST(trace_of(7) == 5'743'626'569'221'729'934U);
 }
 

@@ -115,7 +115,7 @@ task<> cancelling() {
     children.spawn(note_after(1h, 3, seen));
     co_await children.join();
     BOOST_TEST(seen == numbers({-3}), boost::test_tools::per_element());
-    // A sleep of 0 ns only yields. This task is stopped while it yields.
+    // A sleep of 0 ns only yields. The task below is stopped during that yield.
     scope yielding(here);
     yielding.spawn(note_after(0ns, 4, seen));
     co_await yield();

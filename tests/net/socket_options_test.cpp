@@ -105,7 +105,7 @@ std::string listen_refusal(const endpoint& where, const listener_options& option
     return "";
 }
 
-/// Creates a Unix socket file that has no listener, like the one that a crashed process leaves behind.
+/// Creates a Unix socket file without a listener. A crashed process leaves such a file behind.
 void leave_stale(const endpoint& where) {
     detail::open_listener(where, {}).reset();
     BOOST_TEST_REQUIRE(std::filesystem::is_socket(std::string(where.unix_name())));

@@ -55,7 +55,7 @@ task<> count_what_is_queued() {
     BOOST_TEST(ends.left.queued_bytes() == 0u);
     std::string all;
     std::size_t queued = 0;
-    // The data fills several blocks, in pieces that cross block boundaries.
+    // The data fills several output blocks, and some pieces cross the boundary between two blocks.
     for (std::size_t i = 0; i < 700; ++i) {
         const std::string piece(1 + i % 300, static_cast<char>('a' + i % 26));
         co_await ends.left.write(piece);
@@ -92,7 +92,7 @@ task<> stop_at_the_limit(std::size_t limit) {
     BOOST_TEST(ends.left.queued_bytes() == piece.size());
 }
 
-/// Cancels a large write that waits between two small ones, before any data is sent.
+/// Queues a large write between two small writes, and cancels the large write before any data is sent.
 task<> cancel_between_small_writes() {
     loop& here = co_await this_loop();
     stream_pair ends(here);
@@ -115,7 +115,7 @@ task<> write_nothing_and_close(stream& to) {
     co_await to.close();
 }
 
-/// Cancels a large write after a part of it was sent. The stream copies the rest, even beyond write_limit_bytes.
+/// Cancels a large, partly sent write. The stream copies all the unsent data, regardless of `write_limit_bytes`.
 task<> write_nothing_beyond_the_limit() {
     constexpr std::size_t large = 8'000'000;
     loop& here = co_await this_loop();

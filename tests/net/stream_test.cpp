@@ -1,4 +1,4 @@
-// Tests of the stream's own logic, such as buffering and the order of writes. The conformance suite tests transfers.
+// Tests of the stream's own logic, such as buffering and write order. Data transfer is tested in conformance/.
 #include <phoenix/net/error.hpp>
 #include <phoenix/net/loop.hpp>
 #include <phoenix/net/scope.hpp>
@@ -60,7 +60,7 @@ task<> turns(int count) {
     }
 }
 
-/// Writes messages that consist of a length, followed by `letter` repeated that many times.
+/// Writes one message for each size in `sizes`. A message consists of the size and that many copies of `letter`.
 task<> write_messages(stream& to, char letter, std::vector<std::uint32_t> sizes) {
     for (const std::uint32_t size : sizes) {
         std::string message(sizeof size + size, letter);
@@ -167,7 +167,7 @@ task<> assign() {
     stream_pair first(here);
     stream_pair second(here);
     co_await first.left.write("last words");
-    // The assignment closes the stream that `first.left` held, after sending its data.
+    // After this assignment, the old stream of `first.left` sends its queued data and then closes.
     first.left = std::move(second.left);
     const std::string words = co_await read_text(first.right, 10);
     BOOST_TEST(words == "last words");
@@ -258,7 +258,7 @@ task<> cancel_write_in_its_middle() {
     const std::string head = co_await read_text(ends.right, 1000);
     BOOST_TEST(head == std::string(1000, 'a'));
     co_await writer.close();
-    // The peer has received a part of the first write, so the stream sends the rest, and then the next write.
+    // The peer has received part of the cancelled write, so the stream completes that write before it sends "next".
     const auto both =
         co_await when_all(read_text(ends.right, too_large_to_fit - 1000 + 4), write(ends.left, "next"));
     BOOST_TEST((std::get<0>(both) == std::string(too_large_to_fit - 1000, 'a') + "next"));

@@ -158,7 +158,7 @@ task<> cancellation() {
     BOOST_TEST((code == errc::canceled));
     first = false;
     second = false;
-    // The first wait fails immediately, since the scope has been stopped.
+    // The scope has been stopped, so the first task of when_all() fails immediately, and the second never starts.
     children.spawn(both(first, second, code));
     co_await children.join();
     BOOST_TEST(first);

@@ -1,4 +1,4 @@
-// Other threads may call only thread-safe functions of a running loop, such as post. Most other calls abort.
+// Other threads may use a running loop only through thread-safe functions, such as post(). Most other calls abort.
 #include <phoenix/net/asio/asio_driver.hpp>
 #include <phoenix/net/channel.hpp>
 #include <phoenix/net/event.hpp>
@@ -32,7 +32,7 @@ using namespace phoenix::net;
 using namespace phoenix::net::testing;
 using namespace std::chrono_literals;
 
-/// One object of each kind that belongs to a loop.
+/// A loop, and one instance of each type of object that a loop can own.
 struct belongings {
     explicit belongings(loop& here)
         : here(here), alarm(here, flag), ends(here), door(here, endpoint::loopback_v4(0)), children(here) {}
@@ -198,7 +198,7 @@ ON_EACH_DRIVER(objects_of_an_idle_loop_may_be_used_on_any_thread) {
         BOOST_TEST(values.try_send(1));
         values.close();
     }
-    // Since its loop was destroyed, the event belongs to no loop.
+    // The loop has been destroyed, so the event no longer belongs to any loop.
     flag.reset();
     BOOST_TEST(!flag.is_set());
 }

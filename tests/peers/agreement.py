@@ -1,5 +1,5 @@
 #!/usr/bin/env python3
-"""The keys that begin with raft: stay linearizable while random peers are killed and frozen.
+"""Keys that begin with `raft:` stay linearizable even when random peers are killed and frozen.
 
   agreement.py PHOENIX_PEER [--seconds N] [--seed N] [--short]
 
@@ -24,18 +24,18 @@ KEY = "raft:count"
 CLIENTS_PER_PEER = 4
 FAILOVER_AIM = 0.4
 
-# `value` is None for an INCR of unknown outcome, which may take effect at any time after `began`, or never.
+# `value` is None if the outcome of an INCR is unknown. Such an INCR may take effect any time after `began`, or never.
 Call = namedtuple("Call", "command began ended value")
 
 
 def violation_in(history):
-    """Returns the reason why a history is not linearizable, or None.
-
-    The results determine the only possible order: the INCR that returned n, the GETs that returned n, the INCR that returned n + 1, and so on. This order
-    must agree with real time. Each number that no INCR returned needs an INCR of unknown outcome that began early enough."""
+    """Returns the reason why a history is not linearizable, or None. The results allow only one order: the INCR that
+    returned `n`, the GETs that returned `n`, the INCR that returned `n + 1`, and so on. This order must agree with real
+    time. If no INCR returned some number, then an INCR with an unknown outcome must have begun in time to produce
+    that number."""
     known = sorted((call for call in history if call.value is not None), key=lambda call: (call.value, call.command == "GET", call.began))
     unknown = sorted((call.began for call in history if call.value is None), reverse=True)
-    # first_ended[i] is the call that ended first among known[i:].
+    # `first_ended[i]` is the call that ended first among `known[i:]`.
     first_ended = list(known)
     for place in reversed(range(len(known) - 1)):
         first_ended[place] = min(known[place], first_ended[place + 1], key=lambda call: call.ended)
@@ -80,7 +80,7 @@ def record_call(connection, command, history):
 
 
 def disturb(peers, random):
-    """Kills or freezes random peers for a while. If it has killed only the leader, returns the seconds until a write succeeded."""
+    """Kills or freezes random peers, then revives them. Returns the failover time if only the leader was killed."""
     leader = leader_of(peers)
     victims = random.sample(peers, random.choices((1, 2, 3), (8, 1, 1))[0])
     killed = [peer for peer in victims if random.random() < 0.65]

@@ -3,12 +3,12 @@
 
   blocks.py PHOENIX_PEER [--rounds N] [--seed N] [--short]
 
-Three peers are linked in a line. A client of the first peer and a client of the last peer have 300 keys each. Again and
-again, both set all of their keys to a new value, in one MULTI block that is too large for one message between peers.
+Three peers are linked in a line. A client of the first peer and a client of the last peer have 300 keys each. Each
+client repeatedly sets all of its keys to a new value, in a MULTI block too large to be replicated in one message.
 Meanwhile, links are cut and healed. Whenever the 300 keys of one client are read from any peer, they must all have the
 same value.
 
-A peer that falls far behind gets a state transfer, which may expose part of a block. So the writers limit their lead.
+Writers regularly wait for the peers, since a lagging peer would get a state transfer, which may expose part of a block.
 """
 
 import threading
@@ -21,7 +21,7 @@ from peers.processes import Cluster, free_ports, within
 DRIVERS = ("uring", "asio", "auto")
 KEYS = 300
 VALUE_BYTES = 2000
-BLOCKS_AHEAD = 20  # blocks that a writer sends before it waits for the other peers: 12 MB
+BLOCKS_AHEAD = 20  # a writer waits for the other peers after this many blocks (12 MB)
 
 
 def write(peer, name, until, written):

@@ -3,7 +3,7 @@
 
   counters.py PHOENIX_PEER [--rounds N] [--seed N] [--short]
 
-In each round, redis-benchmark sends 300,000 INCR of one key to each of the peers at the same time, over 50
+In each round, redis-benchmark sends 300,000 INCR commands for one key to each of the peers at the same time, over 50
 connections with 16 commands in flight each. It then sends SADD and HINCRBY with random elements and fields. Within
 2 s after the last write, all peers must have the exact sum, and equal sets and hashes.
 """
@@ -21,7 +21,7 @@ WITHIN_SECONDS = 2
 
 
 def benchmark(peers, requests, command):
-    """Writes to all peers concurrently. Returns the time of the last reply and the duration."""
+    """Writes to all peers concurrently. Returns the time at which the last reply arrived, and the total duration."""
     begun = time.monotonic()
     running = [subprocess.Popen([judge.tool("redis-benchmark"), "-p", str(peer.port), "-n", str(requests), "-P", "16",
                                  "-r", "100000", "-q", *command], stdout=subprocess.PIPE, stderr=subprocess.STDOUT, text=True)

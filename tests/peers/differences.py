@@ -1,9 +1,9 @@
 #!/usr/bin/env python3
-"""phoenix-diff names the keys in which two peers differ, and the reasons.
+"""phoenix-diff lists the keys that differ between two peers, and explains each difference.
 
   differences.py PHOENIX_PEER [--rounds N] [--seed N] [--short]
 
-While two peers are cut off from each other, each gets writes of its own.
+The test cuts two peers off from each other, and then sends different writes to each peer.
 """
 
 import subprocess

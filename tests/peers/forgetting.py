@@ -3,11 +3,11 @@
 
   forgetting.py PHOENIX_PEER [--restarts N] [--seed N] [--short]
 
-Three peers go through 30 rolling restarts. Between them, clients increment counters and overwrite strings, sets and
-hashes at all peers, and create and delete a million other keys. A second million is created all at once and deleted after
-the last restart. Then the memory of each peer, the size of a state transfer and the duration of a SCAN must be within
-10 % of those of a fresh cluster with the same content. The test also checks the return of a peer that was removed
-from the cluster, and the memory limit.
+Three peers go through 30 rolling restarts. Between restarts, clients increment counters and overwrite strings, sets and
+hashes at all peers. They also create and delete a million other keys. After the last restart, another million keys are
+created at once and then deleted. Finally, the cluster is compared with a fresh one that has the same content: the
+memory of each peer, the size of a state transfer and the duration of a SCAN may be at most 10 % greater. The test also
+checks the memory limit, and that a peer can return after it was removed from the cluster.
 """
 
 import math
@@ -47,7 +47,7 @@ def write_content(peers, keys, version, amount):
 
 
 def create_and_delete(peer, name, count):
-    """Creates strings, counters and keys with a deadline, and then deletes all of them."""
+    """Creates strings, counters and expiring keys, and then deletes all of them."""
     kinds = (("SET", "v" * 100), ("INCRBY", 7), ("SET", "v" * 100, "EX", 3600), ("SET", "v" * 100))
     keys = [f"{name}:{number}" for number in range(count)]
     with peer.client() as client:
@@ -75,7 +75,7 @@ def allocated(peers):
 
 
 def until_memory_is_steady(peers, seconds):
-    """Waits until memory has not shrunk for `seconds`. Peers free the metadata within keys only once a minute."""
+    """Waits until memory use has not fallen for `seconds`. Peers free the metadata of live keys only once a minute."""
     before = math.inf
     while (found := allocated(peers)) < 0.99 * before:
         before = found
@@ -120,7 +120,7 @@ def judge_costs(given):
                    "transfer, bytes": [transfer_bytes(each[-1]) for each in (old, new)]}
         for name, (found, fresh) in figures.items():
             say(f"{name}: {found:,} after {given.restarts} rolling restarts, {fresh:,} in a fresh cluster: {found / fresh:.2f}")
-        # In a short run, times are too noisy, and the memory is mostly that of the program.
+        # A short run checks only the transfer size: its timings are too noisy, and data is a small part of its memory.
         for name, (found, fresh) in figures.items():
             expect(found <= TOLERANCE * fresh or (given.short and name != "transfer, bytes"),
                    f"expected {name} to be within 10 % of a fresh cluster")

@@ -1,4 +1,4 @@
-"""A simple load balancer: one address for clients in front of several peers.
+"""A simple load balancer, which lets clients reach several peers at one address.
 
 Each new connection is forwarded to the first peer that answers PING with PONG, and is closed when that peer closes it. A client that
 reconnects after an error therefore reaches a running peer that has finished loading. Commands that a peer refuses are recorded.
@@ -27,7 +27,7 @@ class Values:
         self.received, self.at = bytearray(), 0
 
     def feed(self, data):
-        """Adds received data. Returns the values that this data completes."""
+        """Adds received data. Returns the values that have now arrived completely."""
         self.received += data
         values = []
         while self.at < len(self.received):
@@ -64,8 +64,8 @@ class Values:
 
 
 class Front:
-    """The load balancer, which runs on its own threads. Clients connect to `port`. `refused` counts the error replies,
-    except -LOADING, by command and error text."""
+    """The load balancer, which runs on its own threads. Clients connect to `port`. The attribute `refused` counts error
+    replies by command and error text. It does not count -LOADING."""
 
     def __init__(self, peers):
         self.peers = peers
@@ -118,8 +118,8 @@ class Front:
         return None
 
     def pump(self, source, target, each):
-        """Copies data until a side closes, then closes both. Calls each(value) for every value, before the last byte of
-        the value is forwarded."""
+        """Copies data until either socket closes, and then shuts down both sockets. Calls `each(value)` for every RESP
+        value, before the last byte of that value is forwarded."""
         values = Values()
         try:
             while data := source.recv(CHUNK):

@@ -3,13 +3,13 @@
 
   hostile.py PHOENIX_PEER [--rounds N] [--seed N] [--short]
 
-In each round, the peer port receives random bytes; truncated and oversized frames; frames with a wrong checksum or
+In each round, the port for peers gets random bytes; truncated and oversized frames; frames with a wrong checksum or
 of an unknown kind; hellos (the first messages of a connection) with another version, a wrong clock or garbage; a
-recorded handshake; connections of real peers with another secret or of another cluster; and connections that stay
-silent. The client port receives random bytes, excessive counts and lengths, truncated requests, and connections of
-clients that never read or never send. Meanwhile, other clients write to all three peers. The attacked peer must close
-each connection with malformed input, and log few lines. The links must stay up, memory must stay bounded, and all peers
-must converge.
+recorded handshake; connections from real peers that have another secret or belong to another cluster; and silent
+connections. The port for clients gets random bytes, excessive counts and lengths, truncated requests, and connections
+from clients that never read or never send. Meanwhile, other clients write to all three peers. The attacked peer must
+close each connection that delivers malformed input, and must not flood its log. The links must stay up, memory must
+stay bounded, and all peers must converge.
 """
 
 import socket
@@ -27,8 +27,8 @@ from writer import Writer
 MIB = 1 << 20
 STRANGERS = 500
 HANDSHAKE_SECONDS = 5
-LOG_LINES = 400 # allowed for the attacked peer in each round; warnings are rate-limited
-MEMORY_BYTES = 32 * MIB # allowed growth of each peer
+LOG_LINES = 400 # the most lines that the attacked peer may log in one round; its warnings are rate-limited
+MEMORY_BYTES = 32 * MIB # the limit on the growth of each peer's memory
 BUFFER_BYTES = 4 * MIB
 STALL_SECONDS = 1 # the limit on reply times of well-behaved clients
 
@@ -89,12 +89,12 @@ def throw(port, data, name):
         try:
             connection.sendall(data)
         except OSError:
-            return  # closed before all was sent
+            return  # the peer closed the connection before all the data was sent
         expect(is_closed(connection), f"expected the peer to close a connection with {name}")
 
 
 def bad_frames(random, recorded):
-    """Yields the name and the bytes of each malformed input for the port for peers."""
+    """Yields the name and the bytes of each malformed input that is sent to the port for peers."""
     kind, hello, rest = first_frame(recorded)
     expect(kind == HELLO and hello[4:8] == b"PHNX", "expected a connection to begin with a hello")
     yield "a recorded handshake", bytes(recorded)
@@ -124,7 +124,7 @@ def bad_frames(random, recorded):
 
 
 def bad_requests(random):
-    """Yields the name and the bytes of each malformed input for the port for clients."""
+    """Yields the name and the bytes of each malformed input that is sent to the port for clients."""
     yield "an excessive count", b"*2147483648\r\n"
     yield "a count that is not a number", b"*x\r\n"
     yield "an excessive length", b"*1\r\n$99999999999\r\n"
@@ -191,7 +191,7 @@ def throw_at_clients_port(peer, random):
 
 
 def wrong_peers(cluster, victim):
-    """Starts two real peers that `victim` must refuse: one with another secret, and one of another cluster."""
+    """Starts two real peers that `victim` must refuse: one has another secret, and one is in another cluster."""
     other_secret = cluster.folder / "other-secret"
     other_secret.write_text("0123456789abcdef0123456789abcdef")
     other_secret.chmod(0o600)
@@ -231,8 +231,8 @@ def judge_hostile(given, random):
             quiet_clients = silent(victim.port, STRANGERS // 5)
             # The malformed input is sent again while hundreds of silent connections are open.
             thrown += throw_at_peers_port(victim, random, recorded) + throw_at_clients_port(victim, random)
-            # Refused peers keep redialling, and cause a warning each time. Warnings are rate-limited, so these peers
-            # start last. Otherwise, their warnings could suppress those about malformed input.
+            # These peers start last, because they keep redialling, and each refusal causes a warning. Those warnings
+            # could use up the log's rate limit, and so suppress the warnings about malformed input.
             strangers = strangers or wrong_peers(cluster, victim)
             for connection in quiet:
                 expect(is_closed(connection), "expected a silent connection to be closed at the handshake timeout")

@@ -1,4 +1,4 @@
-"""Shared code of the end-to-end tests: the command line, the size of a run, and its result.
+"""Shared code of the end-to-end tests: parses the command line, sets the length of a run, and reports the result.
 
 Each test prints its random seed. To repeat a run, pass its seed with --seed. A test that fails exits with a
 one-sentence error. A test is skipped (exit status 77) if it needs a tool that is not installed.
@@ -33,8 +33,8 @@ def say(text):
 
 
 def run(judge, description, rounds, short_rounds, add_options=lambda parser: None, unit="rounds"):
-    """Parses the command line and runs judge(given, random). `given` has the attributes program, rounds, seed and short, and those
-    of the test's own options."""
+    """Parses the command line and calls `judge(given, random)`. The argument `given` has the attributes `program`,
+    `rounds`, `seed` and `short`, and one attribute for each of the test's own options."""
     parser = argparse.ArgumentParser(description=description, formatter_class=argparse.RawDescriptionHelpFormatter)
     parser.add_argument("program", type=Path, metavar="PHOENIX_PEER", help="the program phoenix-peer")
     parser.add_argument(f"--{unit}", type=int, metavar="N", help=f"number of {unit} (default: {rounds}; {short_rounds} with --short)")

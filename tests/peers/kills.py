@@ -47,7 +47,7 @@ def check(peers, writers):
     for peer in peers:
         with peer.client() as client:
             for writer in writers:
-                # Check only the writes up to now, since the clients continue to write.
+                # The clients are still writing, so check only the writes that have been acknowledged so far.
                 wanted = set(writer.acknowledged)
                 missing = wanted - set(client("SMEMBERS", writer.key))
                 expect(not missing, f"{peer.name} lacks {len(missing)} of {len(wanted)} acknowledged writes of {writer.peer.name}, such as "
@@ -74,7 +74,7 @@ def judge_kills(given, random):
                     peer.start()
                 power_cuts += 1
                 within(60, lambda: all(peer.answers() for peer in peers), "all peers to open again")
-                time.sleep(1) # lets the writes of the others arrive
+                time.sleep(1) # gives each peer time to receive the writes of the other peers
                 check(peers, writers)
             else:
                 chosen = random.choice(peers)

@@ -1,10 +1,10 @@
 #!/usr/bin/env python3
-"""A lock on a key that begins with raft: has one holder at a time, while the leader is killed every 5 seconds.
+"""A lock on a key that begins with `raft:` has one holder at a time, even though the leader is killed every 5 seconds.
 
   locks.py PHOENIX_PEER [--seconds N] [--seed N] [--short]
 
-Clients at three peers take a lock by SET NX PX, use a resource that checks fencing numbers, and release the lock by WATCH. No lock may be granted while
-the lease of another holder is valid. Some holders pause beyond their lease: the resource must then refuse them, and their release must have no effect.
+Clients at three peers take a lock (SET NX PX), use a resource that checks fencing numbers, and unlock (WATCH, DEL).
+Leases must not overlap. Some holders outstay their lease; they must then be unable to use the resource or to unlock.
 """
 
 import itertools
@@ -29,7 +29,7 @@ class Grant:
     fence: int
     # The time at which the reply arrived.
     granted: float
-    # When the holder stops relying on the lock: one lease after its request, or when it begins the release.
+    # The holder relies on the lock until this time: `LEASE_MS` after its request, or earlier if it starts to unlock.
     valid_until: float
 
 
@@ -54,20 +54,20 @@ class Resource:
 
 
 def acquire(connection, token, in_block):
-    """Tries to take the lock. Returns its fencing number or None. `in_block` reads the number within MULTI."""
+    """Tries to take the lock. Returns its fencing number or None. Uses one MULTI block if `in_block` is true."""
     take, revision = ("SET", KEY, token, "NX", "PX", LEASE_MS), ("PHOENIX.RAFT", "REVISION", KEY)
     if in_block:
         taken, fence = connection.pipeline([("MULTI",), take, revision, ("EXEC",)])[-1]
         return fence if taken else None
     if not connection(*take):
         return None
-    # The number belongs to this holder only if the key still has its token afterwards.
+    # The fencing number belongs to this holder only if the key still contains `token` after the number was read.
     fence = connection(*revision)
     return fence if connection("GET", KEY) == token else None
 
 
 def release(connection, token, pause):
-    """Deletes the key if it holds `token`, with pause() between check and deletion. Returns True if it was deleted."""
+    """Checks that the key contains `token`, calls pause(), and deletes the key. Returns True if the key was deleted."""
     connection("WATCH", KEY)
     if connection("GET", KEY) != token:
         connection("UNWATCH")

@@ -1,5 +1,5 @@
 #!/usr/bin/env python3
-"""Peers handle the everyday behaviour of machines, service managers, load balancers and shells.
+"""Peers cope with the everyday behaviour of machines, service managers, load balancers and shells.
 
   operation.py PHOENIX_PEER [--rounds N] [--seed N] [--short]
 
@@ -21,7 +21,7 @@ from peers.processes import HOST, Cluster, free_ports, within
 
 DRIVERS = ("uring", "asio")
 PAGE_BYTES = 4096
-STALL_SECONDS = 1 # the limit on reply times while the log is not read
+STALL_SECONDS = 1 # the longest time that a reply may take when nobody reads the log
 SUSPENDED_SECONDS = 8 # longer than the timeout of a silent link
 
 
@@ -55,7 +55,7 @@ def start_with_log_in_pipe(peer):
 
 
 def log_without_reader(cluster, driver):
-    """A peer logs to a pipe whose reader has closed it, for example because journald restarts."""
+    """A peer writes its log to a pipe that the reader has closed, as happens when journald restarts."""
     first, second = cluster.mesh([driver] * 2)
     first.stop()
     for end in start_with_log_in_pipe(first):
@@ -66,7 +66,7 @@ def log_without_reader(cluster, driver):
 
 
 def stalled_log(cluster, driver):
-    """A peer logs to a pipe that is full because its reader hangs, for example after Ctrl-S in a terminal."""
+    """A peer writes its log to a pipe that is full because the reader hangs, as happens after Ctrl-S in a terminal."""
     first, second = cluster.mesh([driver] * 2)
     first.stop()
     reads, writes = start_with_log_in_pipe(first)
@@ -131,7 +131,7 @@ def secret_with_line_end(cluster, driver):
 
 
 def stop_before_it_is_open(cluster, driver):
-    """SIGTERM arrives while a peer is still trying to reach another peer, which does not run."""
+    """SIGTERM arrives while a peer is still trying to reach another peer that is not running."""
     ports = free_ports(2)
     peer = cluster.add(1, ports[0], ports[1:], driver).start()
     within(10, lambda: "phoenix-peer: node" in peer.log_text(), "a first line in the log")
@@ -142,7 +142,7 @@ def stop_before_it_is_open(cluster, driver):
 
 
 def handover_without_a_peer(cluster, driver):
-    """While a stopping peer waits to hand over its data, it refuses new clients, so that they connect elsewhere."""
+    """A peer that is waiting to hand over its data before it exits refuses new clients, so they connect elsewhere."""
     first, _ = cluster.mesh([driver] * 2)
     with first.client() as client:
         client("PHOENIX.LINK", "DOWN", 2)

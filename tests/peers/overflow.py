@@ -1,5 +1,5 @@
 #!/usr/bin/env python3
-"""A peer catches up after missing more changes than the others keep for it. Writes stay fast, and memory bounded.
+"""A peer catches up after it has missed more changes than its peers buffer. Writes stay fast and memory stays bounded.
 
   overflow.py PHOENIX_PEER [--rounds N] [--seed N] [--short]
 
@@ -23,7 +23,7 @@ BUFFER_BYTES = MIB
 VALUE_BYTES = 1024
 KEYS = 8192 # limits how much data a peer holds
 STALL_SECONDS = 0.05
-# A peer's memory limit: its keys with the overhead of sets and hashes, the bounded buffers, and one state transfer.
+# The memory that a peer may use for its keys (including the overhead of sets and hashes), buffers and a state transfer.
 MEMORY_BYTES = 64 * MIB + 6 * KEYS * VALUE_BYTES
 
 
@@ -43,7 +43,7 @@ def change(random, number):
 
 
 def fill(peer):
-    """Writes the keys that all peers have before one peer is cut off. remove_old() removes half of them later."""
+    """Writes the initial keys, which reach all peers before the cut. Later, remove_old() removes half of these keys."""
     with peer.client() as client:
         client.pipeline(("SET", f"old:{number}", "x" * 100) for number in range(2000))
         client.pipeline(("SADD", "old", f"element:{number}") for number in range(2000))
@@ -73,8 +73,8 @@ def judge_overflow(given, random):
             late = Writer(here, change, random.getrandbits(64), MIB // 4, goes_on=True)
             scene.heal()
             healed = time.monotonic()
-            # While writes continue, the peers are hardly ever equal. So the key `mark` is written to find out when the
-            # reconnected peer receives new writes.
+            # The test cannot wait for the peers to be equal, since they hardly ever are during writes. Instead,
+            # it writes the key `mark`, and waits until the reconnected peer has the new value.
             with here.client() as client, away.client() as behind:
                 client("SET", "mark", number)
                 within(60, lambda: behind("GET", "mark") == str(number), "the reconnected peer to receive new writes")
@@ -82,7 +82,7 @@ def judge_overflow(given, random):
             longest = max(longest, late.end()[1])
             expect(here.status()["evicted_batches"] > 0, "expected more changes than a peer keeps for the others")
             # The reconnected peer receives all changed keys from another peer, one by one (a state transfer).
-            # It may have `mark` before the last key has arrived.
+            # The new value of `mark` may arrive before that transfer is complete.
             within(60, lambda: away.status()["transfers_joined"] >= number, "a state transfer to the reconnected peer")
             _, contents = scene.until_equal()
             expect(sum(key.startswith("old:") for key in contents) == 1000 and len(contents["old"][1]) == 1000,

@@ -7,7 +7,7 @@ There are two scenes with random rounds: `mesh` (three peers) and `line` (four p
 each round, clients write to all peers. Meanwhile some links are cut, and one peer may be killed and restarted. Then the
 links are healed, and the test checks that
 - all peers have the same contents;
-- each counter has grown by at least the sum of the acknowledged increments, and at most by the sum of all sent ones;
+- each counter has grown by at least the sum of its acknowledged increments, and by at most the sum of all increments;
 - elements whose addition was acknowledged are present, unless a client removed them;
 - elements whose removal was acknowledged are absent, and elements that were removed in earlier rounds are still absent.
 A write counts as acknowledged once WAIT 1 confirms that one other peer has it. That is enough, since a round kills at
@@ -26,12 +26,12 @@ from peers.contents import until_equal
 from peers.processes import Cluster, free_ports, within
 from proxies import Proxies
 
-OPERATIONS = 150 # of each writer per round
+OPERATIONS = 150 # the number of operations that each writer performs per round
 HEALING_SECONDS = 30 # a silent connection is closed after 5 s, and dialled again within 2 s
 
 
 class Ledger:
-    """The writes since the last check, both sent and acknowledged ones, and the contents that all peers had at that check."""
+    """The contents of the peers at the last check, and the writes that have been sent or acknowledged since then."""
 
     def __init__(self):
         self.lock = threading.Lock()
@@ -51,7 +51,7 @@ class Ledger:
             return f"element:{self.elements_made}"
 
     def settle(self, contents):
-        """Checks the contents that all peers have now. They are the starting point of the next round."""
+        """Checks the contents that all peers have now, and records them as the starting point of the next round."""
         counters = Counter({key: int(content) for key, (kind, content) in contents.items() if kind == "string"})
         counters.update({f"hash {field}": int(count) for field, count in contents.get("hash", (0, ()))[1]})
         for name in counters.keys() | self.counters.keys() | self.counted.keys():
@@ -71,7 +71,7 @@ class Ledger:
 
 
 class Writer(threading.Thread):
-    """Writes to one peer until all operations are done or the peer is killed."""
+    """A client that writes to one peer until all operations are done or the peer is killed."""
 
     def __init__(self, peer, ledger, random, operations):
         super().__init__(daemon=True)
@@ -124,7 +124,7 @@ class Writer(threading.Thread):
             self.removed.add(element)
 
     def candidate(self):
-        """Returns a random element that no writer has tried to remove, or None. The peer may lack it."""
+        """Returns a random element that no writer has tried to remove, or None. The peer may lack the element."""
         with self.ledger.lock:
             known = sorted((self.ledger.elements | self.ledger.added) - self.ledger.perhaps_removed)
         return self.random.choice(known) if known else None
@@ -140,7 +140,7 @@ class Writer(threading.Thread):
 
 
 class Scene:
-    """Peers linked through proxies. `ways` lists the links, each as the numbers of two peers that dial each other."""
+    """Peers, linked through proxies. Each entry of `ways` holds the numbers of two peers that dial each other."""
 
     def __init__(self, cluster, proxies, drivers, ways, options=()):
         self.proxies = proxies
@@ -167,7 +167,7 @@ class Scene:
                 client.close()
 
     def round(self, random, operations):
-        """Cuts links and may kill a peer during writes to all peers. Then heals the links, and checks the contents."""
+        """Starts a writer at each peer, cuts links, and may kill a peer. Then heals the links and checks the data."""
         cut = random.sample(sorted(self.ways), random.randint(1, len(self.ways)))
         victim = random.choice([None, *self.peers])
         writers = [self.writer(peer, random, operations) for peer in self.peers]

@@ -1,5 +1,5 @@
 #!/usr/bin/env python3
-"""Third-party programs keep their data in two peers, while first one peer and then the other is killed and restarted.
+"""Third-party programs store their data in two peers, and lose nothing when each peer in turn is killed and restarted.
 
   programs.py PHOENIX_PEER [--install] [--only NAME] [--rounds N] [--seed N]
 
@@ -31,7 +31,7 @@ from peers.processes import HOST, Cluster, Process, free_ports, within
 
 APPS = Path(__file__).resolve().parent / "apps"
 MODULES = Path(tempfile.gettempdir()) / "phoenix-programs"
-WRITES = 20 # before the first kill, and again after each of the two kills
+WRITES = 20 # the number of writes before the first kill, and again after each of the two kills
 RETRY_SECONDS = 15 # how long a program may answer with errors after its peer was killed
 SHORT_LIFE = 3  # seconds
 DRIVERS = (("uring", "asio"), ("uring", "uring"), ("asio", "asio"))  # I/O drivers of the two peers; each round uses the next pair
@@ -43,7 +43,7 @@ def opener(*handlers):
 
 
 class Program(Process):
-    """A program with an HTTP server on loopback, and the data that it must return."""
+    """A program that serves HTTP on loopback. This object also records the data that the program must return."""
 
     packages = () # Debian packages
     modules = () # npm packages
@@ -71,7 +71,7 @@ class Program(Process):
             return response.read().decode()
 
     def insist(self, ask):
-        """Calls ask() until it succeeds, as people reload a page after an error. Returns the answer."""
+        """Calls ask() until it succeeds, like a user who reloads a page after an error. Returns the answer."""
         errors = []
 
         def answer():
@@ -158,7 +158,7 @@ class Keyv(Node):
 
 
 class Rspamd(Program):
-    """Trains the filter with some mails. Its verdicts on other mails must not change when a peer is killed."""
+    """Trains the filter with some mails. The filter's verdicts on other mails must not change when a peer is killed."""
 
     name = "rspamd Bayes filter"
     packages = ("rspamd",)
@@ -177,12 +177,12 @@ class Rspamd(Program):
                 "--var", f"PORT={port}", "--var", f"STORE_PORT={self.store}"]
 
     def mail(self, kind, foreign=0.2, sentences=20):
-        """Returns a mail of this kind. Each noun is typical of the other kind with the probability `foreign`."""
+        """Returns a mail of this kind. With probability `foreign`, each noun is taken from the other kind's words."""
         other = "spam" if kind == "ham" else "ham"
 
         def noun():
             return self.random.choice(self.words[other if self.random.random() < foreign else kind])
-        # Common English words, so that rspamd always detects the same language and therefore uses the same stemmer.
+        # The text has common English words, so that rspamd always detects the same language and uses the same stemmer.
         text = "\r\n".join(f"This is the {noun()} that you should have from them, and their {noun()} was not there." for _ in range(sentences))
         return (f"From: <a@example.org>\r\nTo: <b@example.org>\r\nSubject: news\r\nDate: Fri, 1 Mar 2024 10:00:00 +0000\r\n"
                 f"Message-ID: <{self.random.getrandbits(64)}@example.org>\r\n\r\n{text}\r\n").encode()

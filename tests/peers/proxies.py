@@ -1,12 +1,12 @@
 """TCP proxies between peers. They can be cut, and then silently drop data.
 
-While a proxy is cut, it reads and drops the data from both sides. Connections stay open, and new ones are accepted but
-get no answer. When the proxy is healed, each connection that lost data has one of three fates. It is reset, as by a
-router that has forgotten it. Or it stays silent until the peers time out. Or it continues with a gap in its data, which
-TCP alone never causes. If the gap begins or ends inside a frame, a checksum fails. If the gap consists of whole frames,
-the peers must notice that changes are missing. Changes are sent in numbered batches, so a peer refuses the next batch
-after a gap. If no batch follows, the sender closes the link after ten seconds without an acknowledgement
-(delta_options::stall_max).
+A proxy that is cut reads and drops the data from both sides. Connections stay open, and new ones are accepted but
+get no answer. When the proxy is healed, each connection that lost data has one of three fates. It may be reset, as
+if a router had forgotten it. It may stay silent until the peers time out. Or it may continue with a gap in its data,
+which TCP alone never causes. If the gap begins or ends inside a frame, a checksum fails. If the gap consists of whole
+frames, the peers must notice that changes are missing. Changes are sent in numbered batches, so a peer refuses the next
+batch after a gap. If no batch follows, the sender waits ten seconds for an acknowledgement
+(`delta_options::stall_max`), and then closes the link.
 """
 
 import random
@@ -149,8 +149,8 @@ class Proxies:
         try:
             if events & selectors.EVENT_WRITE:
                 if not pair.waiting[end]:
-                    # Reading is paused and there is nothing to write, but the selectors module requires at least one
-                    # event per socket. The sleep avoids a busy loop.
+                    # Reading is paused and there is nothing to write. The socket is still polled for writing, since
+                    # `selectors` requires at least one event. That event always fires, so sleep to avoid a busy loop.
                     time.sleep(0.001)
                 self.flush(pair, end)
             if events & selectors.EVENT_READ:
@@ -164,7 +164,7 @@ class Proxies:
 
     @staticmethod
     def wanted(pair, end):
-        """Returns the events to wait for. Reading stops while too much data waits to be sent to the other side."""
+        """Returns the events to wait for. Reading pauses if too much data is queued for the other side."""
         other = pair.other(end)
         is_full = other is not None and len(pair.waiting[other]) > 4 * CHUNK
         events = (0 if is_full else selectors.EVENT_READ) | (selectors.EVENT_WRITE if pair.waiting[end] else 0)

@@ -61,8 +61,8 @@ def is_outage(error):
 
 
 class Clients:
-    """Within a `with` block, runs `each` threads per peer, which call step(connection) in a loop. They reconnect after an outage. Any other
-    exception fails the test."""
+    """Within a `with` block, runs threads that call step(connection) in a loop; `each` is the number of threads per
+    peer. The threads reconnect after an outage. Any other exception fails the test."""
 
     def __init__(self, peers, each, step):
         self.step, self.errors = step, []

@@ -93,7 +93,7 @@ def check_commands(peers, operator):
 def change_byte(peers):
     victim = peers[0]
     disk = status_of(victim)["disk"]
-    # Write more after VALUE, since the journal would take damage in its last write for a torn write.
+    # Write more after `VALUE`. If the damage were in the last write, the journal would mistake it for a torn write.
     for _ in range(3):
         ask(victim, "INCR", "raft:later")
     victim.kill()

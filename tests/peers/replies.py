@@ -5,8 +5,8 @@
 
 The test sends the same requests to a peer and to redis-server. First comes a list that covers every command with its
 options and errors, in RESP2 and RESP3. Each round then runs 100 sessions of random commands on a few keys, with MULTI
-blocks and keys that expire, and 20 sessions on keys that begin with raft:, with WATCH and a second client.
-The table DIFFERENT in this file lists the intended differences. The test is skipped if redis-server is not installed.
+blocks and expiring keys. Another 20 sessions per round use WATCH, a second client, and keys that begin with `raft:`.
+The table `DIFFERENT` in this file lists the intended differences. The test is skipped if redis-server is not installed.
 """
 
 import shutil
@@ -18,7 +18,7 @@ import judge
 from judge import expect, say
 from peers.processes import HOST, Cluster, Process, free_ports
 
-# Commands whose replies may differ, each with the reason. A key is the beginning of a command, in upper case.
+# Commands whose replies may differ, each with the reason. Each entry names the beginning of a command, in upper case.
 DIFFERENT = {
     "HELLO": "connection ids differ",
     "CLIENT ID": "connection ids differ",
@@ -104,7 +104,7 @@ RAW = (
     b"get \"x\r\n",
     b"QUIT\r\n",
     b"MULTI\r\nEXEC foo\r\nEXEC\r\n",
-    # A web page can make a browser send such requests. The peer must not run the commands after POST or Host:.
+    # A web page can make a browser send such requests. The peer must not run the commands after `POST` or `Host:`.
     b"PING\r\nPOST / HTTP/1.1\r\nX: y\r\n\r\nSET q 1\r\n",
     b"MULTI\r\nHost: here\r\nPING\r\n",
 )
@@ -211,7 +211,7 @@ class Requests:
     VALUES = ("", "0", "5", "-3", "tea", "007", " 1", "1.5", "-0", "+1", "1e3", "9999999999999999999",
               "9223372036854775807", "9223372036854775806", "-9223372036854775808")
     NO_TIMES = ("0", "-1", "x", "", "1.5", "9223372036854775807", "9223372036854775")
-    # K, F, V, N: a key, a field, a value, a number. EX, PX, EXAT, PXAT: a time in this unit. [...]: see OPTIONS.
+    # In a form, K is a key, F a field, V a value, N a number. EX, PX, EXAT and PXAT are times. For [...], see OPTIONS.
     FORMS = """
 GET K|GET K|GETSET K V|GETDEL K|GETEX K [time]|SET K V [set]|SET K V [set]|SET K V [set]|SETNX K V|SETEX K EX V|PSETEX K PX V|MSET K V K V|MGET K K K
 APPEND K V|STRLEN K|INCR K|DECR K|INCRBY K N|DECRBY K N|DEL K|UNLINK K K|EXISTS K K|TYPE K|DBSIZE|KEYS *|KEYS k[12]|KEYS k[^1]
@@ -245,7 +245,7 @@ TTL K|TTL K|PERSIST K|PEXPIRE K 1|SET K V px 1|MULTI|MULTI|EXEC|EXEC|DISCARD|UNW
         return [self.random.choice(drawn) if drawn else part]
 
     def time(self, unit):
-        """Returns a random time in this unit, or the word itself if it is not a unit."""
+        """Returns a random time in `unit` (EX, PX, EXAT or PXAT). Returns any other word unchanged."""
         seconds = self.random.randrange(100, 1_000_000) + (33_000_000_000 if unit.endswith("AT") else 0)
         if unit not in ("EX", "PX", "EXAT", "PXAT"):
             return unit
@@ -255,7 +255,7 @@ TTL K|TTL K|PERSIST K|PEXPIRE K 1|SET K V px 1|MULTI|MULTI|EXEC|EXEC|DISCARD|UNW
 
 
 class AgreedRequests(Requests):
-    """Random requests on keys that begin with raft:. These keys do not support sets, and commands such as KEYS ignore them."""
+    """Random requests on keys that begin with `raft:`. Such keys cannot hold sets, and commands like KEYS skip them."""
 
     KEYS = ("raft:1", "raft:2", "raft:3")
     FORMS = Requests.FORMS + "WATCH K|WATCH K|WATCH K K|MULTI|EXEC|EXEC|EXEC x|PING|PING a b|ECHO V|SELECT 0|RESET|DEL K|DEL K|HSET K F V F"
@@ -263,7 +263,7 @@ class AgreedRequests(Requests):
 
     def __init__(self, random):
         super().__init__(random)
-        # Expiry needs a log entry, which takes an unknown time. So keys expire here only through deadlines in the past.
+        # Expiry takes an unknown time, since it needs a Raft log entry. So deadlines here are either past or far off.
         self.forms = [form for form in self.forms if form[0] not in self.OTHERS and form[-1] != "1"]
         self.forms += [["EXPIREAT", "K", "33000000000", "[expire]"], ["GETEX", "K", "PXAT", "5"]]
 
@@ -280,7 +280,7 @@ def without_order(words, reply):
 
 def is_same(words, found, expected):
     if words[0] == "TTL" and found[0] == expected[0] == b":" and int(expected[1]) > 0:
-        return abs(int(found[1]) - int(expected[1])) <= 1 # rounded at slightly different times
+        return abs(int(found[1]) - int(expected[1])) <= 1 # the servers compute the TTL at slightly different times
     return without_order(words, found) == without_order(words, expected)
 
 

@@ -6,10 +6,10 @@
 Each peer is stopped with SIGTERM as soon as the previous one answers PING. When a client's peer is loading or stopped, the
 client switches to another peer. The test checks that
 - all peers have every acknowledged write in the end;
-- a peer that answers has all old keys, which were written before the restarts;
+- as soon as a peer answers, it has all the keys that were written before the restarts (the old keys);
 - each command is accepted within 5 s.
-A round restarts each peer once. After the last round, the secret is changed, which restarts each peer three more times. Finally, all
-peers are restarted at the same time. They are empty afterwards, since nothing is stored on disk, but must accept clients within 10 s.
+Each round restarts every peer once. Then the secret is changed, which takes three more restarts of each peer. Finally,
+all peers are restarted at once. They lose their data, which is only in memory, but must accept clients within 10 s.
 """
 
 import threading
@@ -33,7 +33,7 @@ def old_key(number):
 
 
 class Client(threading.Thread):
-    """Uses one peer until it answers with -LOADING, refuses the connection or is stopped, and then the next one."""
+    """A client that switches to the next peer when its peer answers -LOADING, refuses the connection or is stopped."""
 
     def __init__(self, peers, seed):
         super().__init__(daemon=True)
@@ -64,7 +64,7 @@ class Client(threading.Thread):
             self.connection = None
 
     def insist(self, *command):
-        """Sends the command to one peer after the other, until one accepts it. Returns its reply."""
+        """Sends the command to each peer in turn, until a peer accepts the command. Returns that peer's reply."""
         begun = time.monotonic()
         while True:
             try:
@@ -86,7 +86,7 @@ class Client(threading.Thread):
 
 
 class Writer(Client):
-    """Writes three kinds of keys of its own: a new key each time, a key that is overwritten each time, and a counter."""
+    """A client with keys of its own. Each step creates a key, overwrites another key, and increments a counter."""
 
     def __init__(self, peers, seed, number):
         super().__init__(peers, seed)
@@ -104,7 +104,7 @@ class Writer(Client):
         self.acknowledged += 1
 
     def missing(self, client):
-        """Describes the acknowledged writes of this writer that a peer lacks. Returns None if there are none."""
+        """Checks that a peer has this writer's acknowledged writes. Returns a description of any loss, or None."""
         names = [f"new:{self.number}:{place}" for place in range(self.acknowledged)]
         found = read(client, names)
         lost = [name for place, name in enumerate(names) if found[place] != str(place)]

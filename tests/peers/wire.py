@@ -1,5 +1,5 @@
-"""A small part of the wire protocol (codec/WIRE.md), for sending malformed data: frames with a right or wrong checksum,
-and a captured `hello` frame with changed fields."""
+"""A small part of the wire protocol (codec/WIRE.md), for sending malformed data: builds frames with a correct or wrong
+checksum, and changes fields of a captured `hello` frame."""
 
 import struct
 
@@ -38,7 +38,7 @@ def frame(kind, payload, lane=0, compression=0, flags=0, length=None, wrong_crc=
 
 
 def first_frame(stream):
-    """Returns the kind and payload of the first frame and the bytes after it, or None if the frame is incomplete."""
+    """Returns the first frame's kind, its payload, and the bytes after the frame; None if the frame is incomplete."""
     if len(stream) < HEADER.size:
         return None
     _, kind, _, _, _, length, _ = HEADER.unpack_from(stream)
@@ -48,7 +48,7 @@ def first_frame(stream):
 
 
 def with_field(payload, number, layout, value):
-    """Returns a copy of the FlatBuffer with another value in scalar field `number` of its root table."""
+    """Copies the FlatBuffer `payload`, and sets the scalar field `number` of the copy's root table to `value`."""
     changed = bytearray(payload)
     root, = struct.unpack_from("<I", changed, 0)
     vtable = root - struct.unpack_from("<i", changed, root)[0]

@@ -12,9 +12,9 @@ PROCESSES = multiprocessing.get_context("spawn")
 
 
 class Writer:
-    """Sends `total_bytes` of commands to one peer, one at a time, and measures the time of each reply. If `goes_on` is true, the client
-    then sends up to 1000 commands per second until end(). change(random, number) returns the next command. `change` must be a
-    function at the top level of a module, since another process calls it."""
+    """Sends commands to one peer, one at a time, until `total_bytes` are sent, and times each reply. If `goes_on` is
+    true, the client then sends up to 1000 commands per second until end() is called. Each command comes from
+    `change(random, number)`, which must be a top-level function of a module, since another process calls it."""
 
     def __init__(self, peer, change, seed, total_bytes=0, goes_on=False):
         self.name = peer.name

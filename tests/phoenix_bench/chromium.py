@@ -12,8 +12,8 @@ FLAGS = ("--headless", "--disable-gpu", "--disable-quic", "--no-first-run", "--d
 
 
 class Chromium:
-    """A browser with one page. `complaints` lists script errors, messages on the console, and requests other than for
-    the page itself."""
+    """A browser with one page. `complaints` lists script errors, console messages, and requests for anything other
+    than the page itself."""
 
     def __init__(self, program):
         self.profile = tempfile.TemporaryDirectory(ignore_cleanup_errors=True)

@@ -1,4 +1,4 @@
-// Tests of `phoenix-bench compare` with recorded runs, whose noise is that of a real machine.
+// Tests of `phoenix-bench compare` with recorded runs, so that the data has the noise of a real machine.
 #include "../net/random_seed.hpp"
 #include "recorded_runs.hpp"
 
@@ -31,7 +31,7 @@ runs recorded_runs() {
     return all;
 }
 
-/// Returns runs that take `factor` times as long.
+/// Returns the given runs, with their results changed as if everything took `factor` times as long.
 runs slow_down(runs all, double factor) {
     for (run& each : all) {
         for (std::size_t index = 0; index < metrics.size(); ++index) {
@@ -49,7 +49,7 @@ struct sides {
     runs b;
 };
 
-/// Draws `count` random runs for each side. No run is drawn for both.
+/// Draws `count` random runs for each side. No run is on both sides.
 template <class Random>
 sides draw(const runs& all, std::size_t count, Random& random) {
     runs drawn = all;

@@ -3,7 +3,7 @@
 
   mishaps_test.py PHOENIX_BENCH
 
-Each scene (a function below) runs programs in a shell, whose redirections, pipes and limits cause most of these mishaps.
+Each scene (a function below) runs programs in a shell. Most mishaps are caused with redirections, pipes and `ulimit`.
 """
 
 import argparse
@@ -52,14 +52,14 @@ class Shell:
         return made
 
     def serve(self, before=""):
-        """Starts a server after the commands `before`. Returns the options with which a client reaches it."""
+        """Runs the shell commands in `before`, then starts a server. Returns the options that a client needs."""
         port, = free_ports(1)
         server = self.start(f"{before} exec $BENCH -s -B {HOST} -p {port}")
         expect("listens at", server.stdout.readline())
         return f"-c {HOST} -p {port}"
 
     def run(self, command, status=0, seconds=10):
-        """Returns the output of a command that must end with this status, and in time."""
+        """Runs a command and returns its output. The command must exit with `status` within `seconds`."""
         process = self.start(command)
         try:
             output, _ = process.communicate(timeout=seconds)
@@ -83,7 +83,7 @@ def lost_results_are_an_error(shell):
 
 
 def results_do_not_reach_a_connection(shell):
-    """If standard output is closed, a connection could get descriptor 1, and the results would be written to it."""
+    """If standard output is closed, a connection could get descriptor 1, and would then receive the results."""
     server = shell.serve()
     client = shell.start(f"exec $BENCH {server} -t 60 >&-")
     files = Path(f"/proc/{client.pid}/fd")

@@ -3,9 +3,9 @@
 
   network_test.py PHOENIX_BENCH [--rivals] [--rounds N]
 
-The client and the server run in two network namespaces, which a virtual Ethernet link of 1 Gbit/s connects. Each
+The client and the server run in two network namespaces, connected by a virtual Ethernet link of 1 Gbit/s. Each
 scene (a function below) checks something that a user relies on. With --rivals, the test instead compares the results
-with those of iperf3 and sockperf on the same link. It is skipped (exit status 77) if namespaces cannot be made.
+with those of iperf3 and sockperf on the same link. The test is skipped (exit status 77) if it cannot create namespaces.
 """
 
 import argparse
@@ -30,10 +30,10 @@ CLIENT, SERVER, SILENT = "10.0.0.1", "10.0.0.2", "10.0.0.9"
 MTU = 1500
 HEADERS = 20 + 32 # IPv4, and TCP with timestamps
 FRAME = 14 # the header of an Ethernet frame
-WIRE_FRAME = FRAME + 24 # with the checksum, the preamble and the gap between two frames, which the kernel does not count
+WIRE_FRAME = FRAME + 24 # adds the bytes that the kernel does not count: checksum, preamble and gap between frames
 GIGABIT = 1e9
-# Limits of the link: the rate in bits per second, and the burst, which is the number of bytes that may exceed the rate
-# after a pause. FAST simulates a wire of 1 Gbit/s. Its rate is below 1 Gbit/s, because the kernel does not count all
+# Limits of the link: the rate in bits per second, and the burst (the bytes that may be sent at once after a pause).
+# `FAST` simulates a wire of 1 Gbit/s. The rate of `FAST` is slightly lower, because the kernel does not count all the
 # bytes that a wire transports. Its burst is large, to make up for pauses on a busy machine.
 FAST = (GIGABIT * (MTU + FRAME) / (MTU + WIRE_FRAME), 512 << 10)
 SLOW = (50e6, 8 << 10)
@@ -61,15 +61,15 @@ def need(package, *tools):
 
 
 def quietly(*command):
-    """Runs a command that Ctrl-C does not reach. Returns its error message, which is empty if it succeeds."""
+    """Runs a command, shielded from Ctrl-C. Returns an error message, or an empty string if the command succeeds."""
     done = subprocess.run(command, stdout=subprocess.DEVNULL, stderr=subprocess.PIPE, text=True,
                           start_new_session=True)
     return done.stderr.strip() or f"exit status {done.returncode}" if done.returncode else ""
 
 
 class Link:
-    """Two network namespaces, `client` and `server`, and the link between them. At the end of a `with` block, its
-    processes are killed, and the namespaces are removed."""
+    """Two network namespaces, `client` and `server`, and the link between them. At the end of a `with` block, the
+    processes in the namespaces are killed, and the namespaces are removed."""
 
     def __init__(self, program):
         self.program = program
@@ -201,7 +201,7 @@ def check_agreement(result, seconds):
 
 
 def measure_both(link, seconds, *options):
-    """Runs a test twice, with a table and with JSON, and returns both results."""
+    """Runs a test twice, once with table output and once with JSON output. Returns both results."""
     options = (*options, "-t", seconds, "-O", 0.3, "-i", 0.5)
     results = link.measure(*options), link.measure(*options, "--json")
     for result in results:
@@ -242,7 +242,7 @@ def latency_includes_the_network(link):
 
 
 def nodes_exchange_state(link):
-    """These workloads run a node on each side, and link the nodes on the port after the server's."""
+    """These workloads run a node on each side, and link the nodes through the server's port number plus one."""
     for workload in "delta", "join", "durable", "raft":
         result = link.measure(workload, "-t", 0.5, "-O", 0, "-n", 1000, "--json")
         each, rate = result["client"]["received_bytes_per_message"], result["totals"]["messages_per_s"]
@@ -252,7 +252,7 @@ def nodes_exchange_state(link):
 
 
 def busy_server_refuses(link, server):
-    """A second client is refused while the first one runs, and accepted as soon as the first one is killed."""
+    """The server refuses a second client during the first client's test, but not after the first client is killed."""
     first = link.start("client", link.program, "-c", SERVER, "-t", 60)
     until_begun(server)
     status, output = link.ask("-t", 0.1)
@@ -319,7 +319,7 @@ def check_all(program):
 
 
 def compare(name, unit, rounds, limit, ours, theirs):
-    """Measures with two programs in turns, and compares the medians."""
+    """Measures alternately with the two programs, and compares their median results."""
     found = [(ours(), theirs()) if each % 2 else (theirs(), ours())[::-1] for each in range(rounds)]
     own, other = (statistics.median(column) for column in zip(*found))
     say(f"{name}: {own:,.4g} {unit}, ratio {own / other:.3f} (median of {rounds} rounds)")

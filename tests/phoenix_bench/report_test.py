@@ -3,9 +3,9 @@
 
   report_test.py PHOENIX_BENCH [--pictures FOLDER]
 
-`phoenix-bench report` turns each document of samples.py into a page, which a headless Chromium opens at two widths. No
-text may overlap another or be cut off, and the page must neither load other files nor report errors. --pictures saves
-pictures of all pages, to look at after a change of the design.
+`phoenix-bench report` turns each document in samples.py into a page. A headless Chromium opens each page at two widths.
+Texts must not overlap or be cut off, and the page must neither load other files nor report errors. `--pictures` saves
+pictures of all pages, so that you can inspect them after changing the design.
 """
 
 import argparse
@@ -25,7 +25,7 @@ from chromium import Chromium  # noqa: E402
 SKIPPED = 77
 PHONE, DESKTOP = 390, 1280
 
-# For each sample: the headline, the number of marked percentiles or dots, and the number of charts over time.
+# For each sample: the headline, the number of dots in the latency chart, and the number of time-series charts.
 EXPECTED = {
     "ping": ("41,203 round trips per second; 99 % take at most 41 µs", 5, 2),
     "open": ("Only 18,310 of 20,000 round trips per second; 99 % take at most 7.4 ms", 5, 2),
@@ -94,7 +94,7 @@ def judge_page(browser, name, width):
 
 
 def judge_reading(browser, document):
-    """The page of the sample `ping` shows exact values at the mouse pointer, and when an arrow key is pressed."""
+    """The page of the sample `ping` shows exact values when the user points at a chart or presses an arrow key."""
     place = browser.evaluate("document.querySelectorAll('#latency .dot')[2].getBoundingClientRect().toJSON()")
     browser("Input.dispatchMouseEvent", type="mouseMoved", x=place["x"] + 4, y=place["y"] + 60)
     expect(text_of(browser, "#latency p"), "99 % of the round trips took at most 41 µs; one in 100 took longer.",

@@ -1,4 +1,4 @@
-// Tests requests to Redis-compatible servers, and the parser of their replies.
+// Tests of the code that encodes requests for Redis-compatible servers and parses the servers' replies.
 #include <boost/test/unit_test.hpp>
 
 #include <cstddef>
@@ -22,7 +22,7 @@ std::uint64_t count(reply_counter& replies, std::string_view text) {
     return replies.count(std::as_bytes(std::span(text)));
 }
 
-/// Passes replies to a reply_counter in two parts. Returns the error message, or an empty text if there was no error.
+/// Splits `text` at `split`, and passes both parts to a `reply_counter`. Returns the error message, or "" if none.
 std::string error_in(std::string_view text, std::size_t split) {
     reply_counter replies;
     replies.expect(10);
@@ -39,7 +39,7 @@ std::string text_of(std::span<const std::byte> request) {
     return {reinterpret_cast<const char*>(request.data()), request.size()};
 }
 
-/// Returns the 12 characters after `before` in a request. `occurrence` selects one of several matches, from 0 on.
+/// Returns the 12 characters that follow `before` in a request. `occurrence` selects the match; 0 is the first.
 std::string digits_after(std::string_view request, std::string_view before, std::size_t occurrence = 0) {
     std::size_t found = request.find(before);
     for (; occurrence > 0; --occurrence) {
@@ -72,7 +72,8 @@ BOOST_AUTO_TEST_CASE(replies_are_counted_however_they_are_split) {
                                            "+" + std::string(1000, 'x') + "\r\n",
                                            "*2\r\n*1\r\n*1\r\n$-1\r\n*-1\r\n"};
     std::string all;
-    std::vector<std::uint64_t> complete{0}; // complete[n]: number of complete replies in the first n bytes
+    std::vector<std::uint64_t> complete{
+        0}; // `complete[n]`: number of complete replies in the first `n` bytes
     for (const std::string& each : replies) {
         all += each;
         complete.resize(all.size(), complete.back());

@@ -32,7 +32,7 @@ struct small_server {
     std::map<std::string, std::string, std::less<>> values = {};
     /// The password that a client has to send; empty for none.
     std::string password = {};
-    /// Number of writes that the server still accepts. It refuses all later ones.
+    /// Total number of writes that the server accepts. All later writes are refused.
     std::uint64_t writes_left = 1'000'000;
     std::uint64_t writes = 0;
     std::uint64_t reads = 0;

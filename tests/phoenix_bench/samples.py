@@ -1,7 +1,7 @@
-"""Documents of invented runs, as `phoenix-bench --json` prints them.
+"""Invented benchmark results, in the format that `phoenix-bench --json` prints.
 
-A run is described by its latency curve: pairs (n, latency in µs), where n is 1 for 90 %, 2 for 99 %, 3 for 99.9 % and
-so on. Between the pairs, the logarithm of the latency is linear.
+A run is described by its latency curve: a list of pairs (`n`, latency in µs). `n` selects the percentile: 1 for 90 %,
+2 for 99 %, 3 for 99.9 % and so on. Between two pairs, the logarithm of the latency is interpolated linearly.
 """
 
 import math
@@ -19,7 +19,7 @@ MACHINE = {"cpu": "AMD EPYC 7763 64-Core Processor", "cores": 8, "kernel": "Linu
 
 
 def latency_at(curve, share):
-    """Returns the latency in µs that is not exceeded by this share of the samples."""
+    """Returns the latency in µs at the quantile `share`, which is between 0 and 1."""
     nines = min(-math.log10(max(1 - share, 1e-9)), curve[-1][0])
     for (left, low), (right, high) in zip(curve, curve[1:]):
         if nines <= right:
@@ -28,7 +28,7 @@ def latency_at(curve, share):
 
 
 def bucket_end(nanoseconds):
-    """Returns the highest value in the bucket of this latency. Each power of two has 32 buckets."""
+    """Returns the highest value in the bucket of this latency. There are 32 buckets between two powers of two."""
     width = 1 << max(nanoseconds.bit_length() - 6, 0)
     return nanoseconds // width * width + width - 1
 
@@ -40,7 +40,7 @@ def histogram(curve, count):
     last = bucket_end(int(curve[-1][1] * 1000))
     while end < last and left > 1:
         low, high = 0.0, 1.0
-        for _ in range(40):  # search for the share of samples up to the end of the bucket
+        for _ in range(40):  # binary search for the share of samples whose latency is at most `end`
             middle = (low + high) / 2
             low, high = (middle, high) if latency_at(curve, middle) * 1000 <= end else (low, middle)
         here = min(left - 1, left - round(count * (1 - low)))
@@ -59,7 +59,7 @@ def with_latency(document, curve, count):
 
 
 def run(workload, unit, per_second, curve=None, seconds=10, samples=None, noise=0.02, stalls=(), **options):
-    """Returns a document. During the seconds in `stalls`, throughput is low, and latency high."""
+    """Returns a document. During the seconds in `stalls`, throughput is low and latency is high."""
     chance = random.Random(f"{workload} {seconds}")
     given = {"seconds": seconds, "omit": 1, "parallel": 1, "bytes": 64, "rate": 0, "objects": 100_000} | options
     document = {
@@ -83,7 +83,7 @@ def run(workload, unit, per_second, curve=None, seconds=10, samples=None, noise=
 
 
 def joins(times_ms, objects=100_000):
-    """Returns a run in which one new node after another received all objects."""
+    """Returns a run in which new nodes join one after another, and each receives all objects."""
     times = sorted(times_ms)
     seconds = sum(times) / 1000
     document = run("join", "objects", objects * len(times) / seconds, seconds=seconds, objects=objects)

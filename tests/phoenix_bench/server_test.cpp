@@ -1,4 +1,4 @@
-// Tests of the server with clients that violate the protocol.
+// Tests of how the server treats clients that violate the protocol.
 #include <phoenix/net/connect.hpp>
 #include <phoenix/net/line_reader.hpp>
 #include <phoenix/net/listener.hpp>

@@ -52,7 +52,7 @@ public:
 
     [[nodiscard]] sim::node& client() noexcept { return client_; }
 
-    /// Starts a test. done() returns its result.
+    /// Starts a test. When the test ends, its result is stored in `done_`.
     void start(plan wanted) {
         done_.reset();
         failure_.clear();
@@ -156,7 +156,7 @@ BOOST_AUTO_TEST_CASE(a_pause_of_the_server_counts_for_all_messages_that_were_due
     lab here;
     here.all().after(2s, [&] { here.all().pause(here.server(), 500ms); });
     const result seen = here.measure(test_of("ping", 1000));
-    // Of 2,000 messages, 500 were due during the pause. The first waited for 500 ms, and the last hardly at all.
+    // Of 2,000 messages, 500 were due during the pause. The first of those waited 500 ms, the last hardly at all.
     BOOST_TEST(static_cast<double>(seen.total.messages()) == 2000, boost::test_tools::tolerance(0.01));
     BOOST_TEST(in_us(seen.latencies_ns.percentile(50)) < 210);
     BOOST_TEST(in_us(seen.latencies_ns.percentile(90)) == 300'000, boost::test_tools::tolerance(0.1));
@@ -199,7 +199,7 @@ BOOST_AUTO_TEST_CASE(a_new_node_receives_all_objects) {
     const result seen = here.measure(wanted);
     BOOST_TEST(seen.total.messages() >= 2000U);
     BOOST_TEST(seen.total.messages() % 2000 == 0U);
-    // The server counts the bytes of links that have ended, too.
+    // The server's byte count includes links that have already ended.
     BOOST_TEST_REQUIRE(seen.total.server.has_value());
     BOOST_TEST(seen.total.server->sent_bytes >= seen.total.messages() * wanted.bytes);
 }

@@ -14,7 +14,7 @@ namespace {
 
 class echo final : public protocol {
 public:
-    /// Sends a text to every linked peer, which sends it back.
+    /// Sends a text to every linked peer. Each peer sends the text back.
     void say(std::string text) {
         said_.push_back(std::move(text));
         request_tick();

@@ -1,4 +1,4 @@
-// Tests agreed_keys, the Raft state machine that stores the keys beginning with "raft:".
+// Tests `agreed_keys`, the Raft state machine that stores the keys beginning with "raft:".
 #include <boost/test/unit_test.hpp>
 
 #include <chrono>

@@ -122,7 +122,7 @@ struct bench {
         return reply.bytes();
     }
 
-    /// Joins a change that another peer has made to the key.
+    /// Makes a change to the key as another peer, and joins the resulting delta into `objects`.
     template <class Edit>
     void elsewhere(const std::string& key, Edit&& edit) {
         redis_value theirs;

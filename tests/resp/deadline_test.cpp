@@ -22,13 +22,13 @@ namespace {
 
 enum class kind : std::uint8_t { set, set_with_deadline, append, incr, sadd, del, expire, persist, count };
 
-/// A set of writes, as a bit mask: bit i stands for the write with index i.
+/// A set of writes, as a bit mask: bit `i` stands for the write with index `i`.
 using write_set = std::uint64_t;
 
 struct write {
     kind what = kind::set;
     std::size_t node = 0;
-    /// The writes that `node` had joined before this one.
+    /// The writes that `node` had joined before it made this write.
     write_set seen = 0;
     /// The earlier writes whose content this write removed.
     write_set removed = 0;
@@ -79,17 +79,17 @@ public:
     }
 
     void write_at(std::size_t node, kind what) {
-        // APPEND keeps the deadline that its node sees. The model cannot predict this deadline while the node lacks
-        // earlier writes, so read it from the node's state.
+        // APPEND keeps the deadline that the writing node sees. If that node lacks earlier writes, the model cannot
+        // predict the deadline, so the test reads it from the node's state.
         const view before{expected(joined_[node]).content, states_[node].deadline()};
         const bool is_alive = before.is_alive(now_);
         if (writes_.size() == 64 ||
             (!is_alive && (what == kind::del || what == kind::expire || what == kind::persist))) {
             return;
         }
-        // A string without a deadline keeps the key from expiring, even if a concurrent write has set a deadline. So a
-        // DEL that removes such a string may have to write the deadline "never" explicitly. The model cannot predict
-        // this while the node has gaps in the writes it has received, so such a node skips DEL.
+        // A string without a deadline keeps the key from expiring, even if a concurrent write has set a deadline. If
+        // DEL removes such a string, it may have to write "never" explicitly, or the concurrent deadline would apply.
+        // The model cannot predict this if the node lacks earlier writes, so such a node skips DEL.
         if (what == kind::del && !is_complete(joined_[node])) {
             return;
         }
@@ -150,7 +150,7 @@ public:
         }
     }
 
-    /// Joins the next write of `from` that `to` has not joined. Returns false if there is none.
+    /// Delivers to node `to` the oldest write of node `from` that it lacks. Returns false if there is none.
     bool receive(std::size_t to, std::size_t from) {
         for (std::size_t i = 0; i < writes_.size(); ++i) {
             if (writes_[i].node == from && (joined_[to] >> i & 1) == 0) {
@@ -166,8 +166,8 @@ private:
     static constexpr std::size_t nodes = 3;
 
     /// Applies the tested rule: a new deadline replaces all deadlines that the writing node had seen. Of the remaining
-    /// deadlines, the latest applies. A string set without a deadline counts as the deadline "never", but only while
-    /// the string exists.
+    /// deadlines, the latest applies. A SET without a deadline counts as writing the deadline "never", but only while
+    /// its string exists.
     [[nodiscard]] view expected(write_set joined) const {
         write_set removed = 0;
         write_set replaced = 0;
@@ -194,8 +194,8 @@ private:
         return made;
     }
 
-    /// True if `joined` is causally complete: with each write, it includes all writes that the writer had seen. If a
-    /// write is missing, the content that it removed may still be visible.
+    /// True if `joined` is causally complete: for each of its writes, it also contains all writes that the writer had
+    /// seen. If a write is missing, the content that it removed may still be visible.
     [[nodiscard]] bool is_complete(write_set joined) const {
         for (std::size_t i = 0; i < writes_.size(); ++i) {
             if ((joined >> i & 1) != 0 && (writes_[i].seen & ~joined) != 0) {

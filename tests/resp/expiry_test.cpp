@@ -1,4 +1,4 @@
-// Expiring keys, as seen by clients of one peer and of two peers.
+// Tests of key expiry as clients see it, with one peer and with two peers.
 #include <phoenix/crdt/laws/history.hpp>
 #include <phoenix/replication/store/typed_object.hpp>
 
@@ -50,7 +50,7 @@ struct two_peers {
     }
 
     /// Makes the peer delete its expired keys, and returns the number of keyspace::sweep() calls needed. Peers take
-    /// turns at deleting. The first call is not counted, since it only schedules this peer's turn, at most 4 s later.
+    /// turns at deleting. The first call is not counted: it only schedules this peer's turn, which comes within 4 s.
     std::size_t sweep(bench& at) {
         BOOST_TEST(!at.keys.sweep());
         pass(4000);
@@ -307,8 +307,8 @@ BOOST_AUTO_TEST_CASE(the_set_command_replaces_a_known_deadline_even_on_a_node_wi
 }
 
 BOOST_AUTO_TEST_CASE(a_recreated_key_does_not_expire_at_the_deadline_of_the_expired_key) {
-    // The second INCR creates the key anew, with the deadline "never". Otherwise, peer b's deadline would hide the
-    // new counter.
+    // The second INCR creates the key anew, with the deadline "never". Otherwise, the deadline from peer `b` would make
+    // the new counter expire.
     two_peers cluster;
     cluster.a({"INCR", "k"});
     cluster.a({"PEXPIRE", "k", "5"});
@@ -334,8 +334,8 @@ BOOST_AUTO_TEST_CASE(late_increments_of_an_expired_key_are_added_to_the_new_key)
 }
 
 BOOST_AUTO_TEST_CASE(a_new_counter_concurrent_with_an_expired_one_is_visible_at_all_peers) {
-    // Peer b lacks the key, so its INCR also writes the deadline "never". Otherwise, peer a's deadline would hide the
-    // new counter.
+    // Peer `b` lacks the key, so its INCR also writes the deadline "never". Otherwise, the deadline from peer `a` would
+    // make the new counter expire.
     two_peers cluster;
     cluster.a({"INCR", "k"});
     cluster.a({"PEXPIRE", "k", "5"});
@@ -347,8 +347,8 @@ BOOST_AUTO_TEST_CASE(a_new_counter_concurrent_with_an_expired_one_is_visible_at_
 }
 
 BOOST_AUTO_TEST_CASE(a_key_that_was_persisted_in_time_is_not_deleted) {
-    // Peer a does not know yet that peer b has persisted the key. If peer a deleted the expired key immediately, peer b
-    // would lose the key, too.
+    // Peer `a` does not know yet that peer `b` has removed the deadline with PERSIST. If `a` deleted the key as soon as
+    // it expired, `b` would lose the key, too.
     two_peers cluster;
     cluster.a({"INCR", "k"});
     cluster.a({"PEXPIRE", "k", "5"});
@@ -362,7 +362,7 @@ BOOST_AUTO_TEST_CASE(a_key_that_was_persisted_in_time_is_not_deleted) {
 }
 
 BOOST_AUTO_TEST_CASE(late_additions_to_a_deleted_key_expire_at_its_deadline) {
-    // DEL keeps the deadline. Otherwise, peer b's concurrent increment would never expire.
+    // DEL keeps the deadline. Otherwise, the concurrent increment by peer `b` would never expire.
     two_peers cluster;
     cluster.a({"INCR", "k"});
     cluster.a({"PEXPIRE", "k", "5"});

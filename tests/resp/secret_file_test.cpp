@@ -1,4 +1,4 @@
-// Parses secret files with the different line ends, spaces and empty lines that people and editors write.
+// Tests the parser of secret files, which must tolerate different line endings, extra spaces and empty lines.
 #include <boost/test/unit_test.hpp>
 
 #include <stdexcept>

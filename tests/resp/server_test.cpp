@@ -1,4 +1,4 @@
-// Tests the server for Redis clients over real sockets.
+// Tests the Redis-compatible server over real sockets.
 #include <phoenix/net/connect.hpp>
 #include <phoenix/net/deadline.hpp>
 #include <phoenix/net/sleep.hpp>
@@ -252,8 +252,8 @@ net::task<> asks_before_the_peer_opens(bench& here) {
     net::stream early = co_await net::connect(here.door.local_endpoint());
     co_await early.write("PING\r\n");
     co_await until_clients(here, 1);
-    // While the server is loading, it must not reply. An error reply would be delayed by 100 ms, so it would miss the
-    // deadline of this read, but the last read below would detect it.
+    // The server must not reply until it has finished loading. This read waits only 50 ms, so it would miss an error
+    // reply, which the server delays by 100 ms. The last read below would detect such a reply.
     bool is_refused = true;
     try {
         co_await net::with_deadline(read_to(early, "in memory\r\n"), 50ms);
@@ -375,7 +375,7 @@ net::task<> leaves_with_more_than_is_read_ahead(bench& here) {
 net::task<> sends_without_end_while_it_waits(bench& here) {
     net::stream peer = co_await net::connect(here.door.local_endpoint());
     co_await peer.write("WAIT 1 0\r\n");
-    // This exceeds the read-ahead limit of the server and the buffers of the kernel together.
+    // This is more data than the server's read-ahead limit and the kernel's buffers combined.
     const std::string much(64UL * 1024 * 1024, 'x');
     bool was_taken = true;
     try {

@@ -1,4 +1,4 @@
-// Long commands pause, so that other clients are served in between.
+// A long-running command pauses between its steps, so that other clients can be served.
 #include "command_bench.hpp"
 
 #include <boost/test/unit_test.hpp>

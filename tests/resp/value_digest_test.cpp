@@ -66,7 +66,7 @@ struct exchanged {
     std::size_t delta_bytes;
 };
 
-/// Updates `behind` by sending its digest to `ahead` and joining the returned delta. Returns the sizes of both.
+/// Updates `behind` by sending its digest to `ahead` and joining the returned delta. Returns both message sizes.
 exchanged repair(redis_value& behind, const redis_value& ahead) {
     const auto digest = crdt::encode(behind.digest(77));
     const auto delta = crdt::encode(ahead.delta_since(crdt::decode<redis_value::digest_type>(digest)));
@@ -77,7 +77,7 @@ exchanged repair(redis_value& behind, const redis_value& ahead) {
     return {digest.size(), delta.size()};
 }
 
-/// Writes each field once, and then a random field 30,000 times, so that the dots of the fields are not consecutive.
+/// Writes each field once, then makes 30,000 writes to random fields, so that the fields' dots are not consecutive.
 template <class Write>
 void write_10000_fields(redis_value& value, Write&& write) {
     laws::random_source random(1);

@@ -1,4 +1,4 @@
-// A redis_value must eventually keep no data about deleted keys, or about earlier runs (incarnations) of a node.
+// A `redis_value` must eventually drop all data about deleted keys and about earlier runs (incarnations) of a node.
 #include <boost/test/unit_test.hpp>
 
 #include <cstdint>
@@ -33,7 +33,7 @@ BOOST_AUTO_TEST_CASE(a_key_that_returns_gets_the_same_deadline_where_it_was_forg
     change(mine, creator, start_counting);
     mine.remove_all(here);
     mine.forget(mine, here);
-    // The deadline "never" remains. If only `mine` dropped it, it would override later deadlines at other peers.
+    // forget() keeps the deadline "never". If only `mine` dropped it, peers' copies would override new deadlines.
     BOOST_TEST(!mine.is_bottom());
     redis_value theirs = mine;
     theirs.join(mine.retire(here, mine));

@@ -251,7 +251,7 @@ BOOST_AUTO_TEST_CASE(trap_context_max_is_not_a_set) {
 }
 
 BOOST_AUTO_TEST_CASE(trap_update_carries_superseded_dots) {
-    // The second SET replaces the first, even if it arrives earlier and has a lower timestamp.
+    // The second SET replaces the first, even if the second arrives earlier and has a lower timestamp.
     redis_value mine;
     const redis_value first = set(mine, alice, "old", 9);
     const redis_value second = set(mine, alice, "new", 1);
@@ -283,7 +283,7 @@ BOOST_AUTO_TEST_CASE(trap_remote_merge_keeps_own_delta) {
 }
 
 BOOST_AUTO_TEST_CASE(trap_node_id_reuse) {
-    // A node that has restarted counts separately from its previous incarnation.
+    // After a restart, a node keeps its increments separate from those of its previous incarnation.
     redis_value mine;
     incr(mine, alice, 5);
     redis_value reborn;
@@ -437,7 +437,7 @@ BOOST_AUTO_TEST_CASE(states_that_look_the_same_to_clients_have_the_same_content)
     (void)del(lived, bob);
     BOOST_TEST(!lived.is_bottom());
     BOOST_TEST(content(lived).empty());
-    // `lived` is created again after its deletion. `fresh` gets only this last write. Clients see no difference.
+    // A write recreates the deleted key in `lived`. `fresh` gets only that write. Clients see no difference.
     redis_value fresh;
     fresh.join(sadd(lived, alice, "milk"));
     BOOST_TEST((lived != fresh));
@@ -456,7 +456,7 @@ BOOST_AUTO_TEST_CASE(a_value_that_never_had_a_deadline_is_encoded_without_one) {
     incr(counter, here);
     BOOST_TEST(crdt::encode(incr(counter, here)).size() == 8U);
     BOOST_TEST(crdt::encode(counter).size() == 7U);
-    // start_anew() sets the deadline to "never". This adds one byte, which counts the replica's deadline changes.
+    // start_anew() sets the deadline to "never". This adds one byte: the replica's number of deadline changes.
     redis_value fresh;
     const redis_value started = change(fresh, here, [](auto& editor) {
         editor.start_anew();

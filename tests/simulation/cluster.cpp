@@ -41,7 +41,7 @@ cluster_shape cluster_shape::drawn_from(net::sim::random_source& random) {
             dials.push_back(to);
         }
     };
-    // Each node is linked to an earlier one, so all are connected. Either side may dial.
+    // Each node is linked to a node with a lower index, so all nodes are connected. Either side of a link may dial.
     enum class topology : std::uint8_t { line, ring, star, mesh, tree };
     const auto kind = static_cast<topology>(random.below(5));
     for (std::size_t at = 1; at < drawn.nodes; ++at) {
@@ -143,7 +143,7 @@ replication::node_options cluster_shape::options_of(std::uint64_t id,
         how.durability = *durability;
     }
     how.store.key_bytes_max = delta.frames.key_bytes_max;
-    // The checks compare whole states, and these differ while nodes are discarding the metadata of removals.
+    // The checks compare whole states, which would differ while nodes are discarding the metadata of removals.
     how.forgetting.is_enabled = false;
     return how;
 }
@@ -219,7 +219,7 @@ net::task<> cluster::watch_opening(member& own) {
                std::ranges::none_of(links, [&](const auto& each) { return each.peer.node == other->id; });
     };
     if (std::ranges::any_of(members_, is_apart)) {
-        // The node has opened with a warning, without links to all running nodes, so it may lack writes.
+        // The node has opened (with a warning) although it lacks a link to some running node, so it may lack writes.
         co_return;
     }
     for (const auto& [key, value] : before) {

@@ -1,8 +1,8 @@
-// Nodes in a simulated world, clients that write to them, and checks of the content of all nodes.
+// A simulated cluster: its nodes, the clients that write to them, and the checks of the nodes' content.
 //
-// When the faults end, the states of all running nodes are joined. From then on, no part of this joined state may be
-// lost, and no content may appear that was never written. Within a bounded virtual time, all nodes must hold the same
-// bytes for every object, and then stop sending batches. If no node has crashed, counters must be exact.
+// When the faults end, the test joins the states of all running nodes. From then on, no part of this joined state may
+// be lost, and no content may appear that was never written. Within a bounded virtual time, all nodes must hold the
+// same bytes for every object, and then stop sending batches. If no node has crashed, counters must be exact.
 //
 // An orderly cluster guarantees more. Its nodes start and stop, but never crash. No write may ever be lost, and a node
 // that opens (begins to serve clients) must have everything that was written before it started.
@@ -42,7 +42,7 @@ struct cluster_shape {
     /// If true, clients write only to open nodes, and no write may be lost.
     bool is_orderly = false;
     /// If true, the checks compare only the content of objects, not their causal contexts (the writes that a node has
-    /// seen). Those can differ after objects were replaced by earlier states.
+    /// seen). Causal contexts can differ after objects were replaced by earlier states.
     bool compares_only_content = false;
     replication::delta_options delta;
     /// Anti-entropy is off except in the scenario `repair`, since its repairs would hide bugs elsewhere.
@@ -50,11 +50,11 @@ struct cluster_shape {
     replication::session_options session;
     /// If set, nodes keep their objects on disk, and some clients wait until their writes are durable.
     std::optional<replication::durability_options> durability;
-    /// True if the first node's disk damages data. Writes that no other node has yet may then be lost.
+    /// True if the first node's disk damages data. A write may then be lost if no other node has received it.
     bool has_damaged_disk = false;
     net::sim::journal_sink journal;
 
-    /// Draws 3 to 7 nodes in any topology. Buffers may be so small that returning nodes need a state transfer.
+    /// Draws 3 to 7 nodes in any topology. Buffers may be so small that a node needs a state transfer on return.
     [[nodiscard]] static cluster_shape drawn_from(net::sim::random_source& random);
 
     /// Draws an orderly cluster of 2 to 5 nodes that all dial each other.
@@ -62,7 +62,7 @@ struct cluster_shape {
 
     [[nodiscard]] std::string describe() const;
 
-    /// Returns the options of a node that dials these machines.
+    /// Returns the options of node `id`, which dials the machines whose indices are in `dialled`.
     [[nodiscard]] replication::node_options options_of(std::uint64_t id,
                                                        const std::vector<std::size_t>& dialled) const;
 };
@@ -89,7 +89,7 @@ public:
     /// Tells a node to stop. Its process ends once a peer has its changes, or after life_cycle_options::handover_max.
     void stop(std::size_t index);
 
-    /// Starts each node that is down, and restarts each that is stopping, unless it has left the cluster.
+    /// Starts nodes that are down, and restarts nodes that are stopping. Skips nodes that have left the cluster.
     void start_all();
 
     /// Isolates a machine. Until it rejoins, no other node receives its writes.
@@ -99,10 +99,10 @@ public:
     /// Marks a machine as having left the cluster. The checks then ignore it.
     void dismiss(std::size_t index) noexcept;
 
-    /// Lets clients write to a node `writes` times in one iteration of its event loop.
+    /// Makes `writes` client writes to a node, all in one iteration of the node's event loop.
     void write_burst(std::size_t index, std::uint64_t writes);
 
-    /// Calls what(node) in the event loop of a node, if it runs.
+    /// Calls `what(node)` in a node's event loop. Does nothing if the node is not running.
     void run_inside(std::size_t index, std::function<void(replication::node&)> what);
 
     /// Returns how many writes clients have made to a key on this node.
@@ -113,10 +113,10 @@ public:
 
     [[nodiscard]] bool are_all_open() const;
 
-    /// Returns the node; null while its process does not run.
+    /// Returns the node, or null if its process is not running.
     [[nodiscard]] const replication::node* peer(std::size_t index) const;
 
-    /// Returns the options for a node that a scenario runs itself.
+    /// Returns the options for a node that is run by the scenario, not by this class.
     [[nodiscard]] replication::node_options options_of(std::uint64_t id,
                                                        const std::vector<std::size_t>& dials) const {
         return shape_.options_of(id, dials);
@@ -126,7 +126,7 @@ public:
 
     void write_once(net::sim::node& self, replication::node& peer);
 
-    /// Records an error, unless there already is one.
+    /// Records an error, unless an error has already been recorded.
     void blame(const std::string& wrong);
 
     [[nodiscard]] const std::string& blamed() const noexcept { return blamed_; }
@@ -134,7 +134,7 @@ public:
     /// Records the content that must not be lost: all states of running nodes, and in an orderly cluster all writes.
     void expect_no_loss();
 
-    /// Returns the first error in the content of the nodes, or an empty string if all hold the same correct content.
+    /// Checks the nodes' content. Returns the first error, or an empty string if the content is equal and correct.
     [[nodiscard]] std::string judge();
 
     /// Returns an error if a node believes that a peer has a batch which the peer lacks. If `is_complete`, each
@@ -189,7 +189,7 @@ private:
     [[nodiscard]] std::string judge_durable_writes(const replication::node& peer) const;
     [[nodiscard]] bool takes_writes(const member& own) const;
     void remember(const replication::node& peer, const std::string& key);
-    /// Returns the part of an encoded state in which all nodes must be equal.
+    /// Returns the part of an encoded state that must be equal on all nodes.
     [[nodiscard]] std::string comparable(const std::string& state) const;
     [[nodiscard]] static contents contents_of(const replication::node& peer);
     /// Returns the members that have not left the cluster.
@@ -204,7 +204,7 @@ private:
     replication::object_store must_stay_;
     std::map<std::string, std::int64_t, std::less<>> counted_;
     std::map<std::pair<std::string, crdt::replica_id>, std::uint64_t> writes_to_;
-    /// The elements that clients have added to the set "durable", and that were confirmed to be on disk.
+    /// The elements of the set "durable" whose addition was confirmed to be on disk.
     std::vector<std::string> durable_writes_;
     std::uint64_t commits_ = 0;
     std::string blamed_;

@@ -1,4 +1,4 @@
-// Checks the content of the nodes, and their knowledge of each other's batches.
+// Checks of the nodes' content, and of their knowledge of each other's batches.
 #include "cluster.hpp"
 
 #include <algorithm>
@@ -127,7 +127,7 @@ std::string cluster::judge() {
             // A restarted node may have lost writes that no other node had.
             continue;
         }
-        // If nothing was lost, the common state contains all of `must_stay_`, so this join equals the common state.
+        // If nothing was lost, the common state contains all of `must_stay_`, so joining the two adds nothing.
         must_stay_.join(type.id(), key, bytes_of(state));
         if (comparable(state_of(*must_stay_.find_object(type, key))) != comparable(state)) {
             return "all nodes have lost part of " + key;

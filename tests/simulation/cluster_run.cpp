@@ -10,7 +10,7 @@ namespace {
 
 using namespace std::chrono_literals;
 
-/// Longer than any recovery: nodes redial within 2 s, and notice silence within 6 s and a stalled transfer within 10 s.
+/// Longer than any recovery: nodes need up to 2 s to redial, 6 s to notice silence, 10 s to notice a stalled transfer.
 constexpr net::nanoseconds healing_max = 45s;
 constexpr net::nanoseconds quiet_time = 8s;
 constexpr net::nanoseconds step = 100ms;
@@ -35,7 +35,7 @@ std::string write_under_faults(cluster& nodes, const cluster_course& course) {
     return nodes.blamed();
 }
 
-/// Checks that nodes know of each other's batches, and stop sending batches.
+/// Checks that the nodes know of each other's batches, and that they stop sending batches.
 std::string fall_silent(cluster& nodes) {
     nodes.world().run_for(quiet_time);
     const std::uint64_t sent = nodes.batches_sent();
@@ -70,7 +70,7 @@ net::sim::plan draw_orderly_plan(std::uint64_t seed) {
     net::sim::fault_plan& faults = drawn.faults;
     faults.kills = {};
     faults.power_losses = {};
-    // A node notices a silenced connection only after 5 s, too late for a stopping node to hand over its data.
+    // A node notices a silenced connection only after 5 s, too late to hand over its data when it stops.
     faults.silences = {};
     // Turns off the random faults of loop::buggify(), which could break connections again and again during a transfer.
     faults.buggify_sites = 0;

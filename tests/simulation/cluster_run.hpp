@@ -13,9 +13,9 @@ namespace phoenix::simulation {
 struct cluster_course {
     /// Duration of the first phase, in which clients write while faults occur.
     net::nanoseconds faulty{0};
-    /// Called repeatedly during the first phase to cause further events. Must let some simulated time pass.
+    /// Called repeatedly during the first phase to inject extra events. Must let some simulated time pass.
     std::function<void(cluster&)> disturb = {};
-    /// Called once when the time `faulty` has passed. Clients stop writing and faults end only after it returns.
+    /// Called once, after the time `faulty` has passed. Writes and faults continue until this function returns.
     std::function<void(cluster&)> finish = {};
     /// Called after the cluster has recovered. Returns an error, or an empty string.
     std::function<std::string(const cluster&)> judge = {};

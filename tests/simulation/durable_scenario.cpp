@@ -1,8 +1,8 @@
 // Nodes keep their objects on disk. Processes are killed, machines lose power, and disks fail in all ways. Most runs
-// end with a power failure on all machines at once, or with an orderly restart of one node after the other. No write
-// may be lost after a client was told that it is durable.
+// end with a power failure on all machines at once, or with an orderly restart of one node after the other. A write
+// must not be lost once it has been reported as durable.
 //
-// In a quarter of the runs, one disk also damages data, which the other nodes must replace.
+// In a quarter of the runs, one disk also damages data. The other nodes must then replace the damaged data.
 #include "cluster_run.hpp"
 #include "scenarios.hpp"
 
@@ -53,7 +53,7 @@ net::sim::outcome run_durable(const net::sim::run_options& how) {
             }
         }
     }
-    // Clients write less often than in other scenarios, since the disks could not keep up with them.
+    // Clients write less often than in other scenarios, since the disks could not keep up otherwise.
     shape.write_every = std::chrono::milliseconds(random.between(10, 100));
     shape.value_bytes = random.between(1, 500);
     replication::durability_options& disk = shape.durability.emplace();

@@ -1,6 +1,6 @@
-// Nodes restart, are cut off, are removed from the members, and return or leave for good, while clients create, delete
-// and expire keys. No deleted key may return, and no increment may be lost or counted twice. In the end, all nodes must
-// have the same content, and no metadata of removed data.
+// Clients create, delete and expire keys. Meanwhile, nodes restart, are cut off, are removed from the member list, and
+// return or leave for good. No deleted key may return, and no increment may be lost or counted twice. In the end, all
+// nodes must have the same content, and no metadata of removed data.
 //
 // In a fifth of the runs, nodes keep very few batches. A returning node must then send whole objects, which may bring
 // back removed data. In that case, the run checks only that the nodes converge and lose no member of a set.
@@ -185,7 +185,7 @@ private:
                                    [&](const auto& each) { return each.size() + 1 == shape_.nodes; });
     }
 
-    /// Calls what() in the event loop of a machine, if its process runs.
+    /// Calls `what()` in a machine's event loop. Does nothing if the machine's process is not running.
     void run_inside(machine& own, std::function<void()> what) {
         if (own.peer != nullptr) {
             own.runs_on->here().post([&own, what = std::move(what)] {
@@ -232,7 +232,7 @@ private:
         });
     }
 
-    /// Cuts a node off, while its clients go on writing. In most cases, also removes it from the members.
+    /// Isolates a node, whose clients go on writing. In most cases, also removes the node from the member list.
     void send_away(machine& own, bool is_for_good) {
         own.is_away = true;
         own.has_left = is_for_good;
@@ -365,7 +365,7 @@ private:
         shape.delta.buffer_batches_max = random.between(2, 30);
     }
     if (shape.is_orderly && random.below(3) == 0) {
-        // With these limits, reports overtake batches, and a removal often arrives before the matching addition.
+        // These limits delay batches: reports overtake them, and a removal often arrives before the matching addition.
         shape.delta.window_bytes = shape.delta.frames.frame_bytes_max = 1024;
         shape.delta.frames.key_bytes_max = 64;
         shape.delta.forward_delay = 1100ms;

@@ -1,4 +1,4 @@
-// Two nodes stay, while dozens join, write and leave for good. No write may be lost, and new nodes must start quickly.
+// Two nodes are permanent. Dozens of others join, write and leave for good. They must start quickly and lose no write.
 #include <phoenix/net/sleep.hpp>
 #include <phoenix/net/with_scope.hpp>
 

@@ -93,7 +93,7 @@ void ledger::add(replication::node& on, const std::string& key, kind what, std::
         return edit_key(on, key, [&](auto& value) { static_cast<void>(value.count(bit)); });
     case kind::field:
         return edit_key(on, key, [&](auto& value) {
-            // The field "name" keeps the key alive, to test that a removed counter is forgotten inside a live object.
+            // The field "name" keeps the key alive. This tests that even a live object forgets a removed counter.
             value.set_field("name", name, on.stamp());
             static_cast<void>(value.count_field("count", -bit));
         });

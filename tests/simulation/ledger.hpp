@@ -1,7 +1,7 @@
-// Makes random writes, and keeps a complete record of them to check the nodes against.
+// Makes random writes, and records all of them so that the nodes' content can be checked.
 //
 // Each write adds a unique "unit": a member of a set, a string, or one bit of a counter. Each removal records the units
-// that its node had. The final content of the nodes thus shows which units were lost, doubled or brought back.
+// that the removing node had. The final content of the nodes thus shows which units were lost, doubled or brought back.
 #pragma once
 
 #include <phoenix/crdt/version_vector.hpp>
@@ -29,15 +29,15 @@ public:
 
     [[nodiscard]] std::uint64_t writes() const noexcept { return writes_; }
 
-    /// The batches of all writes.
+    /// A version vector that covers the batches of all writes.
     [[nodiscard]] const crdt::version_vector& written() const noexcept { return written_; }
 
-    /// Returns an error in the content of a node, or an empty string. Writes count as applied if `joined` contains their
-    /// batches; others may or may not have arrived. Unless `is_exact`, only lost members of sets are errors.
+    /// Returns an error in the content of a node, or an empty string. A write counts as applied if `joined` covers its
+    /// batch; other writes may be missing. Unless `is_exact`, the only error is a lost member of a set.
     [[nodiscard]] std::string judge(replication::node& on, const crdt::version_vector& joined,
                                     bool is_exact) const;
 
-    /// Describes a node's state of the key that an error names.
+    /// Describes the state, on one node, of the key that is named in `error`.
     [[nodiscard]] std::string describe(replication::node& on, const std::string& error) const;
 
 private:
@@ -54,7 +54,7 @@ private:
         std::vector<unit> units = {};
     };
 
-    /// Returns the numbers of the units that a node shows.
+    /// Returns the numbers of the units in a node's copy of `key`.
     [[nodiscard]] static std::set<std::size_t> read(replication::node& on, const std::string& key, kind what);
     static void add(replication::node& on, const std::string& key, kind what, std::size_t number);
     void remove(replication::node& on, const std::string& key, kind what);

@@ -1,4 +1,4 @@
-// phoenix-sim: runs seeds of a simulated scenario, and prints the results and how to repeat a failed run.
+// phoenix-sim: runs a scenario with a range of seeds. Prints the results, and commands that repeat failed runs.
 #include "scenarios.hpp"
 
 int main(int count, char** arguments) {

@@ -1,10 +1,10 @@
 """Checks that the simulator finds each planted bug: planted_bugs.py PHOENIX_SIM [BUG...].
 
-PHOENIX_SIM is the path of phoenix-sim from a build with PHOENIX_PLANTS. Prints the table of planted bugs that
-net/sim/README.md contains. BUGS lists bugs that were invented for this test. They must be found within 2,000 seeds,
+PHOENIX_SIM is the path of phoenix-sim from a build with PHOENIX_PLANTS. The script prints the table of planted bugs
+for net/sim/README.md. `BUGS` lists bugs that were invented for this test. They must be found within 2,000 seeds,
 or 5,000 for the `raft` scenario.
-FOUND lists real bugs that the simulator once found. They may need up to 10,000 seeds, and are tried only if the command
-names them."""
+`FOUND` lists real bugs that the simulator once found. They may need up to 10,000 seeds, and are tried only if they are
+named on the command line."""
 
 import os
 import re
@@ -16,8 +16,8 @@ SEEDS = 2000
 SEEDS_OF_RAFT = 5000
 SEEDS_OF_FOUND = 10000
 
-# Names for PHOENIX_PLANT, with a description and the scenario that must find the bug. A bug that a second
-# scenario must find is listed again, with that scenario after a slash.
+# Names for PHOENIX_PLANT, with a description and the scenario that must find the bug. If a second scenario
+# must also find a bug, the bug is listed again as "name/scenario".
 BUGS = {
     "lost_ack": ("some reports of joined batches are not sent", "delta"),
     "echo_loop": ("batches that are already known are forwarded again", "delta"),

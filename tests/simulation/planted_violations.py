@@ -1,8 +1,8 @@
-"""Checks that assertions detect planted bugs that violate invariants: planted_violations.py PROGRAM... [NAME...].
+"""Checks that assertions detect planted violations of invariants: planted_violations.py PROGRAM... [NAME...].
 
 Each PROGRAM is the path of phoenix-sim, phoenix_tests_codec or phoenix_tests_replication from a build with
-PHOENIX_PLANTS. Enables the named bugs one after the other, or all bugs if no NAME is given. The expected assertion must
-stop the program. Prints a table with the place of each assertion, its message, and the values that it reports."""
+PHOENIX_PLANTS. The script enables each named bug in turn, or each bug if no NAME is given. The expected assertion must
+stop the program. The output is a table with the location, message and reported values of each assertion."""
 
 import os
 import re

@@ -98,11 +98,11 @@ void raft_clients::record(const open_write& which, const raft::outcome& found) {
         done.end = now();
         done.has_swapped = before == done.expected;
         if (done.kind == operation_kind::swap && !done.has_swapped) {
-            // A swap that wrote nothing counts as a read of the value that it found.
+            // If a swap wrote nothing, it counts as a read of the value that it found.
             done = {done.begin, done.end, operation_kind::read, before};
         }
     } else if (found.kind == raft::outcome_kind::rejected) {
-        // A rejected write must have no effect. Remove it from the history, so that reading its value fails the check.
+        // A rejected write must have no effect. Remove it from the history, so any read of its value fails the check.
         done = {done.begin, 0, operation_kind::read, 0};
     } else if (found.kind == raft::outcome_kind::unknown) {
         open_.push_back(which);

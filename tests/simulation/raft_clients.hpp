@@ -26,7 +26,7 @@ public:
     /// Reads, writes and locks at random, until the task is cancelled.
     [[nodiscard]] net::task<> use(replication::raft::group group, const register_file* state);
 
-    /// Calls group.resolve() for the writes of all clients whose outcome is unknown, until the task is cancelled.
+    /// Calls group.resolve() for any client's write that has an unknown outcome. Runs until the task is cancelled.
     [[nodiscard]] net::task<> resolve(replication::raft::group group);
 
     [[nodiscard]] net::task<> watch(replication::raft::group group);
@@ -68,7 +68,7 @@ private:
         histories_;
     /// The state after each executed command, as a hash.
     std::map<replication::raft::log_index, std::uint64_t> executed_;
-    /// The clients that got the lock, by the index of their command.
+    /// The times of each successful request for the lock, by the log index of the request.
     std::map<replication::raft::log_index, held_lock> locks_;
     std::vector<open_write> open_;
     std::string wrong_;

@@ -25,7 +25,7 @@ namespace raft = replication::raft;
 
 namespace {
 
-/// Returns a text such as "1/43 2/70 ": the members' nodes with the last digits of their disk ids.
+/// Returns a text such as "1/43 2/70 ": each member's node id, and the last two digits of its disk id.
 [[nodiscard]] std::string names_of(const std::vector<raft::member>& members) {
     std::string text;
     for (const raft::member& each : members) {

@@ -1,4 +1,4 @@
-// Nodes in a simulated world that form a Raft group, with clients on every node.
+// Simulated nodes that form a Raft group, with clients on every node.
 #pragma once
 
 #include <phoenix/net/sim/random.hpp>
@@ -22,7 +22,7 @@ namespace phoenix::simulation {
 
 struct raft_shape {
     std::size_t nodes = 3;
-    /// The size of the text that each write stores to make snapshots large.
+    /// The size of a filler text that is stored with each write, to make snapshots large.
     std::size_t filler_bytes = 0;
     replication::raft::service_options service = {};
 };
@@ -50,13 +50,13 @@ public:
 
     // --- Events.
 
-    /// Sets whether the leader adds all nodes that are not voters.
+    /// Sets whether the leader makes a voter of every node that is not one yet.
     void add_members(bool is_wanted) noexcept { adds_members_ = is_wanted; }
 
-    /// Asks a random node to remove a member, add one, change its kind or priority, or transfer the leadership.
+    /// Asks a random node to add or remove a member, change a member's kind or priority, or transfer the leadership.
     void disturb_members();
 
-    /// Removes all data of a node, or changes one byte of it. Does nothing unless is_settled().
+    /// Empties a random node's disk if `loses_all`, or else changes one byte on it. Does nothing unless is_settled().
     void damage_disk(bool loses_all);
 
     /// Stops a random node in an orderly way.
@@ -66,7 +66,7 @@ public:
 
     // --- Observations.
 
-    /// True if a leader has all nodes as voters.
+    /// True if there is a leader, and all nodes are voters in its configuration.
     [[nodiscard]] bool is_complete() const;
 
     /// The bytes that each node has received on its current link to each other node.
@@ -75,7 +75,7 @@ public:
     [[nodiscard]] link_traffic received_bytes() const;
 
     /// True if all processes run, and each link has delivered data since `before`. The links are checked because a
-    /// connection can stay silent for seconds after a fault, until it retransmits or is replaced.
+    /// connection can stay silent for seconds after a fault, until TCP retransmits or the connection is replaced.
     [[nodiscard]] bool has_healed(const link_traffic& before) const;
 
     /// True if a majority follows one leader.

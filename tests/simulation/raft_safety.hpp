@@ -49,7 +49,7 @@ private:
 
     std::map<replication::raft::member_id, seen_member> seen_;
     std::map<term, replication::raft::member_id> leaders_;
-    /// For each entry, a hash of its content and of the term before it.
+    /// For each entry, a hash of its content and of the previous entry's term.
     std::map<std::pair<log_index, term>, std::uint64_t> entries_;
     std::map<log_index, term> committed_;
     committed_entry highest_;

@@ -1,5 +1,5 @@
-// A Raft group of 3, 5 or 7 nodes serves clients on every node, while networks, disks, processes and clocks fail, the
-// members change, and the leadership is transferred.
+// A Raft group of 3, 5 or 7 nodes serves clients on every node. Meanwhile, networks, disks, processes and clocks fail,
+// the membership changes, and the leadership is transferred.
 #include "raft_cluster.hpp"
 #include "scenarios.hpp"
 
@@ -15,8 +15,8 @@ namespace {
 
 constexpr net::nanoseconds faulty = 10s;
 
-/// The kind of events that a run has in addition to the random faults. Themes are not mixed, because a group survives
-/// the loss of one member's data only if it is not shrinking at the same time.
+/// The kind of events that a run has in addition to the random faults. Each run has only one theme, because a group
+/// that is shrinking may not survive the loss of a member's data.
 enum class theme : std::uint8_t { plain, changing_members, lost_disks, changed_bytes, orderly_stops };
 
 constexpr std::array theme_texts{"", ", changing members", ", losing disks", ", changing bytes on disks",

@@ -39,16 +39,16 @@ struct register_command {
     }
 };
 
-/// The result of a command is the former value of its register, or 1 if the lock was granted.
+/// A write or swap returns the register's previous value. A lock command returns 1 if the lock was granted, else 0.
 class register_file final : public replication::raft::state_machine {
 public:
     static constexpr std::size_t registers = 4;
     static constexpr std::chrono::milliseconds lock_time{300};
 
-    /// Called after each command with its index, and with a hash of all commands so far.
+    /// Called after each command. The arguments are the command's index and a hash of all commands so far.
     using observer = std::function<void(replication::raft::log_index, std::uint64_t)>;
 
-    /// Each write also stores a text of `filler_bytes` in the map.
+    /// Each write also stores a text of about `filler_bytes` bytes in the map.
     register_file(std::size_t filler_bytes, observer applied)
         : filler_bytes_(filler_bytes), applied_(std::move(applied)) {}
 

@@ -1,8 +1,8 @@
 // Some copies of objects are damaged, and anti-entropy must repair them.
 //
 // In a third of the runs, nodes fail in all ways, and some are restored from a backup. In another third, bits flip in
-// the memory of fewer than half of an object's copies. In the remaining runs, nodes fail, but no object is damaged, so
-// anti-entropy must not repair anything.
+// memory, but in fewer than half of each object's copies. In the remaining runs, nodes fail, but no object is damaged,
+// so anti-entropy must not repair anything.
 #include <phoenix/crdt/lattice.hpp>
 
 #include "cluster_run.hpp"
@@ -83,7 +83,7 @@ private:
         const std::size_t chosen = random_.below(all.size());
         for (std::size_t at = is_whole ? 0 : chosen; at < (is_whole ? all.size() : chosen + 1); ++at) {
             const copy& earlier = all[at];
-            // Skip objects that the node has written since the backup: it would reuse the numbers of those writes.
+            // Skip objects that the node has written since the backup, or its next writes would reuse sequence numbers.
             if (earlier.writes == nodes.writes_to(earlier.key, self.self())) {
                 self.objects().restore(earlier.type, earlier.key, earlier.state);
             }
@@ -92,7 +92,7 @@ private:
                            (is_whole ? "all objects" : all[chosen].key));
     }
 
-    /// Changes a letter of a value without the store's knowledge.
+    /// Changes one letter of a value directly in memory, so that the store does not notice.
     void flip_bit(cluster& nodes, replication::node& self, const replication::stored_object& object) {
         const std::string key(object.key());
         const auto last = flipped_.find(key);
@@ -102,8 +102,8 @@ private:
         crdt::byte_writer state;
         object.write_state(state);
         std::vector<std::byte> bytes = state.take();
-        // Clients write values that repeat one letter, so four equal letters belong to a value. A shorter run could
-        // also be part of an encoded number.
+        // Each value that clients write repeats a single letter, so four equal letters in a row must belong to a value.
+        // A shorter run could also be part of an encoded number.
         constexpr std::size_t run = 4;
         const auto starts_run = [&](std::size_t at) {
             const auto letters = std::span(bytes).subspan(at, run);

@@ -1,6 +1,5 @@
-// All nodes are restarted, one after the other, while clients write. Each must begin to serve clients
-// within a time limit, and must then have everything that was written before it started. At the end, no write may be
-// missing.
+// All nodes are restarted, one after the other, while clients write. Each node must begin to serve clients within a
+// time limit, and must then have everything that was written before it started. At the end, no write may be missing.
 #include "cluster_run.hpp"
 #include "scenarios.hpp"
 

@@ -1,4 +1,4 @@
-// Nodes stop at random times, right after writes, while at least one other node stays open. All writes must survive.
+// Random nodes stop right after a burst of writes. At least one other node keeps serving. All writes must survive.
 #include "cluster_run.hpp"
 #include "scenarios.hpp"
 

@@ -33,7 +33,7 @@ constexpr net::nanoseconds patience = 2s;
 constexpr net::nanoseconds healing_max = 30s;
 constexpr std::uint16_t port = 7000;
 
-/// Results of the client on one machine, including those from before a restart.
+/// Results of the client on one machine, accumulated across restarts.
 struct client_state {
     std::uint64_t exchanges = 0;
     std::uint64_t failures = 0;

@@ -1,5 +1,5 @@
-// Nodes keep only a few recent changes for their peers, so a node that returns must get whole objects instead.
-// These transfers are interrupted repeatedly, while all nodes continue to write.
+// Nodes keep only a few recent changes for their peers, so a node that returns must get whole objects instead. These
+// transfers are interrupted repeatedly. Meanwhile, all nodes continue to write.
 #include "cluster_run.hpp"
 #include "scenarios.hpp"
 
@@ -22,7 +22,7 @@ cluster_shape draw_shape(net::sim::random_source& random) {
     drawn.write_every = std::chrono::milliseconds(random.between(2, 10));
     const auto frame = static_cast<std::uint32_t>(random.between(1'024, 4'096) / 8 * 8);
     drawn.value_bytes = random.between(1, 3) == 1 ? 2 * frame : random.between(20, 400);
-    // Each key has a string and up to ten fields. Limit the keys, so that the state can be sent in a few seconds.
+    // Each key has a string and up to ten fields. Limit the number of keys, so that a transfer takes only seconds.
     drawn.keys = random.between(10, std::max<std::uint64_t>(20, state_bytes_max / (10 * drawn.value_bytes)));
     drawn.delta.frames.frame_bytes_max = frame;
     drawn.delta.frames.key_bytes_max = 64;
@@ -34,7 +34,7 @@ cluster_shape draw_shape(net::sim::random_source& random) {
     return drawn;
 }
 
-/// The faults of this scenario: interrupted transfers, and restarts of nodes, which then need a transfer.
+/// The faults of this scenario: interrupted transfers, and restarts, after which a node needs a transfer.
 class disturber {
 public:
     explicit disturber(std::uint64_t seed) noexcept : random_(seed) {}

@@ -25,7 +25,7 @@ class chart_frame {
             const heading = make("p", {}, ...title ? [make("strong", {className: its}, title), " "] : [], words);
             return {its, note, words, heading, drawing: shape("svg", {}), reading: []};
         });
-        // The slider is invisible. It gives the chart a place in the tab order, and makes it known to screen readers.
+        // The slider is invisible. It makes the chart accessible to the Tab key and to screen readers.
         this.slider = make("input",
             {type: "range", min: 0, max: chart.stops.length - 1, value: chart.first, ariaLabel: title});
         this.slider.oninput = this.slider.onfocus = () => this.choose(chart.stops[this.slider.value]);
@@ -36,7 +36,7 @@ class chart_frame {
         frame.onpointermove = frame.onpointerdown = event =>
             this.choose(chart.position_at(event.clientX - frame.getBoundingClientRect().left));
         frame.append(this.slider, ...this.panels.flatMap(({heading, drawing}) => [heading, drawing]));
-        // While a window opens, its width may be 0.
+        // The width may be 0 when the window is still opening.
         const fit = () => this.draw(Math.max(frame.clientWidth, 200));
         new ResizeObserver(fit).observe(frame);
         window.addEventListener("beforeprint", () => this.draw(print_width, 0.7));
@@ -54,7 +54,7 @@ class chart_frame {
         }
     }
 
-    /// Shows the values at a position, or a summary for null.
+    /// Shows the values at `position`, or a summary if `position` is null.
     choose(position) {
         this.position = position;
         const found = position === null ? [] : this.chart.read(position);
@@ -64,7 +64,7 @@ class chart_frame {
             if (found[index]) {
                 const {x, y, bottom} = found[index];
                 reading.push(line_between(x, 0, x, bottom, "rule"), dot_at(x, y, its, 6));
-                // The line is behind the labels, and the dot in front of the curve.
+                // The line is behind the labels, and the dot is in front of the curve.
                 drawing.prepend(reading[0]);
                 drawing.append(reading[1]);
             }

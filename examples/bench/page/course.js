@@ -1,7 +1,7 @@
 "use strict";
-// The timeline of a run: the throughput of each interval, and below it the latency.
+// The timeline of a run. The upper panel shows the throughput of each interval, and the lower panel the latency.
 
-/// Runs with more intervals than this are drawn as lines of medians, with bands for the range of the values.
+/// If a run has more intervals than this, they are grouped. A line shows each group's median, and a band its range.
 const steps_max = 300;
 
 const rate_of = interval => interval.messages_per_s;
@@ -15,7 +15,7 @@ class time_chart {
         this.panels = [workload === "stream" ?
             {its: "rate", title: "Data per second", value: each => each.bits_per_s, words: in_bits} :
             {its: "rate", title: capital(unit) + " per second", value: rate_of, words: in_count}];
-        // Workloads in `courses` (words.js) take one sample per round, too few for percentiles of an interval.
+        // Workloads in `courses` (words.js) take one sample per round: too few for per-interval percentiles.
         if (!courses[workload] && intervals.some(each => each.p99_us)) {
             this.panels.push({its: "latency", title: in_percent(0.99) + " took at most", words: in_time,
                 // An interval without replies has no latency.
@@ -25,7 +25,7 @@ class time_chart {
             const values = intervals.map(panel.value).filter(value => value !== undefined);
             panel.low = Math.min(...values);
             panel.high = Math.max(...values);
-            // In an open loop, the chart extends to the planned rate. A gap above the line shows late messages.
+            // In an open loop, the chart extends to the planned rate. A line below that rate means late messages.
             panel.limit = Math.max(panel.high, panel.value === rate_of ? options.rate : 0);
             panel.note = together(panel.words(panel.low), "to", panel.words(panel.high));
         }

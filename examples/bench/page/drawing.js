@@ -22,7 +22,7 @@ const text_at = (x, y, its, text) => shape("text", {x, y, class: its}, text);
 const line_between = (x1, y1, x2, y2, its) => shape("line", {x1, y1, x2, y2, class: its});
 const dot_at = (x, y, its, r = 4) => shape("circle", {cx: x, cy: y, r, class: "dot " + its});
 
-/// Draws a line through points, or an area, depending on the CSS class `its`.
+/// Draws a path through points. The CSS class `its` decides whether the path appears as a line or as an area.
 const path_through = (points, its) =>
     shape("path", {d: "M" + points.map(([x, y]) => `${x.toFixed(1)} ${y.toFixed(1)}`).join("L"), class: its});
 

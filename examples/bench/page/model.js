@@ -1,30 +1,30 @@
 "use strict";
 // The latencies of a run, its intervals, and the scales of the charts.
 
-/// The percentiles that the page marks, with their shares of all samples.
+/// The percentiles marked on the page, each as [name, share of all samples].
 const usual_percentiles = [["p50", 0.5], ["p90", 0.9], ["p99", 0.99], ["p99.9", 0.999], ["p99.99", 0.9999],
     ["p99.999", 0.99999]];
 /// A percentile is shown only if at least this many samples are slower.
 const slower_samples_min = 10;
-/// With fewer samples, the page shows each of them instead of percentiles.
+/// If there are fewer samples than this, the page shows each sample instead of percentiles.
 const curve_samples_min = 100;
 /// Latencies from neighbouring buckets of the histogram differ by at most this factor.
 const bucket_ratio = 1 + 1 / 16;
 
-/// The position of a share on the axis of percentiles: 0 for none, 1 for 90 %, 2 for 99 % and so on.
+/// The position of a share on the percentile axis: 0 for 0 %, 1 for 90 %, 2 for 99 % and so on.
 const nines_of = share => -Math.log10(1 - share);
 const share_of = nines => 1 - 10 ** -nines;
 
 class latency_model {
     constructor({workload, unit, latency_us, histogram_ns}) {
-        /// The plural name of a sample.
+        /// The plural noun for the samples, such as "rounds".
         this.unit = courses[workload] ? "rounds" : unit;
         this.summary = latency_us;
         this.buckets = histogram_ns;
         this.count = histogram_ns.reduce((sum, [, count]) => sum + count, 0);
         this.corners = this.find_corners();
         this.marks = usual_percentiles.filter(([, share]) => this.count * (1 - share) >= slower_samples_min - 1e-6);
-        /// The share of samples at the end of the curve.
+        /// The share of samples at which the curve ends.
         this.end = Math.min(share_of(5), 1 - slower_samples_min / this.count);
     }
 
@@ -56,7 +56,7 @@ class latency_model {
         return this.summary[name];
     }
 
-    /// Returns the latency that this share of the samples does not exceed, interpolated along the curve.
+    /// Returns the latency at the quantile `share` (0 to 1), interpolated along the curve.
     at(share) {
         const next = this.corners.findIndex(([until]) => until >= share);
         const [right, high] = this.corners[next];
@@ -104,8 +104,8 @@ function times_until(end, step_min, count_max) {
     return Array.from({length: Math.floor(end / step + 1e-9) + 1}, (_, index) => index * step);
 }
 
-/// Merges neighbouring intervals until at most `count_max` remain, each as {from, to, low, middle, high}. Intervals
-/// without a value are gaps. Returns one list for each stretch between gaps.
+/// Merges neighbouring intervals into at most `count_max` groups of the form {from, to, low, middle, high}. A group
+/// without any value is a gap. Returns one list for each stretch between gaps.
 function join_intervals(intervals, value_of, count_max) {
     const size = Math.ceil(intervals.length / count_max);
     const lists = [[]];

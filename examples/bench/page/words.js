@@ -6,10 +6,10 @@ const together = (...words) => words.join("\u00a0");
 
 const in_digits = (value, digits = 3) => value.toLocaleString("en", {maximumSignificantDigits: digits});
 
-/// Writes numbers of at least 100 as integers, and smaller ones with three digits.
+/// Formats a number as an integer if it is at least 100, and otherwise with three significant digits.
 const in_count = value => value >= 100 ? Math.round(value).toLocaleString("en") : in_digits(value);
 
-/// Writes a value in the largest unit that is not larger than the value. Each unit is a pair [size, name].
+/// Formats a value in the largest unit that is not larger than the value. Each unit is a pair [size, name].
 function in_units(value, units) {
     const rounded = Number(value.toPrecision(3));
     const [size, name] = units.findLast(([size]) => rounded >= size) || units[0];
@@ -25,7 +25,7 @@ const in_bits = rate =>
 const in_bytes = size => size >= 1024 && size % 1024 === 0 ?
     in_units(size, [[1024, "KiB"], [1024 ** 2, "MiB"], [1024 ** 3, "GiB"]]) : together(in_count(size), "bytes");
 
-/// Writes a share with as many digits as it needs: 99.9 %, but 50 %.
+/// Formats a share as a percentage with only as many decimals as it needs, such as 99.9 % or 50 %.
 function in_percent(share) {
     const digits = share < 0.9 ? 0 : Math.min(3, Math.ceil(-Math.log10(1 - share) - 1 - 1e-6));
     return together(Number((share * 100).toFixed(digits)), "%");
@@ -40,7 +40,7 @@ function in_duration(seconds) {
     return seconds === size ? together(1, name) : together(in_digits(seconds / size), name + "s");
 }
 
-/// Formats a time in a long run like a clock: 48:21 min.
+/// Formats an elapsed time. From two minutes on, the format is that of a clock: 48:21 min.
 function in_clock(seconds) {
     if (seconds < 120) {
         return together(in_digits(seconds, 4), "s");
@@ -62,8 +62,8 @@ const courses = {
         latency: "the request to compare all objects until those that were lost are repaired"},
 };
 
-/// Returns the main result as a list of clauses. Each clause is a list of strings and of highlighted numbers, given as
-/// pairs [number, colour of the matching chart].
+/// Returns the main result as a list of clauses. Each clause is a list of strings and highlighted numbers. A
+/// highlighted number is a pair [number, colour of the matching chart].
 function headline_of({workload, unit, totals, options}, latency) {
     const course = courses[workload];
     if (course && latency) {

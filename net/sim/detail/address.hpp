@@ -7,7 +7,7 @@
 
 namespace phoenix::net::sim {
 
-/// True for 0.0.0.0 and ::.
+/// True for `0.0.0.0` and `::`.
 [[nodiscard]] bool is_any(const endpoint& address) noexcept;
 
 /// True for 127.0.0.0/8 and ::1.
@@ -16,7 +16,7 @@ namespace phoenix::net::sim {
 /// Returns the 32 bits of an IPv4 address as a number in host byte order. Precondition: `address` is IPv4.
 [[nodiscard]] std::uint32_t bits_of(const endpoint& address) noexcept;
 
-/// Returns the IPv4-mapped address ::ffff:a.b.c.d for a.b.c.d, and other addresses unchanged.
+/// Converts `a.b.c.d` to the IPv4-mapped address `::ffff:a.b.c.d`. Returns other addresses unchanged.
 [[nodiscard]] endpoint mapped(const endpoint& address) noexcept;
 [[nodiscard]] endpoint unmapped(const endpoint& address) noexcept;
 

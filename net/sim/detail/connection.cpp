@@ -72,7 +72,7 @@ void connection_end::probe() {
     const nanoseconds silent = owner_.around().now() - heard_;
     const keepalive_options& how = *options_.keepalive;
     if (out_->is_standing_still()) {
-        // The kernel retransmits unacknowledged data, which serves as a probe.
+        // The kernel is retransmitting unacknowledged data, and these retransmissions serve as probes.
         return probe_after(how.idle);
     }
     if (silent < how.idle) {
@@ -269,7 +269,7 @@ void connection_end::answer_arrives() {
 
 void connection_end::data_arrives(std::vector<std::byte> data) {
     if (!is_read()) {
-        // This side takes no more data, so its kernel answers with a reset.
+        // This side accepts no more data, so its kernel answers with a reset.
         pass({.what = parcel::kind::reset}, one_way::if_gone::nothing);
         return;
     }

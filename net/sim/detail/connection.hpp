@@ -1,7 +1,7 @@
 // One side of a simulated connection. Data reaches the other side only as messages (one_way.hpp).
 //
-// A side may send only as many bytes as it has credit for. The receiver returns credit for the bytes that it has read,
-// once they amount to a quarter of its buffer.
+// A side may send only as many bytes as it has credit for. The receiver returns credit each time it has read a quarter
+// of its buffer size.
 #pragma once
 
 #include <phoenix/net/endpoint.hpp>
@@ -51,8 +51,8 @@ public:
     /// The number of the connection in the journal; 0 before join(), and for a connection within one machine.
     [[nodiscard]] std::uint64_t number() const noexcept { return number_; }
 
-    /// True if the peer has accepted the connection and not lost power since. While this is false, a client repeats its
-    /// connection request.
+    /// True if the peer has accepted the connection and not lost power since. As long as this is false, a client
+    /// repeats its connection request.
     [[nodiscard]] bool was_heard() const noexcept { return out_ != nullptr && !out_->was_forgotten(); }
 
     // --- Operations of the node. They return a negative errno on failure, and -EAGAIN if they must wait.
@@ -103,7 +103,7 @@ private:
         return std::span(arrived_).subspan(read_);
     }
 
-    /// Completes `receiving`, if it is not null. Precondition: it can proceed, or the connection has failed.
+    /// Completes `receiving`, if it is not null. Precondition: the read can proceed, or the connection has failed.
     void wake_receiver();
     /// The same for `sending`.
     void wake_sender();
@@ -120,7 +120,7 @@ private:
     void tell(happening what, std::string_view text = {});
 
     sim_driver& owner_;
-    /// Receive buffer: limit on the bytes that are in flight to this side or unread.
+    /// Size of the receive buffer. It limits the sum of unread bytes and bytes in flight to this side.
     const std::size_t holds_;
     const stream_options options_;
     std::weak_ptr<connection_end> other_;
@@ -138,7 +138,7 @@ private:
     std::uint64_t watches_ = 0;
 
     std::vector<std::byte> arrived_;
-    /// Bytes of arrived_ that were read.
+    /// Bytes of `arrived_` that were read.
     std::size_t read_ = 0;
     /// Bytes that were read, but not yet returned to the peer as credit.
     std::size_t room_untold_ = 0;

@@ -7,7 +7,7 @@
 
 namespace phoenix::net::sim {
 
-/// Returns a text like "write 120 bytes at 4096 of /log", with the path by which the file was opened.
+/// Returns a text like "write 120 bytes at 4096 of /log". An open file is named by the path used to open it.
 [[nodiscard]] std::string describe(const file_op& operation);
 
 } // namespace phoenix::net::sim

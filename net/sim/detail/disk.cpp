@@ -98,7 +98,7 @@ int disk::open(std::string_view path, const file_options& options, descriptor& o
     int result = names_.locate(path, where);
     if (result == 0 && options.creation != file_creation::never && where.wants_directory &&
         !where.name.empty()) {
-        // A path that ends in a slash can only name a directory, and open() creates none.
+        // A path that ends in a slash can only name a directory, and open() cannot create directories.
         return -EISDIR;
     }
     if (result == 0) {
@@ -177,7 +177,7 @@ int disk::write(const descriptor& into, std::uint64_t offset, std::span<const st
     const change_number change = ++changes_;
     std::size_t written = file.write(change, offset, data);
     if (written == 0) {
-        // Removed files take up space until their removal is durable.
+        // Removed files take up space until their removal is durable, so synchronize all names and retry.
         names_.sync_all();
         written = file.write(change, offset, data);
     }

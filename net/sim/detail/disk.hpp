@@ -7,7 +7,7 @@
 //   ...
 //   BOOST_TEST(its.counted().sync_errors > 0U);
 //
-// Operations take effect immediately; sim_files.hpp adds their duration. If they fail, they return a negative errno.
+// Operations take effect immediately; sim_files.hpp adds their duration. A failed operation returns a negative errno.
 // Permissions are not modelled, but a file that was opened for reading only cannot be changed.
 #pragma once
 
@@ -38,7 +38,7 @@ public:
     /// Changes speed, capacity and faults, but keeps the content. Throws std::system_error(errc::invalid_options).
     void behave(const disk_plan& how);
 
-    /// Prevents further faults, and removes the capacity limit. A current stall and damaged content remain.
+    /// Prevents further faults, and removes the capacity limit. Does not end a stall or repair damaged content.
     void calm() noexcept;
 
     [[nodiscard]] const disk_statistics& counted() const noexcept { return counted_; }
@@ -60,7 +60,7 @@ public:
     [[nodiscard]] int open(std::string_view path, const file_options& options, descriptor& opened);
     [[nodiscard]] int read(const descriptor& from, std::uint64_t offset, std::span<std::byte> out);
     [[nodiscard]] int write(const descriptor& into, std::uint64_t offset, std::span<const std::byte> data);
-    /// Makes changes to the file or directory durable, up to and including change number `until`.
+    /// Synchronizes the file or directory: its changes up to and including number `until` become durable.
     [[nodiscard]] int sync(descriptor& which, change_number until);
     [[nodiscard]] int size(const descriptor& of, std::uint64_t& bytes) const;
     [[nodiscard]] int resize(const descriptor& which, std::uint64_t bytes);
@@ -89,7 +89,7 @@ public:
     void may_stand(monotonic_time now);
     [[nodiscard]] bool may_interrupt();
 
-    /// Returns how many bytes a read or write transfers: `most`, or fewer with the probability `short_rate`.
+    /// Returns how many bytes a read or write transfers: normally `most`, but fewer with the probability `short_rate`.
     [[nodiscard]] std::size_t part_of(std::size_t most, std::uint32_t short_rate);
 
     [[nodiscard]] std::uint64_t draw() noexcept { return random_.next(); }

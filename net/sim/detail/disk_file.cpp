@@ -16,7 +16,7 @@ std::uint64_t sectors_of(std::uint64_t bytes) {
     return (bytes + sector_bytes - 1) / sector_bytes;
 }
 
-/// Returns an index from `first` to `end` - 1.
+/// Returns an index from `first` to `end - 1`.
 std::size_t choose(luck drawn, random_source& random, std::size_t first, std::size_t end) {
     switch (drawn) {
     case luck::nothing:
@@ -28,7 +28,7 @@ std::size_t choose(luck drawn, random_source& random, std::size_t first, std::si
     }
 }
 
-/// Merges two adjacent versions: the newer one stays, with the change number of the older one. A synchronization that
+/// Merges two adjacent versions: the newer one stays, but takes the older one's change number. A synchronization that
 /// began between the two changes then makes the newer data durable, too, as a kernel may do. Versions that are on the
 /// disk or result from a truncation are not merged. Returns false if no two adjacent versions can be merged.
 template <class Known>
@@ -44,7 +44,7 @@ bool forget_one(std::vector<Known>& all) {
     return true;
 }
 
-/// Calls what(sector, offset in sector, offset in range, bytes) for each sector of a range, until what() returns false.
+/// Calls `what(sector, offset in sector, offset in range, bytes)` for each sector of a range, until it returns false.
 template <class What>
 void for_each_sector(std::uint64_t offset, std::uint64_t bytes, What&& what) {
     for (std::uint64_t done = 0; done < bytes;) {
@@ -118,7 +118,7 @@ disk_file::version& disk_file::add_version(std::uint64_t number, sector& version
 
 void disk_file::add_size(known_size next) {
     if (sizes_.size() == sizes_max && !forget_one(sizes_)) {
-        // Makes the older half durable, as a file system does when its journal is full.
+        // Makes the older half of the size changes durable, as a file system does when its journal is full.
         sync(sizes_[sizes_max / 2].change);
     }
     sizes_.push_back(next);

@@ -1,13 +1,13 @@
 // The content of one file on a simulated disk: the current content, and the versions that a power loss could restore.
 //
-// Each sector keeps the version that is on the disk, and the versions written since. A kernel writes sectors back in
-// any order, at any time. After a power loss, each sector may have any of its versions, and a large write may be torn.
+// Each sector keeps the version that is on the disk, and all newer versions. A kernel writes sectors back in any order,
+// at any time. After a power loss, each sector may have any of its versions, and a large write may be torn.
 //
-// Size changes survive in order, as in a journaling file system. After a power loss, the file has one of the sizes
-// that it has had since the last synchronization. If a write extended the file, the file may also end at a page
-// boundary between the old and the new size. A truncation survives completely or not at all. If the truncation is lost,
-// later writes to the truncated range are lost, too. If a file grows after a truncation or a power loss, the added
-// bytes read as zeros.
+// Changes of the size become durable in order, as in a journaling file system. After a power loss, the file has one of
+// the sizes that it has had since the last synchronization. If a write extended the file, the file may also end at a
+// page boundary between the old and the new size. A truncation survives completely or not at all. If the truncation is
+// lost, later writes to the truncated range are lost, too. If a file grows after a truncation or a power loss, the
+// added bytes read as zeros.
 //
 // To bound memory, versions beyond a limit are forgotten, and the oldest truncations become durable early.
 #pragma once
@@ -64,8 +64,8 @@ public:
 
     void resize(change_number change, std::uint64_t bytes);
 
-    /// Reserves space and extends the file to the end of the range. If the disk is too full, does so only for
-    /// the part that fits, like ext4, and returns false. Precondition: bytes > 0.
+    /// Reserves space and extends the file to the end of the range. If the disk is too full, reserves only the part
+    /// that fits, as ext4 does, and returns false. Precondition: `bytes > 0`.
     [[nodiscard]] bool reserve(change_number change, std::uint64_t offset, std::uint64_t bytes);
 
     /// Makes all changes up to `until` durable, except those that a failed synchronization has dropped.
@@ -79,7 +79,7 @@ public:
 
     // --- Faults of the disk.
 
-    /// Returns false if the sector has no data on the disk, or if memory contains newer data for it.
+    /// Returns false, and does nothing, if the sector has no data on the disk or has newer data in memory.
     [[nodiscard]] bool flip_bit(std::uint64_t sector, std::uint64_t bit);
     /// Overwrites data on the disk and in memory. Precondition: the range is within the size.
     void overwrite(std::uint64_t offset, std::span<const std::byte> data);
@@ -90,7 +90,7 @@ private:
         change_number change = 0;
         /// The sector has no data. It reads as zeros and takes no space.
         bool is_hole = true;
-        /// True if a truncation made this version. A power loss undoes both it and the new size, or neither.
+        /// True if a truncation made this version. A power loss keeps or undoes it together with the new size.
         bool is_cut = false;
         /// Marked clean by a failed synchronization: readable, but not written to disk until the sector changes again.
         bool is_dropped = false;
@@ -108,7 +108,7 @@ private:
         bool is_written = false;
     };
 
-    /// The sectors from `first` to `end` - 1.
+    /// The sectors from `first` to `end - 1`.
     struct range {
         std::uint64_t first;
         std::uint64_t end;
@@ -121,7 +121,7 @@ private:
     void settle_size(change_number until);
     [[nodiscard]] bool is_reserved(std::uint64_t number) const noexcept;
     [[nodiscard]] std::vector<range> reserved_with(range wanted) const;
-    /// Returns the number of sectors that the current content and `reserved` take.
+    /// Returns the number of sectors occupied by the current content and the ranges in `reserved`.
     [[nodiscard]] std::uint64_t count_room(std::span<const range> reserved) const;
     /// Releases the reserved space beyond the end of the file.
     void give_reserved_back();

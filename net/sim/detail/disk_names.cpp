@@ -14,7 +14,7 @@ constexpr std::size_t unsynced_max = 10'000;
 
 } // namespace
 
-/// The directories that a set of changes affects. any() returns true if the given change must stay in order with at
+/// The directories affected by a set of changes. any() returns true if the given change must stay in order with at
 /// least one change of the set. See disk_names.hpp for the rules.
 class disk_names::concerned {
 public:
@@ -186,7 +186,7 @@ int disk_names::remove(change_number number, std::string_view path) {
 }
 
 int disk_names::rename(change_number number, std::string_view from, std::string_view to) {
-    // The same order of checks as in Linux. It decides which of several errors is returned.
+    // The checks have the same order as in Linux, so that the same error is returned if several apply.
     place origin;
     place goal;
     int result = locate(from, origin);

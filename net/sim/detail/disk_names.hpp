@@ -1,10 +1,10 @@
 // The names on a simulated disk: its directories, and the changes that a power loss could undo.
 //
-// Adding, removing or moving a name is a change. It becomes durable when a directory that it affects is synchronized.
+// Adding, removing or moving a name is a change. A change becomes durable when an affected directory is synchronized.
 // Until then, a power loss may undo it. As in a journaling file system, these rules hold:
 //
-// - The changes of a directory survive in order: none survives without those before it.
-// - A move between two directories survives in both or in neither.
+// - The changes of a directory survive in order: a change survives only if all earlier ones do.
+// - A move between two directories survives in both directories or in neither.
 // - Moves between directories, and changes that add or move a directory, survive in order on the whole disk.
 //   Without this rule, an entry's move to a new directory could survive while the directory itself is lost.
 //
@@ -70,14 +70,14 @@ public:
     [[nodiscard]] int remove(change_number change, std::string_view path);
     [[nodiscard]] int rename(change_number change, std::string_view from, std::string_view to);
 
-    /// Makes the changes of a directory up to `until` durable, with all changes that these depend on.
+    /// Synchronizes a directory: its changes up to `until` become durable, and so do the changes that they depend on.
     void sync(const disk_directory& which, change_number until);
     void sync_all();
 
     /// Undoes a random part of the unsynchronized changes: first changes to names, then changes to the remaining files.
     void lose_power(random_source& random, disk_statistics& counted);
 
-    /// Calls what(file) for each file that has a name, ordered by directory and name.
+    /// Calls `what(file)` for each file that has a name, ordered by directory and name.
     void for_each_file(const std::function<void(const std::shared_ptr<disk_file>&)>& what) const;
 
 private:

@@ -33,14 +33,14 @@ public:
     void calm();
 
 private:
-    /// Injects a fault. Returns a function that ends the fault, or an empty one if there is nothing to end.
+    /// Injects a fault. Returns a function that ends the fault, or an empty function if there is nothing to end.
     using fault = std::function<void()> (fault_injector::*)(nanoseconds lasts);
 
-    /// Schedules the next fault of a kind that needs at least `nodes` nodes.
+    /// Schedules the next fault of one kind. The fault is skipped if the world has fewer than `nodes` nodes.
     void expect(const fault_rate& rate, fault what, std::size_t nodes = 1);
     void happen(const fault_rate& rate, fault what, std::size_t nodes);
     [[nodiscard]] nanoseconds draw(nanoseconds least, nanoseconds most);
-    /// Returns a time from -most to most.
+    /// Returns a time from `-most` to `most`.
     [[nodiscard]] nanoseconds draw_either_way(nanoseconds most);
     [[nodiscard]] node& any_node();
 

@@ -1,6 +1,6 @@
-// The link from one simulated machine to another, which all of their connections share. It is open, cut or clogged.
+// The link from one simulated machine to another. All their connections share it. A link is open, cut or clogged.
 //
-// A cut link loses data, which the sender's kernel retransmits until it arrives (one_way.hpp). A clogged link only
+// If a link is cut, data is lost, and the sender's kernel keeps retransmitting it (one_way.hpp). A clogged link only
 // delays data. Requests for new connections are lost in both cases, and repeated after plan::connect_retry.
 #pragma once
 
@@ -15,7 +15,7 @@ namespace phoenix::net::sim {
 class one_way;
 
 struct link {
-    /// Numbers of active faults that cut or clog the link. It is open if both are 0.
+    /// Numbers of active faults that cut or clog the link. The link is open if both numbers are 0.
     std::uint32_t cuts = 0;
     std::uint32_t clogs = 0;
     /// Number of times that waiting connections were told to try again, because a fault of the link ended or the
@@ -29,7 +29,7 @@ struct link {
     /// Time at which all data sent so far has left the sender, if the plan limits the bandwidth.
     monotonic_time free_at{};
     /// Connections that wait for the link to open or for the receiver's machine to start, in the order in which they
-    /// began to wait. Connections that the sender has closed wait, too.
+    /// began to wait. Includes connections that the sender has already closed.
     std::vector<std::shared_ptr<one_way>> waiting;
 
     [[nodiscard]] bool is_open() const noexcept { return cuts == 0 && clogs == 0; }

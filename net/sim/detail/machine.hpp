@@ -25,7 +25,7 @@ public:
         return std::erase(under_way_, number) > 0 && under_way_.empty();
     }
 
-    /// Returns false if no fault was active.
+    /// Ends all faults. Returns false if none was active.
     bool end_all() noexcept {
         const bool was_any = is_any();
         under_way_.clear();
@@ -45,11 +45,11 @@ struct machine {
     /// False if the machine is off and answers nothing. Otherwise its kernel answers, even if no process runs.
     bool has_power = true;
     std::vector<monotonic_time> power_losses;
-    /// While a pause is active, the process is suspended, but its kernel continues.
+    /// During a pause, the process is suspended, but its kernel continues.
     spells pauses;
     /// An event arrived for the suspended process.
     bool was_touched = false;
-    /// While a fault of this kind is active, the process reads late, and few bytes at a time.
+    /// During a fault of this kind, the process reads late, and only a few bytes at a time.
     spells slow_reader;
     /// Offset of this machine's wall clock from the world's.
     nanoseconds clock_offset{0};

@@ -1,8 +1,8 @@
 // One direction of a simulated connection. Messages arrive in the order in which they were sent, or not at all.
 //
-// While the link is cut or clogged, or the receiving machine has no power, messages wait, since a kernel
-// retransmits unacknowledged data. After the sender's user_timeout, or plan::retransmit_timeout if that is 0,
-// the sender's side fails with ETIMEDOUT. This also happens if messages arrive, but no acknowledgements return.
+// Messages wait as long as the link is cut or clogged, or the receiving machine has no power. This models
+// retransmission by a kernel. If a message stays unacknowledged for too long, even though it may have arrived, the
+// sender's side fails with ETIMEDOUT. The limit is the sender's `user_timeout` if set, else plan::retransmit_timeout.
 //
 // A machine that has lost the connection's state answers arriving data with a reset. If a side closes the connection
 // with a reset, that reset is sent only once: if it is lost, the other side stays half-open.
@@ -44,7 +44,7 @@ struct parcel {
 
 class one_way : public std::enable_shared_from_this<one_way> {
 public:
-    /// The answer to a message if the receiver's side no longer exists.
+    /// The answer that a message gets if the receiver's side no longer exists.
     enum class if_gone : std::uint8_t {
         nothing,
         reset,
@@ -72,7 +72,7 @@ public:
     /// True if a message sent now would arrive and be answered.
     [[nodiscard]] bool is_answered() const noexcept;
 
-    /// True if the other machine has lost power, and with it the state of the connection.
+    /// True if the other machine has forgotten the connection because of a power loss.
     [[nodiscard]] bool was_forgotten() const noexcept;
 
     [[nodiscard]] bool is_standing_still() const noexcept { return stands_still_; }
@@ -107,8 +107,8 @@ private:
     void deliver(message arrived);
     /// True if the receiver no longer exists and its machine answers with a reset.
     [[nodiscard]] bool asks_for_reset(const message& arrived) const noexcept;
-    /// Suspends this direction until the link `closed` opens. `closed` carries either the first waiting message or the
-    /// answer to it.
+    /// Suspends this direction until the link `closed` opens. That link is needed either for the first waiting message
+    /// or for the answer to that message.
     void stand_still(link& closed);
     /// Starts the retransmission timeout, if any of the waiting messages needs an acknowledgement.
     void bound_wait();
@@ -141,7 +141,7 @@ private:
     bool is_bounded_ = false;
     /// True if messages wait because the reverse link is closed, so that the other machine cannot answer.
     bool lacks_answer_ = false;
-    /// Value of way_back_.openings when the timeout of an acknowledgement started.
+    /// Value of `way_back_.openings` when the timeout of an acknowledgement started.
     std::optional<std::uint64_t> unacknowledged_since_;
     bool is_silent_ = false;
     bool retries_ = true;

@@ -1,7 +1,7 @@
 // The ports of all simulated machines: listeners, and the ports for outgoing connections.
 //
-// As on Linux, each address has its own ports, and a listener on the wildcard address takes its port on all addresses.
-// Listeners with reuse_port can share a port. The two endpoints of a connection determine which listener receives it.
+// As on Linux, each address has its own ports, and a wildcard listener occupies its port on all addresses. Listeners
+// with `reuse_port` can share a port. The two endpoints of a connection determine which listener receives it.
 #pragma once
 
 #include <phoenix/net/endpoint.hpp>
@@ -20,7 +20,7 @@ class port_table {
 public:
     explicit port_table(std::uint64_t seed) noexcept : seed_(seed) {}
 
-    /// Registers a listener, and assigns a port if its port is 0. Returns false if its port is in use, or none is free.
+    /// Registers a listener. Port 0 is replaced by a free port. Returns false if the port is in use or no port is free.
     [[nodiscard]] bool listen(node_number node, listening& who);
 
     void stop_listening(node_number node, const listening& who) noexcept;

@@ -28,7 +28,7 @@ void schedule::run_next() {
     std::ranges::pop_heap(events_, &is_later);
     const std::size_t place = events_.back().place;
     events_.pop_back();
-    // deferred_call moves the function out before running it, so events that the function adds can reuse its slot.
+    // deferred_call moves the function out before running it, so the slot is free for events added during the call.
     free_places_.push_back(place);
     calls_[place]();
 }

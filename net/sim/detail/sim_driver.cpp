@@ -19,17 +19,17 @@ namespace phoenix::net::sim {
 
 namespace {
 
-/// Shortest delay of timers and wakeups. Without it, a loop that never waits would stop simulated time.
+/// Shortest delay of timers and wakeups. Without this delay, a loop that never waits would freeze simulated time.
 constexpr nanoseconds turn_time = std::chrono::microseconds(1);
 /// Longest delay of an operation that could complete immediately.
 constexpr std::uint64_t late_ns_max = 20'000;
-/// The same while the process reads slowly.
+/// The longest such delay during a slow-reader fault.
 constexpr std::uint64_t very_late_ns_max = 5'000'000;
 /// Wall time at which the monotonic clock would be 0: 2020-09-13T12:26:40Z. The world begins one hour later.
 constexpr wall_time first_wall_time{std::chrono::seconds(1'600'000'000)};
 /// Limit on the turns of a loop after its process has ended.
 constexpr std::uint32_t last_turns_max = 2'000;
-/// Maximum size of one read while the process reads slowly.
+/// Maximum size of one read during a slow-reader fault.
 constexpr std::size_t slow_bytes = 64;
 
 } // namespace
@@ -259,7 +259,7 @@ void sim_driver::send_request(const std::weak_ptr<connection_end>& from, monoton
     if (!end->was_heard() && all.link_between(number_, there).is_open()) {
         all.at(all.due_over(number_, there, 0), [&all, from, there] { hear_request(all, from, there); });
     }
-    // Repeats the request, since it or its answer may be lost.
+    // Repeats the request, in case the request or the answer is lost.
     const monotonic_time again = all.now() + all.how().connect_retry;
     all.at(std::min(again, give_up), [self = self_, from, give_up, is_last = again >= give_up, there] {
         sim_driver* const here = *self;

@@ -1,4 +1,4 @@
-// The driver of a simulated node, in which the world takes the place of the kernel.
+// The driver of a simulated node. The simulated world takes the place of the kernel.
 //
 // The world runs the node's loop after each event for the node; this takes no simulated time. The plan of the world
 // (plan.hpp) determines how often operations are delayed, and how often reads and writes transfer only a part of the
@@ -33,10 +33,10 @@ public:
 
     [[nodiscard]] node_number number() const noexcept { return number_; }
 
-    /// Returns an address in 10.0.0.0/8, whose last three bytes are the number of the node.
+    /// Returns the node's address in 10.0.0.0/8. Its last three bytes are the node number.
     [[nodiscard]] static endpoint address_of(node_number number, std::uint16_t port) noexcept;
 
-    /// Returns the number of the node with this address, even if the node does not exist; 0 if no node can have it.
+    /// Returns the node number for an address, even if that node does not exist; 0 if no node can have the address.
     [[nodiscard]] node_number node_of(const endpoint& address) const noexcept;
 
     /// True if the node has tasks, or its loop is about to run.
@@ -56,12 +56,12 @@ public:
     /// Completes a read, with a delay if a slow-reader fault is active.
     void complete_receive(recv_op& operation, int result);
 
-    /// Both return the number of bytes to transfer: `most` or, at random, fewer. A slow reader gets at most 64.
+    /// These two return how many bytes to transfer: `most` or, at random, fewer. A slow reader gets at most 64 bytes.
     [[nodiscard]] std::size_t part_to_read(std::size_t most);
     [[nodiscard]] std::size_t part_to_send(std::size_t most);
 
-    /// Creates this node's side of a connection from `from`. Returns null if no listener accepts it; `was_full` is true
-    /// if there is a listener, but its backlog is full.
+    /// Creates this node's side of a connection from `from`. Returns null if no listener accepts the connection;
+    /// `was_full` is true if there is a listener, but its backlog is full.
     [[nodiscard]] std::shared_ptr<connection_end> arrive(const endpoint& to, const endpoint& from,
                                                          bool& was_full);
 
@@ -153,7 +153,7 @@ private:
     bool has_ended_ = false;
     std::vector<late_completion> late_;
     std::uint64_t late_count_ = 0;
-    /// Turns of the loop since the process was killed. Limited by an assertion, to detect programs that never end.
+    /// Turns of the loop since the process was killed. An assertion limits this count, to detect endless programs.
     std::uint32_t last_turns_ = 0;
     monotonic_time armed_ = no_deadline;
     std::uint64_t arms_ = 0;

@@ -35,7 +35,7 @@ public:
         : sim_handle(kind::file), opened(std::move(opened)), path(std::move(path)) {}
 
     disk::descriptor opened;
-    /// The path by which it was opened, for the journal.
+    /// The path by which the file was opened. Used in the journal.
     const std::string path;
 };
 
@@ -50,10 +50,10 @@ public:
     /// Starts an operation. It never completes within this call.
     void submit(file_op& operation);
 
-    /// Cancels an operation that has not begun. Returns false if it has.
+    /// Cancels an operation. Returns false, and does nothing, if the operation has already begun.
     [[nodiscard]] bool take_back(const op& operation);
 
-    /// Stops all operations. Those that were being cancelled complete with ECANCELED. From then on, take_back()
+    /// Stops all operations. Operations in the state `cancelling` complete with ECANCELED. From then on, take_back()
     /// can cancel the remaining operations, even if they have begun.
     void end_process();
 

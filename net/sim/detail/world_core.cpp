@@ -35,7 +35,7 @@ world_core::world_core(std::uint64_t seed, const plan& how, journal_sink journal
 
 bool world_core::step_until(monotonic_time until) {
     if (!is_happening_ && !touched_.empty()) {
-        // The test gave nodes work after the last event. Nodes run only after an event, so this adds an empty event.
+        // Since the last event, the test has given work to nodes. Nodes run only after an event, so add an empty one.
         at(now_, [] {});
     }
     if (schedule_.empty() || schedule_.next() > until) {
@@ -146,7 +146,7 @@ void world_core::spells_ended(node_number who, spells machine::* kind) {
 }
 
 disk& world_core::disk_of(node_number number) {
-    // Each disk has its own generator, so that it does not affect other random draws.
+    // Each disk has its own generator, so that disks do not affect other random draws.
     constexpr std::uint64_t disk_streams = 0x6469'736b'7300'0000U;
     const auto [found, is_new] =
         disks_.try_emplace(number, random_source::mix(seed_ ^ (disk_streams + number)), plan_.disk);
@@ -327,7 +327,7 @@ bool world_core::buggify(std::string_view site) {
     if (is_calm_ || plan_.faults.buggify_sites == 0) {
         return false;
     }
-    // Only the seed and a site's name decide if the site is enabled, so that a new site does not affect other sites.
+    // A site is enabled based only on its name and the seed, so adding a site does not affect other sites.
     const std::uint64_t name = random_source::mix(seed_, site);
     if (name % 1'000'000 >= plan_.faults.buggify_sites || !random_.chance(plan_.faults.buggify_rate)) {
         return false;

@@ -60,7 +60,7 @@ public:
 
     [[nodiscard]] random_source& random() noexcept { return random_; }
 
-    /// Schedules what() at `when`, or now if that has passed.
+    /// Schedules what() for the time `when`, or for now if `when` is in the past.
     template <class F>
     void at(monotonic_time when, F what) {
         schedule_.add(std::max(when, now_), std::move(what));
@@ -70,8 +70,8 @@ public:
     /// only advances the time and returns false.
     bool step_until(monotonic_time until);
 
-    /// Calls what() after the current event, or now if there is none. Used to end nodes, since code that
-    /// runs on a node must not destroy it.
+    /// Calls what() after the current event, or immediately if no event is running. Used to end nodes, since a node
+    /// must not be destroyed by its own code.
     void when_over(std::function<void()> what);
 
     /// Runs the machine's process after the current event.
@@ -85,7 +85,7 @@ public:
     /// Returns the driver of the process on this machine; null if none runs.
     [[nodiscard]] sim_driver* find(node_number number) const noexcept;
 
-    /// Starts a fault that affects the machine's process, for `time` at most. Returns its number for end_spell().
+    /// Starts a fault of the machine's process. The fault lasts at most `time`. Returns its number for end_spell().
     std::uint64_t begin_spell(node_number who, spells machine::* kind, nanoseconds time);
     /// Does nothing if the fault has already ended.
     void end_spell(node_number who, spells machine::* kind, std::uint64_t number);
@@ -115,8 +115,8 @@ public:
     /// Returns the arrival time of a message that is sent now over an open link, and reserves the bandwidth for it.
     [[nodiscard]] monotonic_time due_over(node_number from, node_number to, std::size_t bytes);
 
-    /// Returns the time from the opening of a link to the arrival of waiting messages. This is the plan's
-    /// latency or, if the link lost data, a random time until the kernel sends them again.
+    /// Returns the time from the opening of a link to the arrival of waiting messages. This is normally the plan's
+    /// latency. If the link lost data, it is a random time until the next retransmission.
     [[nodiscard]] nanoseconds delay_after_opening(node_number from, node_number to);
 
     /// Called when a fault of the link ends. Waiting connections continue unless another fault keeps the link closed.
@@ -140,7 +140,7 @@ public:
 
     [[nodiscard]] bool fails_to_resolve();
 
-    /// Ends the faults of buggify(), of host name lookups and of disks.
+    /// Disables buggify(), lookup errors and disk faults.
     void calm() noexcept;
 
     // --- Records.
@@ -149,7 +149,7 @@ public:
 
     void trace(std::uint64_t what) noexcept { trace_ = random_source::mix(trace_ ^ what) + trace_; }
 
-    /// Adds sent or written data to the hash of this run. If two runs of a seed diverge, it often shows here first.
+    /// Adds sent or written data to the hash of this run. Diverging runs of a seed often differ first in this data.
     void trace(std::span<const std::byte> data) noexcept;
 
     [[nodiscard]] statistics& counted() noexcept { return statistics_; }

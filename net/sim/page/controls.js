@@ -1,5 +1,5 @@
 "use strict";
-// The controls around the diagram, and its reactions to mouse and keyboard.
+// The controls around the diagram, and the handling of mouse and keyboard.
 
 const row_height = 20;
 /// Maximum height of the list in pixels. Browsers do not support taller elements.
@@ -86,8 +86,8 @@ class row_list {
     /// Lists the matching rows. Messages that arrived in time are included only if `with_all_messages` is true.
     filter(text, with_all_messages) {
         const wanted = text.trim();
-        // A search for key:1 must not match key:12. In text copied from the log, columns may be separated by
-        // any white space.
+        // A search for "key:1" must not match "key:12". In text copied from the log, columns may be separated by any
+        // white space.
         const pattern = new RegExp(wanted.replace(/[^\w\s]/g, "\\$&").replace(/\s+/g, "\\s+")
             .replace(/^(?=\d)/, "(?<!\\d)").replace(/\d$/, "$&(?!\\d)"), "i");
         this.shown = [];
@@ -132,7 +132,7 @@ class row_list {
         element("rows").replaceChildren(...made);
     }
 
-    /// Returns the position of the first row for which is(row, index) is true, or the end, by a binary search.
+    /// Binary search: returns the position of the first row that satisfies `is(row, index)`, or the end of the list.
     first_that(is) {
         let [low, high] = [0, this.shown.length];
         while (low < high) {
@@ -203,7 +203,7 @@ class page_controls {
 
     resize() {
         show_legend();
-        // The diagram grows up to its preferred height, and scrolls if there is too little room.
+        // The diagram fills the available room up to its preferred height, and scrolls if there is too little room.
         const room = element("room");
         room.style.flexBasis = diagram_drawing.height_of(this.model, 64) + "px";
         const height = Math.max(diagram_drawing.height_of(this.model, 22), room.clientHeight);
@@ -356,7 +356,7 @@ class page_controls {
         this.redraw();
     }
 
-    /// Moves the diagram to an entry that is not visible.
+    /// Scrolls the diagram to an entry, unless the entry is already visible.
     show(index) {
         const [at] = this.model.rows[index];
         const {from, until} = this.drawing;

@@ -270,8 +270,8 @@ class diagram_drawing {
         this.have_heads = count <= heads_max;
         const strength = 0.85 * Math.min(are_single ? 1 : 0.4, 400 / (ordinary.length + 1));
         this.stroke_messages(ordinary, this.colour.message, Math.max(0.05, strength), 1);
-        // A few delayed or lost messages must stand out, as they may explain the failure. If there are
-        // hundreds, they are fainter, so that the others stay visible.
+        // A few delayed or lost messages must stand out, as they may explain the failure. If there are hundreds, they
+        // are drawn fainter, so that ordinary messages stay visible.
         for (const [lines, colour, least] of [[delayed, this.colour.delayed, 0.1], [lost, this.colour.bad, 0.4]]) {
             this.stroke_messages(lines, colour, Math.max(least, Math.min(1, 60 / lines.length)), lines.length > 60 ? 1 : 2);
         }
@@ -320,7 +320,7 @@ class diagram_drawing {
         }
         const length = Math.hypot(x2 - x1, y2 - y1) || 1;
         const [dx, dy] = [(x2 - x1) / length, (y2 - y1) / length];
-        // The tip ends before the lane, which would hide it.
+        // The tip stops short of the lane, since the lane would hide it.
         const [tip_x, tip_y] = [x2 - dx * 1.5, y2 - dy * 1.5];
         pen.beginPath();
         pen.moveTo(tip_x, tip_y);

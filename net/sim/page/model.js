@@ -1,7 +1,7 @@
 "use strict";
-// Converts the journal into data for the diagram: columns of messages, and spans and marks of nodes and links. A row is
-// [at, what, node, peer, number, time, text], or [..., time, bytes, connection] for a message. `at` and the duration
-// `time` are in nanoseconds.
+// Converts the journal into data for the diagram: columns for messages, and spans and marks for nodes and links. A row
+// is `[at, what, node, peer, number, time, text]`. In the row of a message, `bytes, connection` replace `text`. `at`
+// and the duration `time` are in nanoseconds.
 
 /// Events that count as one fault each.
 const fault_kinds = new Set(["killed", "lost power", "paused", "cut", "clogged", "reset", "silenced", "unresolved"]);
@@ -122,7 +122,7 @@ class message_columns {
         return this.end[place] - this.sent[place] > this.delayed_after;
     }
 
-    /// Returns the number of messages sent in each of `parts` equal periods until `end`.
+    /// Divides the time until `end` into `parts` equal periods, and returns the number of messages sent in each.
     sent_in(parts, end) {
         if (this.counts?.length !== parts) {
             this.counts = new Float64Array(parts);
@@ -133,7 +133,7 @@ class message_columns {
         return this.counts;
     }
 
-    /// Calls what(place) for each message that was in flight between the two times.
+    /// Calls `what(place)` for each message that was in flight between the two times.
     for_each_between(from, until, what) {
         for (let block = 0; block < this.block_end.length; ++block) {
             const first = block * message_columns.block;
@@ -163,8 +163,8 @@ class journal_model {
         this.end = rows.length ? Math.max(rows[rows.length - 1][0], 1e6) : 1e9;
         this.calm = null;
         this.nodes = [];
-        /// Keyed by the pair of nodes, the lower first: {one, other, spans: [{from, until, what, way}],
-        /// marks}. `way` is 1 towards the higher node, 2 towards the lower one, and 3 for both.
+        /// Maps a pair of nodes, the lower first, to `{one, other, spans: [{from, until, what, way}], marks}`. `way` is
+        /// 1 towards the higher node, 2 towards the lower one, and 3 for both directions.
         this.links = new Map();
         /// Notes about the whole world.
         this.notes = [];
@@ -193,7 +193,7 @@ class journal_model {
         return this.links.get(key);
     }
 
-    /// Opens a span, unless it is open already: if pauses overlap, the journal has only one end for all of them.
+    /// Opens a span, unless it is open already. Overlapping pauses share a span, since the journal records one end.
     open(of, key, at, what, way) {
         if (!of.open.has(key)) {
             const span = {from: at, until: this.end, what, way};
@@ -225,7 +225,7 @@ class journal_model {
     }
 
     add_to_node(of, at, what, time, index) {
-        // The effects of a power loss on the disk need no mark, since the power loss has its own.
+        // The effects of a power loss on the disk need no mark, since the power loss itself is marked.
         const is_said_already = what === "disk" ? count_faults(this.rows[index]) === 0 : what === "clock jumped" && at === 0;
         if (!is_said_already) {
             of.marks.push({at, what, row: index});

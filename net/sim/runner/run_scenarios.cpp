@@ -34,7 +34,7 @@ using clock_type = std::chrono::steady_clock;
 constexpr std::uint64_t told_at_once_max = 5;
 /// Number of groups that get an event log and a diagram. Seeds that are red for the same reason form a group.
 constexpr std::size_t journals_max = 3;
-/// Number of further groups, which get one line each.
+/// Number of further groups that are listed, with one line each.
 constexpr std::size_t kinds_max = 10;
 
 /// Quotes a word for a shell if necessary.
@@ -151,7 +151,7 @@ public:
         return line;
     }
 
-    /// Returns why the green (passed) seeds prove nothing; an empty string if they are meaningful.
+    /// If the green (passed) seeds prove nothing, returns the reason. Otherwise, returns an empty string.
     [[nodiscard]] std::string emptiness(const command& asked) const {
         if (red_ > 0) {
             return {};
@@ -160,7 +160,7 @@ public:
             return "only " + std::to_string(green_) + " of " + std::to_string(asked.count()) +
                    " seeds were run";
         }
-        // A single seed may have no faults, and a plan or --no-faults may exclude them.
+        // A single seed may have no faults, and a plan file or --no-faults may disable faults.
         const bool expects_faults = !asked.is_one() && asked.plan.empty() && !asked.how.run.without_faults;
         return !expects_faults || faults_ > 0 ? "" : "no run had any faults, so the result proves nothing";
     }
@@ -301,7 +301,7 @@ std::function<void(plan&)> adjustment(bool without_faults, std::vector<plan_sett
     };
 }
 
-/// Prints a journal entry. Skips entries for sent messages, and for messages that arrived within 100 ms.
+/// Prints a journal entry. Skips all `sent` entries, and `arrived` entries of messages that took under 100 ms.
 void show(const journal_entry& told) {
     const bool is_in_time = told.what == happening::arrived && told.duration < std::chrono::milliseconds(100);
     if (told.what != happening::sent && !is_in_time) {

@@ -15,9 +15,9 @@
 //       return sim::run_scenarios(count, arguments, {{"auction", "three nodes sell one lot", &sell}});
 //   }
 //
-// `--seeds 1..1000 --jobs 2` runs many seeds. A seed that fails is called red. Up to three red seeds run again, to
-// write an event log and a diagram of each. `--help` lists all options. Link phoenix::sim_runner. run_scenarios()
-// forks, so call it before you start any thread.
+// `--seeds 1..1000 --jobs 2` runs many seeds. A seed that fails is called red. The runner repeats up to three red
+// seeds, and writes an event log and a diagram for each. `--help` lists all options. Link phoenix::sim_runner.
+// run_scenarios() forks, so call it before you start any thread.
 #pragma once
 
 #include <phoenix/net/sim/disk_statistics.hpp>
@@ -72,9 +72,9 @@ struct run_options {
     [[nodiscard]] plan adjusted(plan drawn) const;
 };
 
-/// Returns the result of a scenario with all counters of its world. Messages and disk operations count as
-/// operations. `failure` is empty if all requirements were met. An exception from a task of a node also
-/// counts as a failure, unless plan::restart_after is set.
+/// Returns the result of a scenario, including all counters of its world. Messages and disk operations count as
+/// operations. `failure` is empty if all requirements were met. An exception from a task of a node also counts as a
+/// failure, unless plan::restart_after is set.
 [[nodiscard]] outcome conclude(world& all, std::string failure);
 
 struct scenario {
@@ -86,9 +86,9 @@ struct scenario {
     std::function<outcome(const run_options& how)> run;
 };
 
-/// Implements main(): parses the command line, runs the seeds of a scenario, and prints the results. Returns
-/// 0 if all seeds were green, 1 if one was red or if faults were expected but none occurred, and 2 after
-/// other errors, such as an invalid plan file. Precondition: `all` is not empty.
+/// Implements main(): parses the command line, runs the seeds of a scenario, and prints the results. Returns 0 if all
+/// seeds were green. Returns 1 if a seed was red, or if faults were expected but none occurred. Returns 2 after other
+/// errors, such as an invalid plan file. Precondition: `all` is not empty.
 [[nodiscard]] int run_scenarios(int count, char** arguments, const std::vector<scenario>& all);
 
 } // namespace phoenix::net::sim

@@ -22,8 +22,8 @@ struct member {
     member_id id;
     /// Among the voters with an up-to-date log, those with the highest priority are preferred as leaders.
     std::uint32_t priority = 0;
-    /// True for a learner that becomes a voter as soon as it has caught up. It then replaces any old voter on its
-    /// node.
+    /// True for a learner that becomes a voter as soon as it has caught up. It then replaces any voter that has the
+    /// same node id.
     bool is_joining = false;
 
     friend bool operator==(const member&, const member&) = default;
@@ -68,14 +68,14 @@ struct configuration {
     /// Returns the priority of a member of `voters`; 0 for any other id.
     [[nodiscard]] std::uint32_t priority_of(const member_id& id) const noexcept;
 
-    /// Returns the highest number N such that number_of(id) is at least N for a quorum of the voters.
+    /// Returns the highest number `n` such that `number_of(id) >= n` for a quorum of the voters.
     template <class NumberOf>
     [[nodiscard]] std::uint64_t reached(NumberOf&& number_of) const {
         const std::uint64_t now = reached_by(voters, number_of);
         return is_joint() ? std::min(now, reached_by(old_voters, number_of)) : now;
     }
 
-    /// Returns true if the voters for which agrees(member) is true are a quorum.
+    /// Returns true if the voters for which `agrees(id)` is true form a quorum.
     template <class Agrees>
     [[nodiscard]] bool has_quorum(Agrees&& agrees) const {
         return reached([&](const member_id& id) { return agrees(id) ? 1U : 0U; }) == 1;
@@ -89,7 +89,7 @@ struct configuration {
 
     void write(crdt::byte_writer& out) const;
 
-    /// Returns the data of an entry with this configuration.
+    /// Returns this configuration, encoded as the data of a log entry.
     [[nodiscard]] shared_bytes encoded() const;
 
     /// Reads the result of encoded(). Throws crdt::decode_error.

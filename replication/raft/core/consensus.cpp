@@ -101,7 +101,7 @@ void consensus::receive(net::monotonic_time /*now*/, const message& /*from*/, co
 
 void consensus::refuse(const message& from, const append_request& request) {
     append_reply reply;
-    // Session and round numbers restart in each term. A re-elected sender could mistake old ones for current ones.
+    // Echo these numbers only within their term: they restart in each term, and would mislead a re-elected sender.
     if (from.term == vote().term) {
         reply.session = request.session;
         reply.round = request.round;
@@ -230,7 +230,7 @@ void consensus::written(net::monotonic_time now, std::uint64_t write) {
     const bool was_voting = !out_.is_durable();
     out_.note_durable(write);
     if (was_voting && out_.is_durable() && !leader_) {
-        // Vote messages waited for this write, so restart the timer. Extend it in case other disks are equally slow.
+        // Vote messages waited for this write, so restart the timer. Add time in case other disks are as slow.
         restart_timer(now);
         vote_write_time_ = now - vote_written_at_;
         timer_.extend(vote_write_time_);

@@ -7,9 +7,9 @@
 //   // Then do the work in `out`: send, write, apply.
 //   group.written(now, out.write);                    // once the write is durable
 //
-// It has no socket, clock, disk or random device, so a test can drive it with any schedule. Requests can be
-// made on any member, which forwards them to the leader. A forwarded proposal is not retried if its message is lost;
-// the caller must propose it again.
+// The class uses no socket, clock, disk or random device, so a test can drive it with any schedule. Any member accepts
+// requests and forwards them to the leader. A forwarded proposal is not retried if its message is lost; the caller must
+// propose it again.
 //
 // Sources: D. Ongaro, "Consensus: Bridging Theory and Practice", 2014; H. Howard et al., "Raft Refloated", 2015.
 #pragma once
@@ -63,7 +63,7 @@ public:
     /// Replaces voters and learners. Only a refusal is reported, in output::refused. `wanted.old_voters` is ignored.
     void change(net::monotonic_time now, std::uint64_t id, configuration wanted);
 
-    /// Makes the voter on a node the leader. The current leader abandons the transfer after two election timeouts.
+    /// Transfers leadership to the voter on `node`. The leader gives up if this takes more than two election timeouts.
     void transfer(net::monotonic_time now, std::uint64_t node);
 
     /// Hands leadership to another voter before the process exits. Call it repeatedly until this member no longer
@@ -71,8 +71,8 @@ public:
     void resign(net::monotonic_time now);
 
     /// Makes this member the only one, and commits its whole log. Use it only if the majority is lost for good, since
-    /// entries that other members had committed may be missing. `founding` is the group's new configuration::founding,
-    /// which keeps former members from disturbing the group.
+    /// entries that other members had committed may be missing. `founding` is the group's new configuration::founding;
+    /// changing that id keeps former members from disturbing the group.
     void recover(net::monotonic_time now, std::uint64_t founding);
 
     /// Starts an election now.
@@ -88,7 +88,7 @@ public:
     /// campaigns only after a long time without a leader, and hands over leadership as soon as it can.
     void set_unfit(bool is_unfit) noexcept { is_unfit_ = is_unfit; }
 
-    /// Reports that a snapshot from the leader `from` is durable here. `session` comes from its snapshot_task.
+    /// Reports that a snapshot from the leader `from` is durable here. `session` is snapshot_task::session.
     void installed(net::monotonic_time now, const member_id& from, std::uint64_t session,
                    snapshot_point point);
 
@@ -147,9 +147,9 @@ private:
     void append_missing(const append_request& request);
     void refuse(const message& from, const append_request& request);
 
-    /// Becomes a follower in `present`, which is the current term or a later one.
+    /// Becomes a follower in the term `present`, which is the current term or a later one.
     void follow(net::monotonic_time now, term present, const member_id& leader);
-    /// Enters the term of the snapshot if it is later. A snapshot can arrive before any message of its term.
+    /// Advances to the snapshot's term if that term is later. A snapshot can arrive before any message of its term.
     void adopt_snapshot_term(net::monotonic_time now);
     /// Sends the leader's messages, and steps down if necessary.
     void flush_leader(net::monotonic_time now);
@@ -180,7 +180,7 @@ private:
 
     raft::role role_ = raft::role::follower;
     member_id leader_;
-    /// Set if and only if role_ is leader.
+    /// Set if and only if `role_` is `leader`.
     std::optional<leadership> leading_;
     std::vector<received_vote> votes_;
     /// The last term in which this member has given up a pre-vote in favour of another member.
@@ -194,7 +194,7 @@ private:
     /// True if the leader has announced that it is pausing its heartbeats.
     bool is_quiet_ = false;
     bool is_unfit_ = false;
-    /// Reads that were forwarded to leader_.
+    /// Reads that were forwarded to `leader_`.
     std::vector<std::uint64_t> forwarded_reads_;
 };
 

@@ -10,8 +10,8 @@ namespace phoenix::replication::raft {
 
 class election_timer {
 public:
-    /// Acts as if a leader was heard at `now`: just before a restart, this member may have promised a leader not to
-    /// elect another one.
+    /// Acts as if a leader was heard from at `now`, because just before a restart this member may have promised not to
+    /// elect another leader.
     election_timer(net::nanoseconds timeout, std::uint64_t seed, net::monotonic_time now) noexcept
         : timeout_(timeout), random_(seed), heard_at_(now) {}
 

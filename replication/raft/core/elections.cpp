@@ -13,7 +13,7 @@ bool consensus::is_bound(net::monotonic_time now) const noexcept {
 
 void consensus::receive(net::monotonic_time now, const message& from, const vote_request& request) {
     // A former member may not know that it was removed, and may keep asking for votes forever. Its requests must not
-    // wake a quiet group (an idle one, whose heartbeats are paused).
+    // wake a quiet group (an idle group whose heartbeats are paused).
     const bool is_member = log_.members().has(from.from);
     if (leading_ && is_member) {
         leading_->wake(now); // tells the candidate that there is a leader
@@ -108,8 +108,8 @@ void consensus::count_votes(net::monotonic_time now) {
 }
 
 bool consensus::can_lead() const noexcept {
-    // A voter whose removal is not committed must still campaign: it may be the only one with a complete log. The
-    // commit index may lag after a restart, but all configurations before the latest are known to be committed.
+    // A voter whose removal is not committed must still campaign: it may be the only voter with a complete log. Every
+    // configuration but the latest counts as committed, even if the commit index lags after a restart.
     const log_index latest = log_.members_since();
     const log_index settled = latest > log_.committed() ? latest.previous() : log_.committed();
     const bool is_voter = log_.members().is_voter(self()) || log_.members_at(settled).is_voter(self());

@@ -14,7 +14,7 @@
 
 namespace phoenix::replication::raft {
 
-/// Immutable bytes. Copies share them, so an entry can be in the log, in messages and on its way to the disk at once.
+/// Immutable bytes that all copies share, so the log, messages and disk writes can use one entry at the same time.
 class shared_bytes {
 public:
     shared_bytes() = default;
@@ -42,7 +42,7 @@ private:
     std::span<const std::byte> bytes_;
 };
 
-/// Kinds from first_group_kind upwards are opaque to the consensus algorithm.
+/// Kinds from `first_group_kind` upwards are opaque to the consensus algorithm.
 enum class entry_kind : std::uint8_t {
     no_op = 0,         ///< begins a term. Its data is the election_cause and the leader's node id
     configuration = 1, ///< the members of the group, effective as soon as the entry is appended

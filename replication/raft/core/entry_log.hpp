@@ -61,7 +61,7 @@ public:
         return entries_.empty() ? snapshot_.time : entries_.back().value.time;
     }
 
-    /// Precondition: base() < index <= last().
+    /// Precondition: `base() < index <= last()`.
     [[nodiscard]] const entry& at(log_index index) const noexcept {
         PHOENIX_ASSERT(base_ < index && index <= last(), "the entry is in memory", base_.value, index.value,
                        last().value);
@@ -76,17 +76,17 @@ public:
         return range.empty() ? 0 : cost_until(range.last) - cost_until(range.first.previous());
     }
 
-    /// Returns the shortest prefix of a range that costs at least `bytes`, or the whole range if it costs less.
+    /// Returns the shortest prefix of a range that costs at least `bytes`, or the whole range if no prefix does.
     [[nodiscard]] index_range prefix(index_range range, std::size_t bytes) const noexcept;
 
     /// Returns the term of the entry at `index`; nullopt if the log does not know it.
     [[nodiscard]] std::optional<term> term_at(log_index index) const noexcept;
 
-    /// Returns the last index <= `from` whose term is at most `limit`. The result may be before base().
+    /// Returns the last index at or before `from` whose term is at most `limit`. The result may be before base().
     [[nodiscard]] log_index last_within(log_index from, term limit) const noexcept;
 
-    /// Returns true if a log that ends with the given entry is at least as up to date as this one. Such a log has every
-    /// entry of this log that may be committed.
+    /// Returns true if a log that ends with the given entry is at least as up to date as this one. That log then
+    /// contains all of this log's entries that may be committed.
     [[nodiscard]] bool is_covered_by(log_index its_last, term its_last_term) const noexcept {
         return its_last_term != last_term() ? its_last_term > last_term() : its_last >= last();
     }
@@ -127,11 +127,11 @@ public:
 
     [[nodiscard]] const snapshot_point& snapshot() const noexcept { return snapshot_; }
 
-    /// Returns the point of a snapshot that contains the entries up to `index`. Precondition: snapshot().index < index
-    /// <= applied().
+    /// Returns the point of a snapshot that contains the entries up to `index`. Precondition:
+    /// `snapshot().index < index <= applied()`.
     [[nodiscard]] snapshot_point point_at(log_index index) const;
 
-    /// Records that a snapshot at `point` was saved here, and removes entries up to min(point.index, keep_after).
+    /// Records that a snapshot at `point` was saved here, and removes entries up to `min(point.index, keep_after)`.
     void compact(snapshot_point point, log_index keep_after);
 
     /// Continues from another member's snapshot. Later entries are kept if the log contains the snapshot's last entry,
@@ -150,13 +150,13 @@ public:
     /// belong to another group, and must not be sent to new members.
     [[nodiscard]] bool spans_recovery() const noexcept;
 
-    /// Returns the members at `index`. Precondition: index >= snapshot().index.
+    /// Returns the members at `index`. Precondition: `index >= snapshot().index`.
     [[nodiscard]] const configuration& members_at(log_index index) const noexcept;
 
 private:
     struct stored_entry {
         entry value;
-        /// The cost of this entry and of all earlier ones, so that the cost of a range is a difference.
+        /// The cost of this entry and of all earlier ones, so that one subtraction gives the cost of a range.
         std::uint64_t cost_until;
     };
 
@@ -191,7 +191,7 @@ private:
     /// The configuration of the snapshot, followed by those of later entries in ascending order.
     std::vector<placed_configuration> configurations_;
 
-    /// applied_ <= committed_ <= last(), applied_ <= durable_ <= written_ <= last()
+    /// `applied_ <= committed_ <= last()` and `applied_ <= durable_ <= written_ <= last()`.
     log_index written_;
     log_index durable_;
     log_index committed_;

@@ -166,7 +166,7 @@ void leadership::update_commit(net::monotonic_time now) {
         const log_index own = PHOENIX_PLANTED(applied_before_durable) ? log_.last() : log_.durable();
         return (peer != nullptr ? peer->matched() : id == out_.self() ? own : log_index()).value;
     }));
-    // Entries of earlier terms are committed only together with one of this term (Ongaro, section 3.6.2).
+    // Entries of earlier terms are committed only together with an entry of this term (Ongaro, section 3.6.2).
     const bool is_of_this_term = agreed >= first_ || PHOENIX_PLANTED(older_term_committed);
     if (agreed <= log_.committed() || !is_of_this_term) {
         return;
@@ -226,7 +226,7 @@ bool leadership::flush(net::monotonic_time now) {
         if (is_beat) {
             each.retry();
         }
-        // A probed member also gets a heartbeat, which it can answer without waiting for its disk.
+        // A member that is being probed also gets a heartbeat, because it can answer that without waiting for its disk.
         const bool is_enough = send_entries(each, round, now) &&
                                (each.state() != replication_state::probing || !is_beat || now == began_);
         if (!is_enough && (round != 0 || each.is_behind(log_.committed()))) {
@@ -262,7 +262,7 @@ bool leadership::send_entries(replica_progress& to, std::uint64_t round, net::mo
             break;
         }
         append_request request = request_after(to, to.next().previous(), round);
-        // Probes are kept small, since they are repeated until they are answered, and may be refused.
+        // Probes are kept small, since they may be refused and are repeated until they are answered.
         const std::size_t bytes_wanted = to.state() == replication_state::probing
                                              ? std::min<std::size_t>(options_.append_bytes_max, 4096)
                                              : options_.append_bytes_max;

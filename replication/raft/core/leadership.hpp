@@ -22,7 +22,7 @@ namespace phoenix::replication::raft {
 
 class leadership {
 public:
-    /// Begins the term out.vote().term by appending a no_op entry. `log`, `how` and `out` must outlive this object.
+    /// Begins the term `out.vote().term` by appending a `no_op` entry. `log`, `how` and `out` must outlive this object.
     leadership(entry_log& log, const raft_options& how, outbox& out, election_cause cause,
                net::monotonic_time now);
 
@@ -33,8 +33,8 @@ public:
     void change(net::monotonic_time now, const member_id& from, const change_request& request);
     /// Hands over to the voter on a node. Does nothing while another transfer is in progress.
     void transfer(net::monotonic_time now, std::uint64_t node, election_cause cause);
-    /// Hands over to the voter with the longest log, among those that have answered recently. If there is none, does
-    /// nothing; call it again later.
+    /// Hands over to the voter with the longest log, among those that have answered recently. Does nothing if there is
+    /// no such voter; try again later.
     void resign(net::monotonic_time now, election_cause cause);
 
     // --- Events.
@@ -88,7 +88,7 @@ private:
     void answer(const read_rounds::read& asked, log_index index, refusal why);
     void append(entry_kind kind, shared_bytes data, net::monotonic_time now);
     void append(const configuration& members, net::monotonic_time now);
-    /// Adds a replica_progress for each new member, starting replication at the entry `next`.
+    /// Adds a `replica_progress` for each new member, starting replication at the entry `next`.
     void add_peers(log_index next);
     /// Stops replicating to former members, once they know of their removal or no longer answer.
     void drop_former_peers(net::monotonic_time now);
@@ -134,7 +134,7 @@ private:
     net::monotonic_time awake_since_;
     /// No transfer to a member with a higher priority begins before this time.
     net::monotonic_time preference_due_;
-    /// The time since which this member's disk has had pending entries without making progress.
+    /// This member's disk has had entries to write, but has made no progress, since this time.
     net::monotonic_time unwritten_since_ = net::no_deadline;
     std::optional<handover> transfer_;
     bool is_quiet_ = false;

@@ -136,7 +136,7 @@ void leadership::check_own_fitness(net::monotonic_time now) {
         if (log_.members().priority_of(each.id) > own && is_responsive(each, now) && !each.is_unfit &&
             each.matched() >= log_.committed()) {
             transfer(now, each.id.node, election_cause::priority);
-            // Proposals are refused during a transfer, so wait a long time before retrying one that has failed.
+            // Proposals are refused during a transfer, so wait a long time before retrying a failed transfer.
             preference_due_ = net::later(now, 50 * options_.election_timeout);
         }
     }

@@ -37,7 +37,7 @@ struct vote_reply {
 struct append_request {
     /// The number of the leader's replication session with this follower. Replies from earlier sessions are ignored.
     std::uint64_t session = 0;
-    /// The leader's heartbeat round (read_rounds.hpp). If it is 0, the follower only acknowledges entries or refuses.
+    /// The leader's heartbeat round (read_rounds.hpp). If 0, an accepted request without entries gets no reply.
     std::uint64_t round = 0;
     /// The entry before `entries`.
     log_index previous;
@@ -49,12 +49,12 @@ struct append_request {
     bool is_last = false;
 };
 
-/// Answers an append_request. A follower also sends one with round 0 to make an idle leader resume its heartbeats.
+/// Answers an `append_request`. A follower also sends it unasked, with round 0, to restart an idle leader's heartbeats.
 struct append_reply {
     std::uint64_t session = 0;
     std::uint64_t round = 0;
     bool is_refused = false;
-    /// The sender's log is durable, and equals the leader's, up to this entry. In a refusal, this is instead the
+    /// Up to this entry, the sender's log is durable and equals the leader's. In a refusal, this is instead the
     /// request's `previous`.
     log_index index;
     /// If refused: a position up to which the logs may be equal, with its term.
@@ -69,7 +69,7 @@ struct campaign_request {
     election_cause cause = election_cause::requested;
 };
 
-/// Asks the leader to hand over to the voter on this node.
+/// Asks the leader to hand over to the voter on the given node.
 struct transfer_request {
     std::uint64_t node = 0;
 };

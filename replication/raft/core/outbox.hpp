@@ -21,7 +21,7 @@ public:
 
     [[nodiscard]] const vote_record& vote() const noexcept { return vote_; }
 
-    /// Changes the term or the vote. Later messages wait until the change is durable.
+    /// Sets the term and the vote. Later messages wait until the change is durable.
     void set_vote(const vote_record& now) noexcept { vote_ = now; }
 
     [[nodiscard]] bool is_durable() const noexcept { return vote_ == durable_; }

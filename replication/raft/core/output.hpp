@@ -51,7 +51,7 @@ struct output {
     std::vector<read_outcome> reads;
     std::vector<proposal_refused> refused;
 
-    /// Members that need the latest snapshot. Send it, and have the receiver call consensus::installed().
+    /// Members to which the latest snapshot must be sent. Each receiver must then call consensus::installed().
     std::vector<snapshot_task> snapshots;
     /// Members that have lost entries they had reported as durable. They no longer count towards a quorum, and must be
     /// replaced.

@@ -11,25 +11,25 @@ namespace phoenix::replication::raft {
 struct raft_options {
     net::nanoseconds heartbeat_interval = std::chrono::milliseconds(50);
     /// A follower starts an election if it has not heard from the leader for this long, plus a random delay of up to
-    /// half as much. A leader steps down if it has not heard from a quorum for this long.
+    /// half this time. A leader steps down if it has not heard from a quorum for this long.
     net::nanoseconds election_timeout = std::chrono::milliseconds(200);
     /// A leader whose disk has not completed a write for this long hands over to another member.
     net::nanoseconds disk_timeout = std::chrono::seconds(1);
 
-    /// Lets a leader answer reads without messages while a quorum has promised not to elect another one. Such a read
-    /// can be stale if the leader's monotonic clock stopped because its machine was suspended or its virtual machine
-    /// was paused.
+    /// Lets a leader answer reads without sending messages, as long as a quorum has promised not to elect another
+    /// leader. Such a read can be stale if the leader's monotonic clock stopped because its machine was suspended or
+    /// its virtual machine was paused.
     bool uses_leases = false;
     /// Maximum difference between the rates of the members' monotonic clocks, in percent. Leases are shortened by this
     /// percentage.
     unsigned clock_drift_percent = 5;
 
-    /// Limits for each follower. An entry larger than append_bytes_max is still sent.
+    /// Limits for each follower. An entry larger than `append_bytes_max` is still sent.
     std::size_t append_bytes_max = 64UL * 1024;
     std::size_t in_flight_messages_max = 256;
     std::size_t in_flight_bytes_max = 4UL * 1024 * 1024;
-    /// A follower stops forwarding proposals while this many forwarded bytes have not been applied yet. Without this
-    /// limit, its replies to the leader would queue behind too many proposals.
+    /// A follower pauses forwarding when this many bytes of its forwarded proposals have not been applied yet. Without
+    /// this limit, the follower's replies to the leader would queue behind too many proposals.
     std::size_t forwarded_bytes_max = 256UL * 1024;
     /// A leader refuses further proposals while at least this many bytes are uncommitted.
     std::size_t uncommitted_bytes_max = 64UL * 1024 * 1024;
@@ -37,8 +37,8 @@ struct raft_options {
     std::size_t trailing_entries = 10'000;
     std::size_t trailing_bytes_max = 16UL * 1024 * 1024;
 
-    /// A leader keeps more entries for followers that are catching up, or receiving a snapshot, up to this size in
-    /// bytes.
+    /// If a follower is catching up or receiving a snapshot, the leader keeps more entries for it, up to this total
+    /// size in bytes.
     std::size_t retained_bytes_max = 1024UL * 1024 * 1024;
 
     /// A group stops sending heartbeats once it has been idle for this long.

@@ -52,7 +52,7 @@ public:
     void confirm(std::uint64_t round) noexcept {
         for (; !unanswered_.empty() && unanswered_.front().number <= round; unanswered_.pop_front()) {
             confirmed_ = unanswered_.front().number;
-            // The members made their promises after the round began, so the lease is counted from its beginning.
+            // The members made their promises after the round began, so the lease counts from the round's start.
             lease_end_ = net::later(unanswered_.front().began, lease_length_);
         }
     }
@@ -85,7 +85,7 @@ private:
     };
 
     const net::nanoseconds lease_length_;
-    /// confirmed_ <= latest_
+    /// Invariant: `confirmed_ <= latest_`.
     std::uint64_t latest_ = 0;
     std::uint64_t confirmed_ = 0;
     std::deque<started_round> unanswered_;

@@ -45,8 +45,8 @@ void replica_progress::sent(log_index last, std::size_t bytes) {
 }
 
 void replica_progress::acknowledged(log_index index) {
-    // A reply to a heartbeat may name an earlier index, and then says nothing about the entries or the snapshot in
-    // flight.
+    // A reply to a heartbeat may name an index before the last one sent. Such a reply says nothing about the entries or
+    // the snapshot in flight.
     const bool has_arrived = index.next() >= next_;
     matched_ = std::max(matched_, index);
     next_ = std::max(next_, matched_.next());
@@ -87,7 +87,7 @@ void replica_progress::restart() noexcept {
 }
 
 void replica_progress::reconnect() noexcept {
-    // If the search for the last common entry is still open, resume it at the last probe, not at the start of the log.
+    // Resume an unfinished search for the last common entry at the last probe, not at the start of the log.
     const log_index probed = state_ == replication_state::replicating ? matched_.next() : next_;
     restart();
     next_ = probed;

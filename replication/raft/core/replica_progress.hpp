@@ -1,4 +1,4 @@
-// A leader's view of one other member: the entries that it has, and those in flight to it.
+// A leader's view of one other member: the entries that the member has, and those in flight to it.
 #pragma once
 
 #include <phoenix/net/time.hpp>
@@ -29,7 +29,7 @@ public:
 
     [[nodiscard]] replication_state state() const noexcept { return state_; }
 
-    /// The member's log is durable, and equals the leader's, up to this entry.
+    /// Up to this entry, the member's log is durable and equals the leader's log.
     [[nodiscard]] log_index matched() const noexcept { return matched_; }
 
     /// The next entry to send.
@@ -58,8 +58,8 @@ public:
     /// Records that the member has all entries up to `index`.
     void acknowledged(log_index index);
 
-    /// Records that the member lacks the entry before next(). Continues at `common` + 1, or at matched() + 1 if that
-    /// is later.
+    /// Records that the member lacks the entry before next(). Sending continues at `common + 1`, or at `matched() + 1`
+    /// if that is later.
     void refused(log_index common);
 
     void wait_for_snapshot(log_index index);
@@ -84,7 +84,7 @@ public:
     log_index told_commit;
     /// The time of the last reply in this term.
     std::optional<net::monotonic_time> heard_at;
-    /// append_reply::is_unfit of the last reply.
+    /// The value of `append_reply::is_unfit` in the last reply.
     bool is_unfit = false;
 
 private:
@@ -98,7 +98,7 @@ private:
 
     replication_state state_ = replication_state::probing;
     std::uint64_t session_ = 1;
-    /// matched_ < next_
+    /// Invariant: `matched_ < next_`.
     log_index matched_;
     log_index next_;
     /// True while a probe is unanswered.

@@ -5,9 +5,9 @@
 //
 //   co_await stock.catch_up();          // then read the state machine before the next co_await: it is up to date
 //
-// All functions work on every member. Requests are forwarded to the leader, or to its successor if it fails. Requests
-// can be cancelled. If a majority does not answer, they end within two election timeouts, with an error that names the
-// missing nodes. A node that has just started waits longer, so that it can reach the others first.
+// All functions work on every member. Requests are forwarded to the leader, and again to its successor if the leader
+// fails. They can be cancelled. If no majority answers, requests end within two election timeouts, with an error that
+// names the missing nodes. A node that has just started waits longer, so that it can reach the others first.
 //
 // A group is a handle that can be copied. Use it only on the loop's thread, and only while its raft_service exists.
 #pragma once
@@ -46,8 +46,8 @@ public:
 
     // --- Writing.
 
-    /// Proposes a command, and waits until this node has applied it. It is applied at most once, even if the leader
-    /// fails meanwhile. A cancelled command may still be applied.
+    /// Proposes a command, and waits until this node has applied it. The command is applied at most once, even if the
+    /// leader fails meanwhile. A cancelled command may still be applied.
     [[nodiscard]] net::task<outcome> propose(std::vector<std::byte> command,
                                              net::nanoseconds timeout = default_timeout);
 
@@ -56,8 +56,8 @@ public:
     [[nodiscard]] net::task<outcome> propose_if_leading(std::vector<std::byte> command,
                                                         net::nanoseconds timeout = default_timeout);
 
-    /// Settles a proposal of unknown outcome, whichever node made it. Afterwards, the proposal either has been applied
-    /// or never will be. The outcome is `unknown` only if the group does not answer in time.
+    /// Settles a proposal of unknown outcome, even one from another node. Afterwards, the proposal either has been
+    /// applied or never will be. The outcome is `unknown` only if the group does not answer in time.
     [[nodiscard]] net::task<outcome> resolve(operation_id which, net::nanoseconds timeout = default_timeout);
 
     // --- Reading. The state machine is incomplete while a snapshot is being restored, so read it only right after one
@@ -67,11 +67,11 @@ public:
     /// before the call. Throws errc::unavailable with the reason.
     [[nodiscard]] net::task<> catch_up(net::nanoseconds timeout = default_timeout);
 
-    /// Prepares a read that needs no other node, and may be stale by any amount. Waits only while this node is
+    /// Prepares a local read, which needs no other node but may be arbitrarily stale. Waits only while this node is
     /// starting or restoring a snapshot. Throws errc::unavailable with the reason.
     [[nodiscard]] net::task<> allow_stale_read(net::nanoseconds timeout = default_timeout);
 
-    /// The index of the last entry in this node's state.
+    /// The index of the last entry that this node has applied.
     [[nodiscard]] log_index applied() const noexcept;
 
     /// Returns a watch that begins at index `from` of the log. The first index of a group is 1.
@@ -83,8 +83,8 @@ public:
     /// Creates the group, with this node as its only member. Do this once for each group, on one node. Refused if this
     /// node already belongs to the group.
     ///
-    /// With the path of a backup, the group starts from that state, and its indexes continue from the backup's. In
-    /// that case, it also throws errc::unreadable_data and the errors of net::file.
+    /// If `backup` is the path of a backup, the group starts from the saved state, and continues after the backup's
+    /// last index. In that case, found() also throws errc::unreadable_data and the errors of net::file.
     [[nodiscard]] net::task<> found(std::string backup = {});
 
     /// Adds a node, or changes its kind or priority. A new voter first receives the state as a learner. Among the
@@ -93,7 +93,7 @@ public:
                                          std::uint32_t priority = 0,
                                          net::nanoseconds timeout = default_timeout);
 
-    /// Removes a node. Refused for the last voter, and if too few of the remaining voters answer.
+    /// Removes a node. Refused if the node is the last voter, or if too few of the remaining voters answer.
     [[nodiscard]] net::task<> remove_member(std::uint64_t node, net::nanoseconds timeout = default_timeout);
 
     /// Makes a voter the leader.
@@ -104,8 +104,8 @@ public:
     [[nodiscard]] net::task<> backup(std::string to);
 
     /// Lets this node continue alone after a majority of the voters has been lost for good. Any command that is missing
-    /// from this node's log is discarded, so do this on the survivor with the highest group_status::last_term, and
-    /// among those the highest `last`. Refused while this node can reach a majority. Add other nodes afterwards; former
+    /// from this node's log is discarded, so do this on the survivor with the highest `group_status::last_term`; break
+    /// ties by the highest `last`. Refused while this node can reach a majority. Add other nodes afterwards; former
     /// members first need empty directories.
     void recover();
 

@@ -15,8 +15,8 @@ namespace phoenix::replication::raft {
 
 /// Totals since this process started.
 struct group_counters {
-    /// Calls of propose() and resolve(), by outcome. Expired ones count as unknown. A resolve() appends an entry of its
-    /// own, and counts by the outcome of that entry, not by that of the proposal that it settles.
+    /// Calls of propose() and resolve(), by outcome. The outcome `expired` counts as `unknown`. For resolve(), the
+    /// outcome of its own log entry is counted, not the outcome of the proposal that it settles.
     std::uint64_t committed = 0;
     std::uint64_t rejected = 0;
     std::uint64_t unknown = 0;

@@ -6,13 +6,13 @@
 //   void pass_time(microseconds now) override { for (const std::string& key : leases_.expire(now)) { ... } }
 //   std::optional<microseconds> next_deadline() const override { return leases_.next_deadline(); }
 //
-// A lease holds any number of keys, and releases all of them when it ends. It is measured in the group's time
+// A lease holds any number of keys, and releases all of them when it ends. Its length is measured in the group's time
 // (command::time), so it never ends early: a holder may rely on its full length, counted from when the grant or renewal
 // was proposed. A change of leader extends a lease by at most the duration of an election plus one second.
 //
 // A holder can be paused for longer than its lease without noticing. So it should send its fencing number with each
-// request to a shared resource, which refuses numbers below the highest one it has seen. Source: M. Burrows, "The
-// Chubby lock service for loosely-coupled distributed systems", 2006, section 2.4.
+// request to a shared resource. The resource should refuse numbers below the highest one it has seen. Source: M.
+// Burrows, "The Chubby lock service for loosely-coupled distributed systems", 2006, section 2.4.
 #pragma once
 
 #include <phoenix/crdt/core/byte_stream.hpp>
@@ -48,8 +48,8 @@ public:
     /// Renews a lease for its full length. Returns false if the lease has ended.
     bool renew(const command& at, lease_id which);
 
-    /// Binds a key to a lease, and returns its fencing number. If the lease has the key already, the number stays the
-    /// same. Returns nullopt if the lease has ended, or if another lease holds the key.
+    /// Binds a key to a lease, and returns the key's fencing number. If the lease has the key already, the number stays
+    /// the same. Returns nullopt if the lease has ended, or if another lease holds the key.
     std::optional<log_index> acquire(const command& at, lease_id by, std::string_view key);
 
     /// Frees a key. Returns false if this lease does not have it.

@@ -11,7 +11,7 @@
 
 namespace phoenix::replication::raft {
 
-/// Identifies a proposal. Any node of the group can use it to find out whether the proposal was applied.
+/// Identifies a proposal. Any node of the group can use this id to find out whether the proposal was applied.
 struct operation_id {
     /// The session of the process that made the proposal.
     std::uint64_t session = 0;
@@ -24,7 +24,7 @@ enum class outcome_kind : std::uint8_t {
     committed, ///< applied exactly once, and durable on a quorum
     rejected,  ///< not applied, and never will be
     unknown,   ///< may have been applied, or may still be: group::resolve() settles it
-    expired,   ///< no longer known, for example because the proposal's session has ended
+    expired,   ///< the group has forgotten the outcome, for example because the proposal's session has ended
 };
 
 [[nodiscard]] std::string_view to_text(outcome_kind kind) noexcept;
@@ -38,7 +38,7 @@ struct [[nodiscard]] outcome {
     /// The reason, unless the command was committed.
     std::string reason = {};
     operation_id id = {};
-    /// The node that leads the group, if group::propose_if_leading() has rejected the command. 0 if it is unknown.
+    /// The node that leads the group, if group::propose_if_leading() has rejected the command. 0 if no leader is known.
     std::uint64_t leader = 0;
 
     [[nodiscard]] bool is_committed() const noexcept { return kind == outcome_kind::committed; }

@@ -140,7 +140,7 @@ void raft_service::link_up(net::monotonic_time /*now*/, link_id link, const link
     }
     context_->links.add(link, peer);
     if (is_running()) {
-        runner_->reset_peer(node); // the link may replace one to an earlier process
+        runner_->reset_peer(node); // the link may replace a link to an earlier process of that node
     }
 }
 

@@ -11,7 +11,7 @@
 // Each node opens the same groups. A new group is founded once, on one node: `co_await stock.found()`. Then the others
 // are added: `co_await stock.add_member(2)`.
 //
-// A member of a group is a node together with its data directory. A node whose directory was emptied or copied
+// A member of a group is a node together with its data directory. If the directory was emptied or is a copy, the node
 // automatically rejoins as a new member. Without a directory, that happens at every start.
 #pragma once
 
@@ -44,9 +44,9 @@ public:
     /// all nodes. Throws errc::invalid_options if the group is already open.
     [[nodiscard]] group open(const std::string& name, state_machine& machine);
 
-    /// Takes part in the groups until it is cancelled. This node then hands over the groups that it leads, so cancel
-    /// this task no later than the node's run(). Throws the errors of net::file and errc::storage_in_use. Throws
-    /// errc::not_durable if the disk fails; restart the process in that case.
+    /// Takes part in the groups until the task is cancelled. This node then hands over the groups that it leads, so
+    /// cancel this task no later than the node's run(). Throws errc::storage_in_use, and the errors of net::file.
+    /// Throws errc::not_durable if the disk fails; restart the process in that case.
     [[nodiscard]] net::task<> run();
 
     /// True once the data on disk has been loaded.

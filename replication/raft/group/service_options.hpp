@@ -20,8 +20,8 @@ struct service_options {
     /// until the entries add up to a quarter of the size of the last snapshot.
     std::uint64_t snapshot_after_entries = 100'000;
     std::uint64_t snapshot_after_bytes = 64UL * 1024 * 1024;
-    /// Maximum rate at which this node writes snapshots to the disk and sends them to other members, for all groups
-    /// together.
+    /// Maximum rate at which this node writes snapshots to the disk and sends them to other members. All groups share
+    /// this limit.
     std::uint64_t snapshot_bytes_per_second = 100UL * 1000 * 1000;
 
     /// Throws errc::invalid_options with the name of an invalid field.

@@ -1,4 +1,4 @@
-// An ordered map for large state machines. Snapshots of it are written in parts, while commands keep changing it.
+// An ordered map for large state machines. Commands can keep changing the map while a snapshot is written in parts.
 //
 //   snapshot_map<std::string, std::int64_t> stock_;
 //   std::vector<std::byte> apply(const command& next) override { stock_.edit(name) += amount; ... }
@@ -26,8 +26,8 @@
 
 namespace phoenix::replication::raft {
 
-/// crdt::write_value() and crdt::read_value() must support both types. Keys can be looked up by any type that compares
-/// with Key, such as std::string_view.
+/// crdt::write_value() and crdt::read_value() must support both types. Keys can be looked up by any type that is
+/// comparable with `Key`, such as std::string_view.
 template <class Key, class Value>
 class snapshot_map {
     using entries = std::map<Key, Value, std::less<>>;
@@ -142,7 +142,7 @@ private:
         snapshot_map& map_;
         /// The last key that was written or skipped.
         std::optional<Key> passed_;
-        /// The original values of later keys that have changed; nullopt for keys that did not exist.
+        /// The original values of the changed keys after `passed_`; nullopt for keys that did not exist.
         std::map<Key, std::optional<Value>> before_;
     };
 

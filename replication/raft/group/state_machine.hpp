@@ -10,8 +10,8 @@
 // that differs between nodes. command::time may be used instead of a clock. All functions are called on the loop's
 // thread.
 //
-// snapshot() writes its output at once. If the state is larger than a megabyte or so, keep the bulk of it in a
-// snapshot_map, and override stream_parts() and restore_part(). The state is then saved, sent and restored in small
+// snapshot() writes all of its output in one call. If the state is larger than a megabyte or so, keep the bulk of it in
+// a snapshot_map, and override stream_parts() and restore_part(). The state is then saved, sent and restored in small
 // parts, and is never held twice in memory.
 #pragma once
 
@@ -29,9 +29,9 @@
 namespace phoenix::replication::raft {
 
 struct command {
-    /// Higher than that of all earlier commands, so it can serve as a fencing number.
+    /// The command's position in the log. It increases with each command, so it can serve as a fencing number.
     log_index index;
-    /// The group's time, which runs while the group has a leader, and never goes back (raft::entry::time).
+    /// The group's time, which advances only while the group has a leader. It never decreases (raft::entry::time).
     std::chrono::microseconds time;
     /// Valid until apply() returns.
     std::span<const std::byte> data;

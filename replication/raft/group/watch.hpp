@@ -4,8 +4,8 @@
 //   raft::watch changes = stock.watch(stock.applied().next());
 //   for (;;) { const raft::change next = co_await changes.next(); ... }
 //
-// Indexes are the same on all nodes. So a client whose node has failed can continue from its last index on another
-// one.
+// Indexes are the same on all nodes. So a client whose node has failed can connect to another node, and continue from
+// the last index that it received.
 #pragma once
 
 #include <phoenix/net/task.hpp>

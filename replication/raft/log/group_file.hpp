@@ -16,7 +16,7 @@ inline constexpr std::string_view unfinished_ending = ".new";
 struct group_file {
     enum class kind : std::uint8_t {
         snapshot, ///< the latest snapshot; `index` is 0
-        incoming, ///< the beginning of a snapshot at `index` that another member is sending
+        incoming, ///< the part received so far of another member's snapshot at `index`
         segment,  ///< committed entries up to `index` that were moved out of the shared log
     };
 

@@ -12,7 +12,7 @@ namespace phoenix::replication::raft {
 inline constexpr std::string_view raft_component = "replication.raft";
 
 struct log_options {
-    /// Entries that wait for the disk are in memory anyway, so the backlog may be large.
+    /// The backlog limit can be high, since entries that are waiting for the disk are in memory anyway.
     journal_options journal = {.backlog_bytes_max = 1024UL * 1024 * 1024};
 
     /// The log is shortened by a checkpoint whenever it has grown by this many bytes.

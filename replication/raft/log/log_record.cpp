@@ -9,7 +9,7 @@ namespace phoenix::replication::raft {
 
 namespace {
 
-// The bits of the byte after a record's group.
+// The bits of the byte that follows the group id in a record.
 constexpr std::uint8_t has_vote = 1;
 constexpr std::uint8_t has_snapshot = 2;
 

@@ -1,7 +1,7 @@
 // The records in which the votes and entries of Raft groups are kept on disk, and their replay after a restart.
 //
-// A record resembles an append_request: it names the entry that precedes its own entries. Replay treats it as a
-// follower treats such a request, so replaying a record twice, or after a later snapshot, does no harm.
+// A record resembles an append_request: it names the entry that precedes its own entries. Replay applies the same rules
+// as a follower, so it is harmless to replay a record twice, or after a later snapshot.
 #pragma once
 
 #include <phoenix/crdt/core/byte_stream.hpp>
@@ -42,7 +42,7 @@ void write_point(crdt::byte_writer& out, const snapshot_point& from);
 
 class log_replay {
 public:
-    /// Begins the log of a group after its snapshot. Call this before take().
+    /// Sets the snapshot after which the log of a group begins. Call this before take().
     void add_snapshot(std::uint64_t group, snapshot_point point) {
         groups_[group].snapshot = std::move(point);
     }
@@ -50,8 +50,8 @@ public:
     /// The index of a group's snapshot; 0 if it has none.
     [[nodiscard]] log_index snapshot_of(std::uint64_t group) { return groups_[group].snapshot.index; }
 
-    /// Replays the payload of a record. Throws crdt::decode_error, and errc::unreadable_data if a checkpoint relies on
-    /// a file that is missing.
+    /// Replays the payload of a record. Throws crdt::decode_error. Throws errc::unreadable_data if a checkpoint relies
+    /// on a file that is missing.
     void take(std::span<const std::byte> payload);
 
     /// Returns the data of each group.

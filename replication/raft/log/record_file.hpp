@@ -28,7 +28,7 @@ namespace phoenix::replication::raft {
 [[nodiscard]] std::vector<std::byte> make_record(record_kind kind, std::uint64_t number,
                                                  std::span<const std::byte> payload);
 
-/// Returns a view of the record in `bytes`. Throws errc::unreadable_data unless it is intact, and has this number.
+/// Returns a view of the record in `bytes`. Throws errc::unreadable_data unless it is intact and has this number.
 [[nodiscard]] record open_record(std::span<const std::byte> bytes, std::uint64_t number);
 
 class record_source {

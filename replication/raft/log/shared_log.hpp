@@ -8,8 +8,8 @@
 //
 // All groups append to one write-ahead log, so one sync serves all of them. Checkpoints keep this log short. A
 // checkpoint moves each group's committed entries to a segment (a file of that group), and appends the group's vote and
-// remaining entries again. It then releases all earlier records, so an idle group never pins the records of a busy one.
-// A segment is removed once a snapshot covers it.
+// remaining entries again. The checkpoint then releases all earlier records, so an idle group never pins the records of
+// a busy one. A segment is removed once a snapshot covers it.
 #pragma once
 
 #include <phoenix/net/event.hpp>
@@ -47,7 +47,7 @@ public:
     /// Makes checkpoints include this member's vote and log. The member must live until run() has ended.
     void track(std::uint64_t group, const consensus& member);
 
-    /// Appends the write in `work`, and makes it durable as soon as possible. Returns the number of its record.
+    /// Appends the vote and entries in `work` as one record, starts to make it durable, and returns its number.
     std::uint64_t append(std::uint64_t group, const output& work);
 
     /// Appends a checkpoint record for one group. Call it after the group was founded, or has installed a snapshot.
@@ -70,7 +70,7 @@ private:
     struct group_log {
         /// Null until track() is called.
         const consensus* member = nullptr;
-        /// The recovered data, until take() is called.
+        /// The data that was read from the disk at startup; empty after track().
         std::optional<entry_log> recovered;
         vote_record recovered_vote;
         /// The last index of each segment, in ascending order.

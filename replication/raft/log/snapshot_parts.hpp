@@ -1,4 +1,4 @@
-// A state as it was at one moment, written part by part while the state itself keeps changing.
+// A point-in-time view of a state. The view is written part by part, and the state can keep changing meanwhile.
 #pragma once
 
 #include <phoenix/crdt/core/byte_stream.hpp>

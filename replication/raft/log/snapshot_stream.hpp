@@ -1,12 +1,12 @@
-// A snapshot as a stream of records, which is the same in a file and on the wire.
+// A snapshot as a stream of records. Files and the wire protocol use the same records.
 //
 //   snapshot_encoder records(point, state.snapshot());     // a record_source
 //   snapshot_decoder decoder;
 //   if (const auto part = decoder.take(record)) { state.restore(*part, is_first); }
 //
 // The first record holds the position in the log, and the last one a hash of the state. Each part of the state takes
-// one or more records of at most 64 KiB. All members produce identical records for the same entry, so an interrupted
-// transfer can continue from another member.
+// one or more records of at most 64 KiB. All members produce identical records for the same entry, so another member
+// can resume an interrupted transfer.
 #pragma once
 
 #include <phoenix/net/task.hpp>
@@ -46,7 +46,7 @@ private:
     /// Null after the last record.
     std::unique_ptr<snapshot_parts> state_;
     crdt::byte_writer part_;
-    /// The number of bytes of part_ that were returned.
+    /// The number of bytes of `part_` that next() has returned so far.
     std::size_t part_done_ = 0;
     std::uint64_t number_ = 0;
     std::uint64_t hash_ = 0;

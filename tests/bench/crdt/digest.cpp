@@ -1,5 +1,5 @@
-// Measures how many bytes two replicas exchange to repair a few differences between their large states: one sends a
-// digest of its state, and the other one answers with a delta that contains everything that the first one lacks.
+// Measures how many bytes two replicas exchange to repair a few differences between their large states. The first
+// replica sends a digest of its state. The second answers with a delta of everything that the first one lacks.
 //
 // The states have a long history: half of all elements of a set were removed again, and each key of a map was written
 // four times on average. The ids (dots) of the remaining writes are therefore scattered, which is the worst case for

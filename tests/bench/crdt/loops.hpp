@@ -1,4 +1,4 @@
-// Loops that the benchmarks of all types share, so that each type does the same work in the same order.
+// Loops shared by the benchmarks of all types, so that each type does the same work in the same order.
 #pragma once
 
 #include <phoenix/crdt/bytes.hpp>
@@ -59,7 +59,7 @@ void time_iteration(stopwatch& into, const Container& found) {
     keep(sum);
 }
 
-/// Measures how long `reader` takes to join the deltas that change(writer, i) returns for each i below `count`. Deltas
+/// Makes `count` deltas with `change(writer, i)`, and measures how long `reader` takes to join them. Deltas
 /// are joined soon after they were made, so that they are still in the cache, like deltas that were just received.
 template <class State, class Change>
 void time_joins(stopwatch& into, std::size_t count, State& writer, State& reader, Change&& change) {
@@ -79,7 +79,7 @@ void time_joins(stopwatch& into, std::size_t count, State& writer, State& reader
     }
 }
 
-/// Time and size of the canonical encoding, divided by the number of elements or edits.
+/// Encoding time, decoding time and encoded size of a state, each per element or per edit.
 class bytes_figures {
 public:
     template <class State>

@@ -1,4 +1,4 @@
-// Measures the time and memory that replicated maps need per key, against a flat hash map of 64-bit keys and values.
+// Compares replicated maps with a flat hash map in time and memory per key. Keys and values have 64 bits.
 //
 // Keys are random. They are put into an empty map and then put again in the same order. "put" includes making
 // the delta. The observed-remove map holds a multi-value register for each key.

@@ -37,7 +37,7 @@ double processor_time_ns() {
 
 void prepare_heap(heap kind, std::size_t bytes) {
     if (kind == heap::fresh) {
-        // malloc gets larger blocks with mmap. Setting the threshold explicitly keeps malloc from raising it.
+        // malloc uses mmap for blocks above this threshold. Setting it explicitly keeps malloc from raising it.
         mallopt(M_MMAP_THRESHOLD, 128 << 10);
         return;
     }

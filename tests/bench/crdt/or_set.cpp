@@ -1,4 +1,4 @@
-// Compares the time and memory that an `or_set` needs per element with those of hash sets.
+// Compares `or_set` with hash sets in time and memory per element.
 //
 // Random keys are added to an empty set, and then looked up and removed in the same order. "add" includes making the
 // delta. For "join of a delta of 1", deltas are joined soon after they were made, while they are still in the cache.

@@ -49,8 +49,8 @@ struct gap_figures {
 };
 
 /// Measures a reader that lacks every second delta of a writer. Each missing delta is a gap in the reader's causal
-/// context. First, the reader joins every second new delta, so each join adds a gap. Then it joins missing deltas, each
-/// of which closes a gap.
+/// context. First, the reader keeps skipping every second new delta, so each join adds a gap. Then it joins deltas that
+/// it missed earlier, so each join closes a gap.
 gap_figures joins_among_gaps(const keys& all) {
     set writer;
     set reader;

@@ -1,7 +1,7 @@
-// Compares edits of one character in a `sequence<char32_t>`, including their deltas, with those in a `std::u32string`.
+// Compares single-character edits in a `sequence<char32_t>` and a `std::u32string`. The times include making deltas.
 //
 // - "at random places": starts with an empty text; four of five edits insert, and one erases.
-// - "in runs": types twenty characters in a row at a random index, then twenty at another one.
+// - "in runs": types twenty characters in a row at a random index, then twenty at another index, and so on.
 // - "at the end": appends all characters.
 #include <phoenix/crdt/sequence.hpp>
 

@@ -119,7 +119,7 @@ BOOST_AUTO_TEST_CASE(buckets_are_split_in_proportion_to_their_widths) {
                 metric_histogram{{-5, 0, 10, 20}, {1, 0, 10, 0, 4}}));
     BOOST_TEST((value_by(metrics(), measured({coarse, fine})) ==
                 metric(metric_histogram{{0, 2, 10, 100}, {1, 3, 9, 1, 4}})));
-    // A count of 10 is divided among three buckets of equal width. The first one gets the remainder.
+    // A count of 10 is divided among three buckets of equal width. The first bucket gets the remainder.
     BOOST_TEST((split({{0, 3}, {0, 10, 0}}, std::array{0.0, 1.0, 2.0, 3.0}) ==
                 metric_histogram{{0, 1, 2, 3}, {0, 4, 3, 3, 0}}));
     BOOST_TEST((split({{}, {7}}, std::array{1.0}) == metric_histogram{{1}, {0, 7}}));

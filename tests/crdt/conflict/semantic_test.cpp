@@ -127,7 +127,7 @@ BOOST_AUTO_TEST_CASE(lists_are_merged_three_way) {
     BOOST_TEST(merged_list({"", "abc"}, "abc") == "");
     BOOST_TEST(merged_list({"abxc", "ac"}, "abc") == "axc");
     BOOST_TEST(merged_list({"abc", "abc"}, "abc") == "abc");
-    // If two writers insert items at the same place, their items are not interleaved. Equal items are both kept.
+    // Items that two writers insert at the same place are not interleaved. All are kept, even if they are equal.
     BOOST_TEST(merged_list({"a123b", "a456b"}, "ab") == "a123456b");
     BOOST_TEST(merged_list({"axb", "axb"}, "ab") == "axxb");
     BOOST_TEST(merged_list({"xy", "z"}, "") == "xyz");
@@ -176,7 +176,7 @@ BOOST_AUTO_TEST_CASE(common_subsequences_are_as_long_as_those_of_the_textbook_al
         }
         const auto found = common_subsequence(std::array{&a, &b}, 100);
         BOOST_TEST(found.size() == longest[a.size()][b.size()]);
-        // If only one sibling changed the list, the result is that sibling.
+        // If only one sibling changed the list, the result is that sibling's list.
         BOOST_TEST((merge_lists(a, std::array{&b}, 100) == b));
         BOOST_TEST((merge_lists(a, std::array{&b, &a}, 100) == b));
     }
@@ -296,7 +296,7 @@ BOOST_AUTO_TEST_CASE(trap_map_type_conflict) {
         BOOST_TEST(said.why().starts_with("not all values are "));
     }
     BOOST_TEST(merged("counter", {1, 2.0}) == "2.0");
-    // An ancestor whose type differs from that of the siblings is ignored.
+    // The ancestor is ignored if its type differs from the siblings' type.
     BOOST_TEST(merged("counter", {1, 2}, "text") == "3");
     BOOST_TEST(merged("set", {set("a"), set("b")}, 1) == R"({"a", "b"})");
 }

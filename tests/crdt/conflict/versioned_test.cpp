@@ -270,7 +270,7 @@ BOOST_AUTO_TEST_CASE(random_resolutions_count_every_write_once) {
                     (void)here.resolve(before);
                 }
             }
-            // Once all replicas have the same siblings, they all resolve them to the same value.
+            // Once all replicas have the same siblings, every replica resolves the conflict to the same value.
             sync(all);
             for (replica& each : all) {
                 (void)each.resolve(before);

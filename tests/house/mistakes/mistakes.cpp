@@ -1,5 +1,5 @@
 // Typical mistakes of users. This file must not compile: it must produce exactly the errors quoted after
-// `says:`, which tell users how to correct the code.
+// `says:`. These errors tell users how to correct the code.
 #include <phoenix/crdt/pn_counter.hpp>
 #include <phoenix/net/serve.hpp>
 #include <phoenix/replication/store/object_store.hpp>

@@ -1,4 +1,4 @@
-"""Compiles mistakes.cpp, and expects exactly the errors that it quotes after `says:`."""
+"""Compiles mistakes.cpp, and expects exactly the errors that are quoted in that file after `says:`."""
 
 import re
 import subprocess

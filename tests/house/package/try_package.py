@@ -23,8 +23,8 @@ def main():
     work = Path(options.work)
     shutil.rmtree(work, ignore_errors=True)
     prefix = work / "prefix"
-    # `cmake --install` must first build any missing libraries. To test this, delete one library. Building it
-    # again is fast, because its object files remain.
+    # `cmake --install` must first build any missing libraries. To test this, delete one library. Rebuilding that
+    # library is fast, because its object files remain.
     (Path(options.build) / "net/sim/runner/libphoenix_sim_runner.a").unlink(missing_ok=True)
     run(options.cmake, "--install", options.build, "--prefix", prefix)
 

@@ -184,7 +184,7 @@ task<> deadlines_of_streams() {
     text = co_await read_text(pair.client, 4);
     BOOST_TEST(text == "late");
 
-    // This write fails because over 16 MiB are unsent at the timeout. With less, the stream would still send the rest.
+    // This write times out with over 16 MiB unsent, so it fails. A smaller remainder would be copied and sent later.
     const std::vector<std::byte> large = pattern(20 << 20, 11);
     co_await expect_timeout(write_all(pair.client, large), "write");
     // The peer has received only a part of the data, so the stream must refuse further writes.

@@ -94,7 +94,7 @@ void expect(bool holds, const std::string& what) {
 }
 
 void enter_own_network() {
-    // Try without a user namespace first: root needs none, and a process with threads (a sanitizer's) cannot enter one.
+    // Try without a user namespace first: root needs none, and a sanitizer's threads make it impossible to enter one.
     if (::unshare(CLONE_NEWNET) != 0) {
         check(::unshare(CLONE_NEWUSER | CLONE_NEWNET), "unshare the network");
     }
@@ -113,7 +113,7 @@ void set_loopback(bool up) {
 }
 
 void ask_silent_name_server() {
-    // The socket stays open: packets to a port without a socket would be refused immediately.
+    // The socket is never closed, since the kernel would otherwise refuse the queries immediately.
     const int server = ::socket(AF_INET, SOCK_DGRAM | SOCK_CLOEXEC, 0);
     check(server, "socket");
     sockaddr_in address{};

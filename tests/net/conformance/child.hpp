@@ -1,5 +1,5 @@
-// Runs tests in a child process, for example tests that fork, or that change the limits, namespaces or system
-// calls of their process.
+// Runs tests in a child process. This is for tests that fork, change the limits or namespaces of their process, or
+// make system calls fail.
 //
 //   BOOST_TEST(in_child([&] {
 //       enter_own_network();
@@ -16,8 +16,8 @@ namespace phoenix::net::conformance {
 /// succeeded.
 [[nodiscard]] std::string in_child(const std::function<void()>& body);
 
-/// Throws std::runtime_error with the text `what` if `holds` is false. Child processes use it instead of BOOST_TEST,
-/// whose failures would not be reported.
+/// Throws std::runtime_error with the text `what` if `holds` is false. Use this function in child processes,
+/// where a failure of BOOST_TEST would not be reported.
 void expect(bool holds, const std::string& what);
 
 /// Moves this child to a new network namespace, whose only interface (loopback) is down. Throws std::system_error.

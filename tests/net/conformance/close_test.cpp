@@ -88,7 +88,7 @@ task<> close_under_write() {
     }
     co_await expect_closed(flush_all(flushed.client), reset_later(flushed.client), "flush and reset");
 
-    // A destroyed stream still sends its remaining data, but for at most close_timeout.
+    // A destroyed stream still sends its remaining data, but for at most `close_timeout`.
     stream_options impatient = narrow();
     impatient.close_timeout = 1ms;
     connection timed = co_await connect_pair(door, impatient);
@@ -100,7 +100,7 @@ task<> close_under_write() {
     co_await expect_closed(write_all(dropped.client, large), destroy_later(dropped.client),
                            "write and no close_timeout");
 
-    // Without unsent data, the peer sees the end of the stream instead of a reset.
+    // If all data has been sent, the peer sees the end of the stream instead of a reset.
     connection ended = co_await connect_pair(door, abrupt);
     co_await write_text(ended.client, "all");
     co_await flush_all(ended.client);
@@ -161,7 +161,7 @@ task<> end_in_mid_chat(scope& tasks, unsigned after_turns, ending how, bool& has
     for (unsigned left = after_turns; left > 0 && !has_ended; --left) {
         co_await next_turn();
     }
-    // Closing must work even if reads and writes in chat() have completed, but their coroutines have not resumed yet.
+    // Closing must work even when a read or write in chat() has completed and its coroutine has not resumed yet.
     if (how == ending::close) {
         co_await ignore_failure(pair.client.close());
     } else if (how == ending::reset) {

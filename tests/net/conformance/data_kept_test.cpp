@@ -260,7 +260,7 @@ task<> write_numbers(stream& to, std::string letters) {
     co_await to.close();
 }
 
-/// Races the reads of two streams, which usually both have data.
+/// Reads from two streams with when_any(). Usually, both streams have data.
 task<> race_streams() {
     loop& here = co_await this_loop();
     listener door(here, endpoint::loopback_v4(0));
@@ -392,10 +392,10 @@ task<> cut_a_message() {
     const auto write = [](stream& to, std::span<const std::byte> data) -> task<> {
         co_await with_deadline(to.write(data), 3ms);
     };
-    // When the deadline passes, the beginning of the message has been sent, so the stream sends the rest.
+    // When the deadline passes, the start of the message has already been sent, so the stream sends the rest too.
     const std::error_code begun = co_await code_of(write(pair.client, first));
     BOOST_TEST(!begun);
-    // Nothing of this message has been sent when its deadline passes, so the message is dropped.
+    // No part of this message has been sent when its deadline passes, so the message is dropped.
     const std::error_code late = co_await code_of(write(pair.client, second));
     check_code(late, errc::timed_out);
     const auto finish = [](stream& to) -> task<> {

@@ -49,7 +49,7 @@ task<> keep_failure(task<> work, std::exception_ptr& failure) {
     }
 }
 
-/// A loop embedded in an Asio program, whose io_context runs the tasks.
+/// A loop embedded in an Asio program. The program's `io_context` runs the tasks.
 class hosted_in_asio final : public world {
 public:
     explicit hosted_in_asio(const loop_options& options) : loop_(make_asio_driver(context_), options) {}
@@ -76,7 +76,7 @@ private:
     loop loop_;
 };
 
-/// A single node in a simulated world, which is seeded with the test's random seed.
+/// A single node in a simulated world. The world uses the test's random seed.
 class simulated final : public world {
 public:
     explicit simulated(const loop_options& options)

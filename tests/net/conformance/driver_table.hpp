@@ -1,6 +1,6 @@
 // The table of the drivers that the conformance suite tests.
 //
-// To test another driver, add a driver_row for it to `rows` in driver_table.cpp.
+// To test another driver, add a `driver_row` for it to `rows` in driver_table.cpp.
 #pragma once
 
 #include <phoenix/net/loop.hpp>
@@ -23,7 +23,7 @@ public:
 
     [[nodiscard]] virtual loop& here() noexcept = 0;
 
-    /// Runs the loop until `work` has ended. Rethrows its exception, unless loop::stop() cancelled `work`.
+    /// Runs the loop until `work` has ended. Rethrows any exception from `work`, unless loop::stop() cancelled it.
     virtual void run(task<> work) = 0;
 
     /// Runs the loop for the given time, as measured by the loop's clock. May return earlier if no task is left.
@@ -31,7 +31,7 @@ public:
 };
 
 struct driver_row {
-    /// The suffix of the test suite's name, such as `uring` in conformance_uring.
+    /// The suffix of the test suite's name, such as `uring` in `conformance_uring`.
     const char* name;
     /// The expected result of loop::driver_name().
     const char* driver_name;

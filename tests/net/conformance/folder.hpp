@@ -9,7 +9,7 @@
 
 namespace phoenix::net::conformance {
 
-/// An empty folder. On a real disk, the destructor removes it with its contents. On a simulated disk, it is "/".
+/// An empty folder. The destructor removes a real folder with its contents. A simulated folder is always "/".
 class folder {
 public:
     explicit folder(const driver_row& row) {

@@ -43,7 +43,7 @@ constexpr bool looks_through_pipes = false;
 
 using namespace std::chrono_literals;
 
-/// Lowers the descriptor limit of this child process. io_uring applies it only to operations submitted afterwards.
+/// Lowers this child's descriptor limit. With io_uring, the new limit applies only to operations submitted afterwards.
 void allow_few_descriptors() {
     const int next = ::dup(STDERR_FILENO);
     ::close(next);
@@ -335,8 +335,8 @@ CONFORMANCE_CASE(creating_a_loop_fails_if_no_descriptor_is_free, needs_kernel) {
                        message = e.what();
                        expect(retry_advice(e.code()) == retry::later, "expected advice to retry later");
                    }
-                   // A loop hosted in Asio needs an asio::io_context, whose constructor fails first. Asio's error does
-                   // not mention RLIMIT_NOFILE.
+                   // A loop hosted in Asio needs an asio::io_context, whose constructor fails before the
+                   // loop is created. Asio's error does not mention RLIMIT_NOFILE.
                    expect(!row.drives_itself || message.find("RLIMIT_NOFILE") != std::string::npos,
                           "expected a message that names RLIMIT_NOFILE, found " + message);
                }) == "");

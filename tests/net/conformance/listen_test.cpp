@@ -39,7 +39,7 @@ std::error_code code_of_listening(loop& here, const endpoint& at, const listener
     }
 }
 
-/// Connects to the address in `to` and the port of `door`. Returns the two endpoints that the server sees, as
+/// Connects to the address `to`, using the port of `door`. Returns the two endpoints that the server sees, as
 /// "CLIENT to SERVER", with ports 1 and 2 instead of the real ones.
 task<std::string> ends_of(listener& door, endpoint to) {
     const stream client = co_await connect(to.with_port(door.local_endpoint().port()));
@@ -72,7 +72,7 @@ task<> listen_at_any_address() {
     BOOST_TEST(code_of_listening(here, first_v4.with_port(port)) == make_error(EADDRINUSE));
     const std::string own = co_await ends_of(door, endpoint::tcp_v4("127.1.2.3", 0));
     BOOST_TEST(own == "127.0.0.1:1 to 127.1.2.3:2");
-    // The wildcard is not a valid destination, but the kernel connects to the loopback address instead.
+    // The wildcard address is not a valid destination, so the kernel connects to the loopback address instead.
     const stream client = co_await connect(door.local_endpoint());
     BOOST_TEST(client.peer_endpoint().to_string() == first_v4.with_port(port).to_string());
 }

@@ -16,7 +16,7 @@ void for_each_descriptor(Each each) {
     for (const auto& entry : std::filesystem::directory_iterator("/proc/self/fd")) {
         std::error_code gone;
         const std::string link = std::filesystem::read_symlink(entry.path(), gone).string();
-        // Skip the iterator's own descriptor, which refers to the folder that it lists.
+        // Skip the iterator's own descriptor, which refers to /proc/self/fd.
         if (!gone && !link.ends_with("/fd")) {
             each(entry.path().filename().string(), link);
         }

@@ -22,7 +22,7 @@
 
 namespace phoenix::net::conformance {
 
-/// True in optimized builds without the address and thread sanitizers. Other builds run tests with less data.
+/// True in optimized builds that use neither ASan nor TSan. In other builds, the tests use less data.
 #if defined(__OPTIMIZE__)
 inline constexpr bool is_fast_build = !PHOENIX_UNDER_ASAN && !PHOENIX_UNDER_TSAN;
 #else
@@ -42,7 +42,7 @@ inline constexpr bool is_fast_build = false;
 std::size_t raise_descriptor_limit();
 
 /// Returns the seed from the environment variable PHOENIX_TEST_SEED, or else a random seed, which is chosen once per
-/// process. Failure messages show it.
+/// process. The seed is printed when a test fails.
 [[nodiscard]] std::uint64_t test_seed();
 
 /// Returns a random number generator whose state depends only on test_seed() and `salt`.

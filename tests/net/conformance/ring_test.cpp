@@ -96,8 +96,8 @@ task<> close_while_many_arrive(std::size_t count, std::size_t closed_before) {
                "expected the backlog to take the connection");
         clients.push_back(client);
     }
-    // The driver must close the connections that the kernel has already accepted. If closing the other listeners fills
-    // the submission queue, the driver processes completions to make room, and so learns of these connections early.
+    // The driver must close the connections that the kernel has already accepted. Closing the other listeners may fill
+    // the submission queue. The driver then processes completions to make room, and learns of these connections early.
     others.clear();
     door.close();
     co_await turns(20);
@@ -126,7 +126,7 @@ task<> run_out_of_buffers(scope& readers, std::size_t count) {
     co_await open_many(door, count, pairs);
     std::vector<std::string> found(count);
     const std::string sent = text_of(pattern(each_bytes, 60));
-    // Each of these two streams keeps a receive buffer until its next read.
+    // Each of the two server streams in `holders` keeps a receive buffer until its next read.
     std::vector<connection> holders;
     co_await open_many(door, 2, holders);
     for (connection& each : holders) {
@@ -185,7 +185,7 @@ task<> look_up() {
     expect(!found.empty(), "expected localhost to be known");
 }
 
-/// Lists a folder. Every driver does this on one of its worker threads for files.
+/// Lists a folder. Every driver does this on one of its file I/O threads.
 task<> list_a_folder() {
     const testing::temporary_folder place;
     const auto names = co_await list_directory(place.path());
@@ -203,8 +203,8 @@ task<> talk_over(connection& pair) {
 
 // --- A full submission queue ----------------------------------------------------------------------------
 
-/// Reads a file while `count` other files are being closed. If this fills the submission queue, the driver processes
-/// completions early to make room. If the read completes then, the loop must resume this task before going to sleep.
+/// Reads a file while `count` other files are being closed. If the submission queue fills up, the driver processes
+/// completions early to make room. If the read is among them, the loop must resume this task before going to sleep.
 task<> read_behind_closes(std::string path, std::size_t count) {
     file_options how;
     how.access = file_access::read_write;
@@ -288,7 +288,7 @@ CONFORMANCE_CASE(trap_ring_after_fork, needs_kernel) {
     std::unique_ptr<listener> door;
     std::unique_ptr<connection> pair;
     inherited->run(open_door(door, pair));
-    // After these calls, a receive is pending at each end, and the threads for lookups and files exist.
+    // After these calls, both streams have a pending receive, and the threads for lookups and file I/O exist.
     inherited->run(talk_over(*pair));
     inherited->run(look_up());
     inherited->run(list_a_folder());

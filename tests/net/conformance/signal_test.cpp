@@ -36,7 +36,7 @@ task<> wait_for_signals() {
     const auto both = co_await when_all(until_signal(ours), until_signal(ours), send_later(SIGUSR2));
     BOOST_TEST(std::get<0>(both) == SIGUSR2);
     BOOST_TEST(std::get<1>(both) == SIGUSR2);
-    // If no until_signal() is waiting, a signal is kept for the next call. Two signals of the same kind count as one.
+    // A signal that arrives while no task waits is kept for the next until_signal(). Two equal signals count as one.
     send_signal(SIGUSR1);
     send_signal(SIGUSR1);
     const int kept = co_await until_signal(ours);

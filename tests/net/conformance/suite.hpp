@@ -8,7 +8,7 @@
 //
 // For each row of the driver table that has the required features, the case is registered as
 // conformance_<driver>/a_half_closed_stream_can_still_receive. If the machine does not support the driver or a feature,
-// the case is reported as skipped, with the reason. A case must leave no descriptor open and end within a minute.
+// the case is reported as skipped, with the reason. A case must end within a minute and leave no descriptor open.
 #pragma once
 
 #include "driver_table.hpp"
@@ -19,11 +19,11 @@ enum case_needs : unsigned {
     needs_nothing = 0,
     /// Real sockets, descriptors, limits, processes and threads, not simulated ones.
     needs_kernel = 1,
-    /// io_uring. Use together with needs_kernel.
+    /// io_uring. Use together with `needs_kernel`.
     needs_ring = 2,
     /// The IPv6 loopback address.
     needs_v6 = 4,
-    /// A network namespace for a child process. Use together with needs_kernel.
+    /// A network namespace for a child process. Use together with `needs_kernel`.
     needs_own_network = 8,
     needs_files = 16,
 };

@@ -114,7 +114,7 @@ void run_on_a_thread(world& where, task<> work) {
 } // namespace
 
 CONFORMANCE_CASE(a_loop_may_be_run_by_one_thread_and_destroyed_by_another, needs_kernel) {
-    // `own` stays on this thread. It must still work after each block below, in which another thread runs a loop.
+    // Each block below runs a second loop on another thread. `own` stays on this thread and must still work afterwards.
     const auto own = row.open(loop_options());
     own->run(small_talk());
     const std::size_t before = open_descriptors();
@@ -145,7 +145,7 @@ CONFORMANCE_CASE(a_loop_may_be_run_by_one_thread_and_destroyed_by_another, needs
         const auto world = row.open(loop_options());
         std::unique_ptr<connection> left;
         run_on_a_thread(*world, leave_unfinished(left, started));
-        // A receive is still pending on the connection, and the thread that could cancel it has ended.
+        // A receive is still pending on the connection, and the only thread that could cancel the receive has ended.
         left.reset();
     }
     BOOST_TEST(open_descriptors() == before, describe_descriptors());
@@ -217,7 +217,7 @@ CONFORMANCE_CASE(post_wakes_a_sleeping_loop, needs_kernel) {
         world->run(wait_for(done));
     }
     BOOST_TEST(answered.load() == rounds);
-    // Only posts should have woken the loop, so it must have run few iterations.
+    // Only posts should have woken the loop, so its number of iterations must be small.
     BOOST_TEST(world->here().statistics().turns < 20 * rounds);
 }
 

@@ -178,7 +178,7 @@ task<> write_long(stream& to) {
     co_await to.write(text);
 }
 
-/// The kernel reports a reset only once. Even if a write got that error, later reads must throw it, too.
+/// The kernel reports a reset only once. Even if a write has consumed that error, later reads must still throw it.
 task<> reset_in_mid_message(bool during_long_write) {
     loop& here = co_await this_loop();
     listener door(here, endpoint::loopback_v4(0));

@@ -22,7 +22,7 @@ namespace {
 
 using namespace std::chrono_literals;
 
-// --- Cancellation races with arriving data --------------------------------------------------------------
+// --- A race between a cancellation and arriving data ----------------------------------------------------
 
 constexpr std::byte canary{0xa5};
 
@@ -133,7 +133,7 @@ task<> send_in_short_pieces(std::size_t piece) {
 }
 
 task<> write_and_rest(stream& to, std::span<const std::byte> data) {
-    // Each burst fits into the stream's write queue. The next one starts when the kernel has taken all data.
+    // Each burst fits into the stream's write queue. The next burst starts when the kernel has taken all data.
     while (!data.empty()) {
         for (int left = 400; left > 0 && !data.empty(); --left) {
             const std::size_t size = std::min<std::size_t>(100, data.size());
@@ -313,7 +313,7 @@ CONFORMANCE_CASE(trap_send_order, needs_nothing) {
 
 CONFORMANCE_CASE(trap_slow_reader, needs_nothing) {
     row.open(loop_options())->run(with_scope(flood_one_reader));
-    // With so few receive buffers, a single stream that is no longer read can hold most of them.
+    // With so few receive buffers, a single stream can hold most of the buffers if its reader stops reading.
     loop_options few;
     few.receive_buffers = 16;
     row.open(few)->run(with_scope(flood_one_reader));

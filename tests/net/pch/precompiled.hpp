@@ -1,4 +1,4 @@
-// Headers that nearly every test of this folder includes, compiled once.
+// The precompiled header: the headers that nearly every test in tests/net includes.
 #include <phoenix/net/connect.hpp>
 #include <phoenix/net/deadline.hpp>
 #include <phoenix/net/listener.hpp>

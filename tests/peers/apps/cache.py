@@ -1,5 +1,5 @@
-"""A web page for the values in Django's cache: ?key=KEY shows a value, &set=VALUE sets it for &seconds=N, and &end
-deletes it. Each value is stored under two keys, to test functions for several keys, such as set_many.
+"""A web page for Django's cache. `?key=KEY` shows a value. `&set=VALUE` sets it, `&seconds=N` gives it a lifetime, and
+`&end` deletes it. Each value is stored under two keys, in order to test multi-key functions such as set_many().
 
     /usr/bin/python3 cache.py PORT REDIS_PORT
 """

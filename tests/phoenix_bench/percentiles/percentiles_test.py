@@ -16,7 +16,7 @@ from pathlib import Path
 PACKAGE = "hdr-histogram-js@3.0.1"
 PERCENTILES = ("50", "75", "90", "99", "99.9", "99.99", "99.999", "100")
 SAMPLES = 300_000
-# The largest relative error of our buckets is 1/32, and that of HdrHistogram with three digits is 1/1000.
+# The relative error is at most 1/32 for our histogram, and at most 1/1000 for HdrHistogram with 3 significant digits.
 ERROR_MAX = 1 / 32 + 1 / 1000
 
 SCRIPT = """

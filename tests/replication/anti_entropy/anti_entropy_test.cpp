@@ -55,7 +55,7 @@ public:
         return *peers_.emplace_back(&here_.add(sim_lab::options(peers_.size() + 1, {"10.0.0.1:7000"})));
     }
 
-    /// Changes "tea" to "tee" in a set without the knowledge of the store, as a flipped bit in memory does.
+    /// Simulates a flipped bit in memory: changes "tea" to "tee" in a set without telling the store.
     static void flip_bit(sim_peer& at, const std::string& key) {
         const text_set& set = at->objects().read<text_set>(key);
         std::vector<std::byte> bytes = crdt::encode(set);
@@ -63,7 +63,7 @@ public:
         const_cast<text_set&>(set) = crdt::decode<text_set>(bytes);
     }
 
-    /// Replaces a set by one with only this element, as if the other elements had never arrived.
+    /// Replaces a set with a set that contains only `element`, as if the other elements had never arrived.
     static void damage(sim_peer& at, const std::string& key, const std::string& element) {
         text_set state;
         state.add({99, 1}, element);
@@ -156,7 +156,7 @@ BOOST_AUTO_TEST_CASE(a_large_object_that_changes_in_every_round_is_compared_even
         repair_lab::add(here[0], "large", "element " + std::to_string(i));
     }
     here.pass(10s);
-    // Write 0.5 s after each comparison round, so that the write is acknowledged long before the next round.
+    // Each write comes 0.5 s after a comparison round, so that the write is acknowledged long before the next round.
     here.pass(4500ms - std::chrono::microseconds(here[0]->cluster_time() % 4'000'000));
     repair_lab::damage(here[1], "large", "salt");
     for (int round = 0; round < 125; ++round) {
@@ -204,7 +204,7 @@ BOOST_AUTO_TEST_CASE(a_peer_that_took_no_part_in_a_comparison_gives_no_vote) {
     here.pass(61s - std::chrono::microseconds(here[0]->cluster_time() % 20'000'000));
     repair_lab::add(here[0], "large", "tea");
     here.pass(1s);
-    // A bit flips before "tea" is hashed. The next comparison round skips the set, since it has changed recently.
+    // A bit flips before "tea" is hashed. The set has changed recently, so the next comparison round skips it.
     repair_lab::flip_bit(here[0], "large");
     here.pass(20s);
     for (int round = 0; round < 2; ++round) {
@@ -251,7 +251,7 @@ BOOST_AUTO_TEST_CASE(under_heavy_load_parts_of_the_objects_are_repaired_in_turn)
     here.pass(3s);
     std::size_t rounds = 0;
     std::uint64_t repaired = 0;
-    // The objects are divided into up to 16 parts. Each may need two comparisons, one for each direction.
+    // The objects are divided into at most 16 parts. Each part may need two comparisons, one for each direction.
     while (repaired < 100 && rounds < 40) {
         for (int i = 0; i < 100'000; ++i) {
             here[0]->objects().edit<crdt::grow_counter>("hits", [](auto hits) { hits.increment(); });

@@ -1,4 +1,4 @@
-// Two stores find all objects in which they differ, whether these are few or many.
+// Two stores find all objects that differ between them, whether few or many objects differ.
 #include <phoenix/crdt/lww_register.hpp>
 #include <phoenix/replication/anti_entropy/difference_search.hpp>
 #include <phoenix/replication/anti_entropy/difference_server.hpp>
@@ -69,8 +69,8 @@ search_result run(
     return all;
 }
 
-/// Stores with 5,000 objects, of which the first `differing` differ: each of these is missing on one side, or has
-/// different values on the two sides.
+/// Two stores with 5,000 objects. The parameter `differing` is the number of objects that differ. Each such object is
+/// missing on one side, or has different values on the two sides.
 struct two_sides {
     explicit two_sides(std::size_t differing) {
         for (std::size_t key = 0; key < 5000; ++key) {

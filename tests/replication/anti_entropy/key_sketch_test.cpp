@@ -1,4 +1,4 @@
-// A key_sketch is a small summary of a set of objects. Two sketches reveal the objects in which their sets differ.
+// A `key_sketch` is a small summary of a set of objects. Comparing two sketches reveals which objects differ.
 #include <phoenix/replication/anti_entropy/key_sketch.hpp>
 
 #include "../../net/random_seed.hpp"
@@ -23,7 +23,7 @@ field_element any_element(std::mt19937_64& random) {
     return field_element(std::uniform_int_distribution<std::uint64_t>(1, field_element::prime - 1)(random));
 }
 
-/// Returns objects with different names, in the order of these names.
+/// Returns `count` random objects with distinct names, sorted by name.
 differences any_objects(std::size_t count, std::mt19937_64& random) {
     std::map<field_element, field_element> made;
     while (made.size() < count) {

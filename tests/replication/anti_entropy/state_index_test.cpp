@@ -1,4 +1,4 @@
-// Indexes of stores with equal content are equal, whatever the history of the stores.
+// Two stores with the same content have equal indexes, even if the stores have different histories.
 #include <phoenix/crdt/lww_map.hpp>
 #include <phoenix/crdt/or_set.hpp>
 #include <phoenix/crdt/pn_counter.hpp>
@@ -43,7 +43,7 @@ state_index::totals totals_of(object_store& objects) {
     return all.summary();
 }
 
-/// Joins all objects of `from` into `to`, the last one first.
+/// Joins all objects of `from` into `to`, in reverse order.
 void copy(const object_store& from, object_store& to) {
     for (std::size_t place = from.places(); place-- > 0;) {
         crdt::byte_writer state;
@@ -168,7 +168,7 @@ BOOST_AUTO_TEST_CASE(sketches_find_the_objects_in_which_two_stores_differ) {
         const bool is_missing = mine.at(place).key() == "missing";
         BOOST_TEST((is_missing || mine.at(place).key() == "17"));
         BOOST_TEST(others.find(each.name).has_value() == !is_missing);
-        // For any length of the prefix, the sketch of a range shows the differences in this range.
+        // A range covers all names with one prefix, of any length. Its sketch shows only differences in that range.
         for (unsigned bits = 1; bits <= field_element::bits; bits += 4) {
             const auto near = differences_in(name_range::of(each.name, bits));
             BOOST_TEST(std::ranges::count(near, each) == 1);

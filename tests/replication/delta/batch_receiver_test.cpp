@@ -1,4 +1,4 @@
-// A batch_receiver receives batches of changes from one peer, and joins them into the objects of its node.
+// A `batch_receiver` receives batches of changes from one peer, and joins them into the objects of its node.
 #include <phoenix/replication/core/error.hpp>
 #include <phoenix/replication/delta/batch_receiver.hpp>
 
@@ -30,7 +30,7 @@ struct receiver_lab : part_lab {
     batch_receiver receiver{context, sender, uncovered, peer};
 };
 
-/// Returns the frames of a large change: a group of two batches that must be joined together, or a batch in two parts.
+/// Returns two frames: a group (batches that are joined in one step) if `is_group`, otherwise the parts of one batch.
 std::vector<codec::frame> frames_of(bool is_group) {
     delta_options how;
     how.frames.frame_bytes_max = 1024;

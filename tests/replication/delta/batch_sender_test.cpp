@@ -1,4 +1,4 @@
-// A batch_sender sends batches of changes to one peer. The classes send_window and batch_log are tested here, too.
+// A `batch_sender` sends batches of changes to one peer. This file also tests `send_window` and `batch_log`.
 #include <phoenix/replication/core/error.hpp>
 #include <phoenix/replication/delta/batch_sender.hpp>
 
@@ -17,7 +17,7 @@ namespace {
 using namespace std::chrono_literals;
 using codec::frame_kind;
 
-/// Node 1, which is linked to node 2, and sends it batches.
+/// Node 1, which sends batches to node 2.
 struct sender_lab : part_lab {
     explicit sender_lab(const delta_options& how = {}, std::uint64_t window_bytes = 1'000'000)
         : part_lab(how), sender(context, peer, window_bytes) {}
@@ -34,7 +34,7 @@ struct sender_lab : part_lab {
         }
     }
 
-    /// Sends all batches that may be sent now. Returns their number.
+    /// Sends all batches that may be sent now. Returns how many were sent.
     std::size_t serve() {
         next = sender.serve(now);
         return take(frame_kind::batch).size();

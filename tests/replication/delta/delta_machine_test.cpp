@@ -1,4 +1,4 @@
-// The guarantees of delta synchronization, one in each test. Tests named trap_... check for common mistakes.
+// Each test checks one guarantee of delta synchronization. Tests named `trap_...` check for common mistakes.
 #include <phoenix/codec/messages.hpp>
 #include <phoenix/replication/core/error.hpp>
 
@@ -241,7 +241,7 @@ BOOST_AUTO_TEST_CASE(trap_remote_merge_keeps_own_delta) {
 }
 
 BOOST_AUTO_TEST_CASE(trap_restarted_peer_first_batches) {
-    // A restarted node numbers its batches from 1 again. Peers must not mistake them for those of its earlier process.
+    // After a restart, a node's batch numbers begin at 1 again. Peers must not mistake the new batches for old ones.
     lab bench(2);
     bench.connect(0, 1);
     for (int i = 0; i < 10; ++i) {
@@ -268,7 +268,7 @@ BOOST_AUTO_TEST_CASE(trap_node_id_reuse) {
     heard.peers.push_back({.about = {1, 1000}, .has = {{{1, 1000}, 5}}});
     bench.receive(1, 0, codec::encode(heard));
     BOOST_TEST(bench.machine(0).reports().guard().overtaken_by() != 0U);
-    // Node 1 reports five batches of node 0, but node 0 made none. So another process has the same id and incarnation.
+    // Node 1 reports five batches that node 0 never made. So another process must have node 0's id and incarnation.
     lab other(2);
     other.connect(0, 1);
     codec::report impossible;
@@ -342,7 +342,7 @@ BOOST_AUTO_TEST_CASE(the_version_vector_is_adopted_only_at_the_end_of_a_transfer
 }
 
 BOOST_AUTO_TEST_CASE(trap_partial_state_full_context) {
-    // The set arrives at node 1 in several parts. Elements in parts that are still missing must not count as removed.
+    // The set arrives at node 1 in several parts. An element must not count as removed while its part is in flight.
     lab bench(2, small_buffers());
     bench.connect(0, 1);
     for (int i = 0; i < 20; ++i) {
@@ -366,7 +366,7 @@ BOOST_AUTO_TEST_CASE(trap_partial_state_full_context) {
 }
 
 BOOST_AUTO_TEST_CASE(trap_chunk_forgets_removes) {
-    // The transfer must remove the elements from node 1, although the cleared set no longer names them.
+    // Node 0 clears the set. The transferred set lists no elements, but must still remove those that node 1 has.
     lab bench(2, small_buffers());
     bench.connect(0, 1);
     for (int i = 0; i < 20; ++i) {
@@ -463,7 +463,7 @@ BOOST_AUTO_TEST_CASE(trap_overtaken_state_is_joined) {
     lab bench(3);
     bench.connect(0, 2);
     bench.settle();
-    // While node 1 was cut off, a later process took its id. Node 1 now returns with its own clients' writes.
+    // Node 1 was cut off, and a later process took its id. Node 1 now returns with writes that it has accepted.
     codec::report heard;
     heard.peers.push_back({.about = {2, 1000}, .has = {{{2, 1000}, 1}}});
     bench.receive(2, 0, codec::encode(heard));
@@ -489,8 +489,8 @@ BOOST_AUTO_TEST_CASE(a_node_learns_through_other_nodes_that_its_incarnation_is_o
     bench.connect(1, 2);
     bench.connect(2, 3);
     bench.settle();
-    // Node 3 reports that node 0 once had a higher incarnation. This happens if the clock of node 0 was set back,
-    // since an incarnation is a start time.
+    // Node 3 reports that node 0 once had a higher incarnation. An incarnation is a start time, so this happens if the
+    // clock of node 0 was set back before a restart.
     codec::report heard;
     heard.peers.push_back({.about = {1, 1000}, .has = {}});
     bench.receive(3, 2, codec::encode(heard));
@@ -600,7 +600,7 @@ BOOST_AUTO_TEST_CASE(trap_gone_members_cost_nothing) {
     bench.pass(1min);
     bench.restart(1);
     bench.connect(0, 1);
-    // A write of the restarted node must be acknowledged soon, even if that node has not heard of all former nodes yet.
+    // The restarted node's write must be acknowledged soon, even before that node has learned of all former nodes.
     add(bench, 1, "basket", "tea");
     const std::uint64_t number = bench.machine(1).close_batch(bench.now());
     bench.pass(5ms);
@@ -646,7 +646,7 @@ BOOST_AUTO_TEST_CASE(a_newcomer_receives_reports_about_many_busy_nodes_in_pages)
     lab bench(3);
     bench.connect(0, 2);
     bench.settle();
-    // Node 2 reports that each of 100 other nodes has the first `written` batches of each of `origins` nodes.
+    // Node 2 reports on 100 other nodes. Each of them has batches 1 to `written` from `origins` different nodes.
     const auto hear_of_all = [&](std::uint64_t written, std::uint64_t origins) {
         codec::report heard;
         for (std::uint64_t node = 0; node < others; ++node) {
@@ -725,7 +725,7 @@ BOOST_AUTO_TEST_CASE(a_busy_origin_does_not_monopolize_the_window) {
 }
 
 BOOST_AUTO_TEST_CASE(trap_lww_monotonic_clock) {
-    // A write gets a later timestamp than all writes that its node has seen, even if the node's wall clock is behind.
+    // A node's new write gets a later timestamp than all writes that the node has seen, even if its wall clock is slow.
     lab bench(2);
     bench.objects(0).set_wall_time(50'000'000);
     bench.objects(1).set_wall_time(1'000'000);

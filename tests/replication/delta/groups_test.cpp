@@ -1,5 +1,5 @@
-// Changes that are kept together (object_store::keep_together) become visible on every other node in one step. If they
-// do not fit into one batch, they are sent as a group of batches.
+// Changes that are kept together (`object_store::keep_together`) become visible on every other node in one step. If
+// they do not fit into one batch, they are sent as a group of batches.
 #include <phoenix/codec/messages.hpp>
 #include <phoenix/replication/core/error.hpp>
 
@@ -42,7 +42,7 @@ int shown(lab& bench, std::size_t node, const std::string& element) {
     return count;
 }
 
-/// Returns options for frames with only a few changes, and a buffer for many frames.
+/// Returns options with which a frame holds only a few changes, but the buffer holds many frames.
 delta_options small_frames() {
     delta_options how = small_buffers();
     how.buffer_bytes_max = 1024UL * 1024;
@@ -50,7 +50,7 @@ delta_options small_frames() {
     return how;
 }
 
-/// Writes a group, and holds its frames on the link from node 0 to node 1. Returns their number.
+/// Makes node 0 send a group to node 1, and holds back its frames on the link. Returns the number of frames.
 std::size_t hold_group(lab& bench) {
     bench.settle();
     bench.hold(0, 1);

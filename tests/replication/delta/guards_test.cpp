@@ -94,7 +94,7 @@ BOOST_AUTO_TEST_CASE(a_full_batch_is_closed_although_another_is_in_flight) {
 }
 
 BOOST_AUTO_TEST_CASE(a_batch_is_not_forwarded_at_once_between_peers_that_both_get_it_from_a_third_node) {
-    // Node 0 makes the batch, and node 1 forwards it to nodes 2 and 3. These are linked to each other, too.
+    // Node 0 makes the batch, and node 1 forwards it to nodes 2 and 3. Nodes 2 and 3 are also linked to each other.
     lab bench(4);
     bench.connect(0, 1);
     bench.connect(1, 2);
@@ -309,13 +309,13 @@ BOOST_AUTO_TEST_CASE(a_cancelled_transfer_does_not_end_the_one_in_the_other_dire
         bench.let_through(0, 1, 1);
     }
     BOOST_TEST_REQUIRE(bench.machine(1).is_receiving_transfer());
-    // Node 0 cancels its request number 1. Node 1's own request also has that number, and must not be affected.
+    // Node 0 cancels a transfer with id 1. The transfer that node 1 requested has the same id, but must continue.
     bench.receive(0, 1, codec::encode(codec::transfer_cancel{1}));
     BOOST_TEST(bench.machine(1).is_receiving_transfer());
 }
 
-/// Node 0 transfers a set "basket" to node 1, and disconnects without having sent a `report` that lists batches. Node 1
-/// must publish the set, that is, send it to node 2 in a batch of its own.
+/// Node 0 transfers a set "basket" to node 1, and disconnects without having reported any batches. Node 1 must publish
+/// the set, that is, put it into a new batch and send that batch to node 2.
 struct silent_transfer {
     silent_transfer() {
         bench.connect(0, 1);
@@ -580,7 +580,7 @@ BOOST_AUTO_TEST_CASE(an_interrupted_transfer_continues_where_it_stopped) {
     fill(bench, 0, 300);
     bench.connect(0, 1);
     bench.hold(0, 1);
-    // The transfer breaks twice, and objects change in between: one that was transferred, and one that was not.
+    // The transfer is interrupted twice. Each time, two objects change, of which only one was already transferred.
     for (int part = 0; part < 2; ++part) {
         for (int i = 0; i < 12; ++i) {
             bench.pass(1ms);
@@ -678,7 +678,7 @@ BOOST_AUTO_TEST_CASE(a_write_during_a_transfer_replaces_the_transferred_value) {
     for (int i = 0; i < 1000 && bench.sent(0, 1, frame_kind::transfer_objects).empty(); ++i) {
         step();
     }
-    // The transfer includes this write, although it is later than the timestamp in transfer_begin.
+    // The transfer includes this write, although the write's timestamp is later than the one in `transfer_begin`.
     bench.objects(0).set_wall_time(1015 * second);
     write(0, "of the other");
     const auto seen = [&] {
@@ -713,7 +713,7 @@ BOOST_AUTO_TEST_CASE(a_change_that_is_too_large_to_send_does_not_delay_other_cha
     bench.pass(0ns);
     BOOST_TEST(bench.logged().size() == 1U);
     BOOST_TEST(bench.objects(0).pending() == 0U);
-    // The object is checked again at its next change, and is still too large.
+    // The next change makes the node check the object's size again. The object is still too large.
     add(bench, 0, "large", "more");
     (void)bench.machine(0).close_batch(bench.now());
     bench.pass(0ns);

@@ -1,5 +1,5 @@
-// Test nodes whose delta machines synchronize their objects without a network. Links are queues in which the
-// test can hold back frames, and the test sets the time.
+// Nodes for tests. Their delta machines synchronize objects without a network: each link is a pair of queues. The test
+// can hold back frames in these queues, and controls the time.
 //
 //   lab bench(3);
 //   bench.connect(0, 1);
@@ -57,7 +57,7 @@ public:
 
     [[nodiscard]] net::monotonic_time now() const noexcept { return now_; }
 
-    /// Sets the features (codec::feature) that both sides of later links announce.
+    /// Sets the features (`codec::feature`) that both nodes announce in later calls of connect().
     void set_features(std::uint64_t features) noexcept { features_ = features; }
 
     void connect(std::size_t a, std::size_t b);
@@ -67,10 +67,10 @@ public:
     /// Ends the link. Frames that are in flight on it are lost.
     void disconnect(std::size_t a, std::size_t b);
 
-    /// Ends the node's process, and starts one with a later incarnation and without state.
+    /// Ends the node's process, and starts a new process that has a later incarnation and no state.
     void restart(std::size_t node);
 
-    /// Starts or stops holding back the frames from `from` to `to`.
+    /// Starts or stops holding back the frames that node `from` sends to node `to`.
     void hold(std::size_t from, std::size_t to, bool held = true);
 
     /// Delivers up to `count` of the held frames, control frames first. Returns the number of delivered frames.
@@ -80,20 +80,20 @@ public:
 
     [[nodiscard]] std::size_t held(std::size_t from, std::size_t to) const;
 
-    /// Ticks all machines and delivers frames until the time `length` has passed.
+    /// Advances the time by `length`. Meanwhile, calls tick() on all machines and delivers their frames.
     void pass(net::nanoseconds length);
 
     /// Lets two seconds pass: enough for all timers to expire, except the timeouts of stalled links.
     void settle() { pass(std::chrono::seconds(2)); }
 
-    /// All frames sent from `from` to `to`, including lost ones.
+    /// All frames that node `from` has sent to node `to`, including lost ones.
     [[nodiscard]] const std::vector<codec::frame>& sent(std::size_t from, std::size_t to) {
         return sent_[{from, to}];
     }
 
     [[nodiscard]] std::vector<codec::frame> sent(std::size_t from, std::size_t to, codec::frame_kind kind);
 
-    /// Delivers a frame as if it had come from `from`. Throws what the machine throws.
+    /// Delivers a frame to node `to` as if node `from` had sent it. Exceptions from the machine reach the caller.
     void receive(std::size_t from, std::size_t to, const codec::frame& frame);
 
     /// Delivers the frame. Returns the error code with which the machine refuses it, or an empty code.
@@ -158,7 +158,7 @@ private:
 
 void add(lab& bench, std::size_t node, const std::string& key, const std::string& element);
 
-/// Adds an element to each of `count` sets named "basket <i>", each in a batch of its own.
+/// Adds an element to each of `count` sets named "basket <i>". Each addition goes into a separate batch.
 void fill(lab& bench, std::size_t node, int count);
 
 /// Makes enough batches to evict all earlier ones from the node's small buffer.

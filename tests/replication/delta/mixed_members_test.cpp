@@ -37,8 +37,8 @@ bool has_first_basket(lab& bench, std::size_t node) {
 } // namespace
 
 BOOST_AUTO_TEST_CASE(a_node_that_skipped_changes_transfers_its_state_if_no_complete_node_can) {
-    // Node 0 does not know a new type, and has skipped its changes. Node 1 knows the type, but has no peer with the
-    // complete state. So after a while, node 1 accepts the incomplete state of node 0.
+    // Node 0 does not know `new_type`, and has skipped changes of that type. Node 1 knows the type, but has no peer
+    // with the complete state. So after a while, node 1 accepts the incomplete state of node 0.
     lab bench(2, small_buffers());
     fill(bench, 0, 10);
     announce(bench, 2, 0, {.types = {5}, .skipped = {new_type}});

@@ -1,4 +1,4 @@
-// The class own_batches decides when a batch is closed, and how changes are divided among batches.
+// The class `own_batches` decides when a batch is closed, and how changes are divided among batches.
 #include "part_lab.hpp"
 
 #include <boost/test/unit_test.hpp>
@@ -87,7 +87,7 @@ BOOST_AUTO_TEST_CASE(a_change_too_large_for_a_member_is_held_back_while_others_a
     BOOST_TEST(own.close(node.now) == 1U);
     BOOST_TEST_REQUIRE(node.out.records.size() == 1U);
     BOOST_TEST(node.out.records[0].text.find("\"large\"") != std::string::npos);
-    // With the larger limit, the next change of the object is sent, and the earlier change with it.
+    // Once the limit is raised, the object's next change is sent together with the change that was held back.
     node.lowest.object_bytes_max = node.options.frames.object_bytes_max;
     own.update_limits();
     node.add("large", "x");

@@ -1,4 +1,4 @@
-// How a node limits the rate of its batches, delays its reports, and evicts batches that all members have.
+// How a node limits the rate of its batches, delays its reports, and evicts a batch once all members have it.
 #include "lab.hpp"
 
 #include <boost/test/unit_test.hpp>
@@ -13,7 +13,7 @@ using codec::frame_kind;
 
 namespace {
 
-/// Returns `nodes` nodes in a full mesh that have nothing more to send.
+/// Returns a full mesh of the given size. Its nodes have nothing more to send.
 [[nodiscard]] lab quiet_mesh(std::size_t nodes, const delta_options& how = {}) {
     lab bench(nodes, how);
     bench.connect_all();
@@ -21,7 +21,7 @@ namespace {
     return bench;
 }
 
-/// Returns three nodes in a line that have nothing more to send.
+/// Returns three nodes that are linked in a line. They have nothing more to send.
 [[nodiscard]] lab quiet_line() {
     lab bench(3);
     bench.connect(0, 1);

@@ -1,4 +1,4 @@
-// A part_assembly accepts the parts of one object at a time, in order, and only up to a size limit.
+// A `part_assembly` accepts the parts of one object at a time, in order, and only up to a size limit.
 #include <phoenix/replication/core/error.hpp>
 #include <phoenix/replication/core/identity.hpp>
 #include <phoenix/replication/delta/part_assembly.hpp>

@@ -1,4 +1,4 @@
-// One node without a delta machine, for tests of the classes that the machine consists of. The test plays all peers.
+// A node without a `delta_machine`, for testing the machine's components separately. The test acts as the node's peers.
 //
 //   part_lab node;
 //   batch_sender sender(node.context, node.link(2), 4096);
@@ -28,7 +28,7 @@ struct part_lab {
     explicit part_lab(const delta_options& how = {}, std::uint64_t node = 1)
         : options(how), objects(lab_types(), {node, 1}, {how.frames.key_bytes_max, {}}) {}
 
-    /// Links a peer. The id of the link is the number of the peer's node.
+    /// Adds a link to the peer with the id `node`. The link gets the same id.
     peer_link& link(std::uint64_t node) { return reports.link_up(now, link_id{node}, {node, 1}); }
 
     void add(const std::string& key, const std::string& element) {

@@ -79,7 +79,7 @@ struct content {
     }
 };
 
-/// The writes of one replica, by the number of their batch. `open` holds those that are not in a batch yet.
+/// The writes of one replica, keyed by batch number. `open` holds the writes that are not in a batch yet.
 struct written {
     std::map<std::uint64_t, content> by_number;
     content open;
@@ -96,14 +96,14 @@ struct member {
     bool is_restless = false;
 };
 
-/// A link. Each direction has two lanes: one for control frames, and one for bulk data. Here, frames of
-/// either lane may overtake those of the other, but in a real session, only control frames do that.
+/// A link. Each direction has two lanes: one for control frames, and one for bulk data. In this test, either lane may
+/// overtake the other. In a real session, only the control lane may overtake.
 struct wire {
     std::array<std::size_t, 2> ends{};
     /// True for each end that considers the link up.
     std::array<bool, 2> is_up{};
     std::array<link_id, 2> names{};
-    /// The queued frames, by receiving end and lane.
+    /// The queued frames. The first index is the end that receives them, and the second is the lane.
     std::array<std::array<std::deque<codec::frame>, 2>, 2> queues;
     /// True from connect() until cut(). Frames arrive only during this time.
     bool is_whole = false;
@@ -185,7 +185,7 @@ struct schedule::world {
         }
     }
 
-    /// Breaks the connection. Its ends notice this later.
+    /// Breaks the connection. The two nodes notice this later.
     void cut(wire& w) {
         w.is_whole = false;
         w.queues = {};
@@ -439,7 +439,7 @@ struct schedule::world {
         });
     }
 
-    /// Connects everything permanently, and waits until all nodes have the same batches, but for at most a minute.
+    /// Keeps all links connected, and waits up to a minute for all nodes to have the same batches.
     void heal() {
         const net::monotonic_time end = now + 60s;
         net::monotonic_time still_since = now;

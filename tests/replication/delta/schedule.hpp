@@ -1,6 +1,6 @@
 // A cluster of delta machines without a network: links are queues, and a seed determines all events. Three to five
-// nodes write while links break, frames are lost, processes restart, and small buffers evict batches. When these faults
-// have ended, all nodes must reach the same content.
+// nodes make changes. Meanwhile, links break, frames are lost, processes restart, and small buffers evict batches. When
+// these faults have ended, all nodes must reach the same content.
 //
 //   BOOST_TEST(schedule(seed).run(counts) == "");
 #pragma once
@@ -11,7 +11,7 @@
 
 namespace phoenix::replication::testing {
 
-/// Counts of the events in many schedules, to verify that the schedules cause these events.
+/// Event counts, summed over many schedules. They show whether the schedules really cause the intended faults.
 struct schedule_counts {
     std::uint64_t schedules = 0;
     std::uint64_t writes = 0;

@@ -1,5 +1,5 @@
 // Runs 500 random schedules, or 100 under AddressSanitizer, each with 3 to 5 nodes.
-// PHOENIX_TEST_CASES=100000 runs more. PHOENIX_TEST_SEED=seed PHOENIX_TEST_CASES=1 repeats a failed one.
+// `PHOENIX_TEST_CASES=100000` runs more schedules. `PHOENIX_TEST_SEED=<seed> PHOENIX_TEST_CASES=1` repeats one.
 #include <phoenix/config.hpp>
 
 #include "../from_environment.hpp"

@@ -1,5 +1,5 @@
-// A state transfer between two nodes, without the class delta_machine. The last tests are about
-// uncovered_objects: objects that a node has received without the batches that contain their changes.
+// A state transfer between two nodes, without a `delta_machine`. The last tests are about `uncovered_objects`, which
+// tracks objects whose changes reached a node without their batches.
 #include <phoenix/replication/delta/incoming_transfer.hpp>
 #include <phoenix/replication/delta/outgoing_transfer.hpp>
 #include <phoenix/replication/delta/uncovered_objects.hpp>
@@ -34,7 +34,7 @@ struct transfer_lab {
         }
     }
 
-    /// Delivers all frames that node 2 has sent. Returns their number.
+    /// Delivers all frames that node 2 has sent. Returns how many there were.
     std::size_t to_source() {
         const auto frames = std::exchange(target.out.frames, {});
         for (const protocol_output::outgoing& each : frames) {
@@ -159,7 +159,7 @@ BOOST_AUTO_TEST_CASE(a_stalled_transfer_is_cancelled) {
 namespace {
 
 /// Node 1 has a change from the first batch of node 3, but not the batch itself, as after an interrupted
-/// transfer. To publish the change, node 1 sends it in a batch of its own.
+/// transfer. To publish the change, node 1 puts it into a new batch and sends that batch.
 struct uncovered_lab : part_lab {
     uncovered_lab() {
         const codec::frame batch = batch_of(3, 1, "basket");

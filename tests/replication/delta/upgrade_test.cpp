@@ -1,4 +1,4 @@
-// A type gets a second version. Once all nodes can read it, they publish (send in new batches) the added state.
+// Version 2 of a type adds a field. Once all nodes can read version 2, the field is published (sent in new batches).
 #include <phoenix/crdt/grow_counter.hpp>
 
 #include "../store/tally.hpp"
@@ -28,7 +28,7 @@ const type_registry& types() {
     return made;
 }
 
-/// Node 0 has changed ten tallies while another member could read only the first version of this type.
+/// Node 0 has changed ten `tally` objects at a time when another member could read only the first version of `tally`.
 struct upgrade_lab {
     explicit upgrade_lab(const delta_options& how) : bench(3, how, types()) {
         select(2);
@@ -48,7 +48,7 @@ struct upgrade_lab {
             [&](std::uint64_t id) { return id == types().at<tally>().id() ? node_without_latest : 0; });
     }
 
-    /// Writes until node 0 has evicted all earlier batches from its small buffer. By then, linked nodes have them.
+    /// Makes changes until node 0 has evicted all earlier batches. Linked nodes receive these batches before that.
     void flush() {
         for (int i = 0; i < 5; ++i) {
             bench.count(0, "visits", 1);
@@ -104,8 +104,8 @@ BOOST_AUTO_TEST_CASE(state_that_was_not_sent_before_an_upgrade_is_published_one_
     bench.settle();
     BOOST_TEST(bench.objects(1).read<tally>("tally 0").value() == 4U);
     BOOST_TEST(upgrade.complete(1) == 0);
-    // Node 0 forwards batches of node 2 until its window to node 1 is full. It then cannot send the first published
-    // batch to node 1.
+    // Node 0 forwards node 2's batches to node 1 until the send window is full. So the first batch that node 0
+    // publishes after the upgrade cannot be sent to node 1.
     bench.hold(0, 1);
     for (int i = 0; i < 100; ++i) {
         bench.count(2, "visits " + std::to_string(i), 1);
@@ -129,8 +129,8 @@ BOOST_AUTO_TEST_CASE(state_that_a_transfer_contains_after_an_upgrade_reaches_the
     bench.connect(0, 2);
     upgrade.flush();
     bench.settle();
-    // Without acknowledgements from node 2, node 0 publishes only two objects. It must publish the rest before it
-    // transfers its state to node 1.
+    // Without acknowledgements from node 2, node 0 publishes only two objects. It must publish the other eight before
+    // it transfers its state to node 1.
     bench.hold(2, 0);
     upgrade.select(0);
     bench.pass(10ms);

@@ -1,4 +1,4 @@
-// The examples in codec/WIRE.md are the bytes that nodes send. With PHOENIX_REWRITE set, the test updates them.
+// Checks the examples in codec/WIRE.md against the bytes that nodes send. Updates the file if `PHOENIX_REWRITE` is set.
 #include <phoenix/codec/messages.hpp>
 #include <phoenix/codec/packing.hpp>
 #include <phoenix/crdt/pure_types.hpp>
@@ -31,7 +31,7 @@ using codec::frame_kind;
 
 using text = crdt::sequence<char>;
 
-/// The bytes of each example, by its name in the document.
+/// Maps the name of each example in the document to the example's bytes.
 using examples = std::map<std::string, std::vector<std::byte>>;
 
 [[nodiscard]] std::vector<std::byte> copy_of(std::span<const std::byte> bytes) {
@@ -66,7 +66,7 @@ constexpr std::string_view block_mark = "```hex ";
     return line;
 }
 
-/// Returns the table row with these bytes. Keeps the row as it is if only commas between the bytes differ.
+/// Returns `row` with `bytes` in its last cell. Returns `row` unchanged if that cell differs only by commas.
 [[nodiscard]] std::string updated_row(const std::string& row, const std::vector<std::byte>& bytes) {
     const std::size_t last_cell = row.rfind('|', row.size() - 2) + 1;
     std::string found = row.substr(last_cell, row.size() - 1 - last_cell);
@@ -75,7 +75,7 @@ constexpr std::string_view block_mark = "```hex ";
     return found == made ? row : row.substr(0, last_cell) + made + "|";
 }
 
-/// Returns the document with the bytes from `made`. Fails the test if the document lacks one of these examples.
+/// Returns the document with its examples replaced by those in `made`. Fails the test if the document lacks one.
 [[nodiscard]] std::string updated(const std::string& document, examples made) {
     const std::size_t section = document.find("\n## Examples\n");
     BOOST_TEST_REQUIRE(section != std::string::npos);
@@ -159,7 +159,7 @@ void acknowledge_a_batch(examples& made) {
     made["report"] = copy_of(reports.back().bytes());
 }
 
-/// The anti-entropy of a node in a lab, with a link to the other node.
+/// The `anti_entropy` protocol of one lab node. It is linked to the other node.
 struct comparing_node {
     comparing_node(lab& bench, std::size_t node)
         : repair(bench.objects(node), bench.machine(node).reports(), {}, {}, {}) {
@@ -194,7 +194,7 @@ void repair_an_object(examples& made) {
     for (const std::size_t node : {0U, 1U}) {
         bench.objects(node).set_wall_time(2'000'000);
     }
-    // Both nodes must find out first that all changes have arrived.
+    // Before the repair, both nodes must learn that all changes have arrived.
     examples ignored;
     for (int i = 0; i < 3; ++i) {
         first.tick(bench, second, ignored);

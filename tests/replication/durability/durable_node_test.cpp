@@ -169,7 +169,7 @@ BOOST_AUTO_TEST_CASE(restarts_on_a_full_disk_do_not_use_up_the_reserved_segment)
     }
     BOOST_TEST_REQUIRE(!one->status().durability->accepts_changes);
     for (std::int64_t restart = 1; restart <= 10; ++restart) {
-        // This type is registered with durability::memory, so it accepts changes although the disk is full.
+        // This type is registered with `durability::memory`, so it accepts changes although the disk is full.
         one->open<crdt::pn_counter>("restarts").change([](auto& counter, auto& self) {
             return counter.increment(self, 1);
         });
@@ -195,7 +195,7 @@ BOOST_AUTO_TEST_CASE(a_slow_disk_is_noticed_before_changes_are_refused) {
         one->objects().edit<crdt::or_set<std::string>>(
             "basket", [&](auto set) { set.add(std::to_string(added) + std::string(2000, 'x')); });
         here.all.run_for(10ms);
-        // A program would await until_durable() instead.
+        // A real program would await until_durable() instead of polling.
         BOOST_TEST_REQUIRE(here.all.run_until([&] { return !one->is_disk_behind(); }, 60s));
     }
     BOOST_TEST(one->status().durability->interruptions == 0U);

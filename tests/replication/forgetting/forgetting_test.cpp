@@ -1,4 +1,4 @@
-// Nodes forget removed objects and former incarnations, but only once no member can bring them back.
+// Nodes forget removed objects and former incarnations, but only when no member can bring them back any more.
 #include <phoenix/crdt/expiring.hpp>
 #include <phoenix/crdt/folding_counter.hpp>
 #include <phoenix/crdt/lww_map.hpp>
@@ -68,7 +68,7 @@ struct trio : sim_lab {
         all.run_for(4s);
     }
 
-    /// Cuts off node 3, and removes it from the members.
+    /// Isolates node 3, and removes it from the member list.
     void send_away(departure how = departure::for_now) {
         all.run_for(1s);
         all.isolate((*this)[3].machine());

@@ -1,4 +1,4 @@
-// The records of a segment after interrupted writes and damage.
+// Checks which records can be read from a journal segment after interrupted writes or damage.
 #include <phoenix/replication/journal/segment.hpp>
 
 #include <boost/test/unit_test.hpp>
@@ -39,7 +39,7 @@ bytes begin_segment(std::uint64_t first) {
     return made;
 }
 
-/// Returns a segment full of stale records, which the test then reuses.
+/// Returns a segment that is full of stale records. The test then reuses this segment.
 bytes reused_segment() {
     bytes old = begin_segment(1);
     for (std::uint64_t number = 1; old.size() + 400 < segment_bytes; ++number) {
@@ -73,7 +73,7 @@ found read(const bytes& disk, std::uint64_t first) {
 } // namespace
 
 BOOST_AUTO_TEST_CASE(trap_torn_tail_is_cut_without_reporting_damage) {
-    // Three records are durable. Eight writes follow without a sync. Any of them can be lost or incomplete.
+    // Three records are durable. Eight writes follow without a sync. Each write can be lost or incomplete.
     constexpr std::uint64_t first = 1000;
     constexpr std::uint64_t durable = first + 2;
     constexpr std::size_t writes = 8;
@@ -108,7 +108,7 @@ BOOST_AUTO_TEST_CASE(trap_torn_tail_is_cut_without_reporting_damage) {
             }
         }
         const std::uint64_t expected_last = whole == 0 ? durable : last_of[whole - 1];
-        // The first missing write may have reached the disk in part, up to the end of any sector.
+        // Part of the first missing write may have reached the disk. That part can end at any sector boundary.
         for (std::size_t cut = 0; whole < writes; cut += sector) {
             const auto& [at, data] = unsynced[whole];
             const std::size_t taken = cut == 0 ? 0 : std::min(data.size(), cut - at % sector);

@@ -1,4 +1,4 @@
-// Direct and buffered writes can be mixed in a segment. The simulator has no direct writes, so this uses real files.
+// A segment can mix direct and buffered writes. The simulator has no direct writes, so this test uses real files.
 #include <phoenix/net/loop.hpp>
 #include <phoenix/net/sim/random.hpp>
 #include <phoenix/replication/journal/segment_writer.hpp>

@@ -1,4 +1,4 @@
-// The version vector of a node tells which changes the node lacks.
+// A `change_history` uses a peer's version vector to determine which changes the peer lacks.
 #include <phoenix/replication/membership/change_history.hpp>
 
 #include <boost/test/unit_test.hpp>

@@ -55,7 +55,7 @@ BOOST_AUTO_TEST_CASE(a_jump_of_the_cluster_time_is_followed_only_if_the_local_wa
     clock.agree({});
     clock.follow(1h, start + 1min, wall_us + 60'000'000);
     BOOST_TEST(clock.at(start) == wall_us);
-    // The machine was suspended for an hour: its steady clock stood still, but the wall clocks continued.
+    // The machine was suspended for an hour: its steady clock stood still, but its wall clock kept running.
     clock.follow(1h, start + 1min, wall_us + 3'660'000'000);
     BOOST_TEST(clock.at(start) == wall_us + 3'600'000'000);
 }

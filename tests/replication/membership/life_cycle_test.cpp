@@ -27,7 +27,7 @@ void open_pair(life_lab& lives) {
 
 constexpr int many = 200;
 
-/// Transfers some of the `many` objects of node 0 to node 1, which is loading, and holds back the rest.
+/// Transfers some of node 0's objects to node 1, which is still loading. Holds back the remaining objects.
 void transfer_some(life_lab& lives) {
     lives.link(0, 1);
     lives.bench().hold(0, 1);
@@ -319,7 +319,7 @@ BOOST_AUTO_TEST_CASE(all_nodes_learn_which_changes_have_reached_every_node) {
     BOOST_TEST(lives.bench().set(2, "basket").contains("tea"));
 }
 
-/// Writes, restarts and broken links in random order. A node is stopped only while all nodes are open.
+/// Nodes write, restart and lose links in random order. A node is stopped only while all nodes are open.
 BOOST_AUTO_TEST_CASE(rolling_restarts_in_random_schedules_lose_nothing) {
     const std::uint64_t seed = net::testing::random_seed();
     std::mt19937_64 random(seed);

@@ -1,4 +1,4 @@
-// Nodes that start and stop, based on delta/lab.hpp. Each has a list of configured peers.
+// Extends the nodes of delta/lab.hpp so that they can start and stop. Each node has a list of configured peers.
 //
 //   life_lab bench(2);
 //   bench.start(0);
@@ -94,7 +94,7 @@ public:
 
     [[nodiscard]] life_cycle& life(std::size_t node) { return *lives_[node]; }
 
-    /// Lets the time `length` pass. Ends the process of each stopping node once its handover is over.
+    /// Advances the time by `length`. Ends the process of each stopping node once its handover has ended.
     void pass(net::nanoseconds length) {
         const net::monotonic_time end = now() + length;
         while (now() < end) {

@@ -111,7 +111,7 @@ BOOST_AUTO_TEST_CASE(a_forgotten_node_that_links_again_changes_the_list) {
     const int before = node.changes;
     node.link(2);
     BOOST_TEST(node.members.is_listed(2));
-    // This counts as a change, because it restricts node 1 to the types that node 2 knows.
+    // The return of node 2 counts as a change, because node 1 may now use only types that node 2 knows.
     BOOST_TEST(node.changes == before + 1);
 }
 

@@ -1,5 +1,5 @@
-// Two nodes send each other reports. A report lists the batches that its sender has, and those that other nodes have
-// reported to the sender. It can also ask the receiver to report all of its batches. The test delivers the frames.
+// Two nodes send each other reports. A report lists the sender's batches, and relays the reports of other nodes. It can
+// also ask the receiver for a complete list of the receiver's batches. The test delivers the frames.
 #include <phoenix/replication/core/error.hpp>
 
 #include "../delta/part_lab.hpp"
@@ -29,7 +29,7 @@ using codec::frame_kind;
 struct two_nodes {
     two_nodes() { exchange(); }
 
-    /// Makes `from` send the reports that are due, and delivers them to `to`. Returns their number.
+    /// Makes `from` send the reports that are due, and delivers them to `to`. Returns how many there were.
     std::size_t deliver(part_lab& from, peer_link& to_peer, part_lab& to, peer_link& from_peer) {
         from.reports.serve(now, to_peer);
         const auto frames = from.take(frame_kind::report);

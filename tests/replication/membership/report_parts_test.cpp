@@ -1,4 +1,4 @@
-// Tests each component of report_exchange in isolation.
+// Tests each component of `report_exchange` in isolation.
 #include <phoenix/codec/messages.hpp>
 #include <phoenix/replication/core/error.hpp>
 #include <phoenix/replication/membership/neighbourhood.hpp>
@@ -36,7 +36,7 @@ tracked_vector vector_of(std::uint64_t origins) {
 
 } // namespace
 
-// --- question_log: a node asks a peer whether its reports are up to date.
+// --- question_log: a node finds out whether a peer's reports are up to date.
 
 BOOST_AUTO_TEST_CASE(an_answer_settles_all_earlier_questions) {
     question_log questions;
@@ -135,7 +135,7 @@ BOOST_AUTO_TEST_CASE(a_row_larger_than_a_frame_is_sent_in_pieces) {
         const auto message = codec::decode<codec::report>(each.frame.payload(), limits);
         BOOST_TEST_REQUIRE(message.peers.size() == 1U);
         has.insert(has.end(), message.peers[0].has.begin(), message.peers[0].has.end());
-        // Only the last frame has `asks` and `joined_us`, since the peer must have the whole row to act on them.
+        // Only the last frame has `asks` and `joined_us`, since the peer needs the whole row before it uses them.
         const bool is_last = &each == &out.frames.back();
         BOOST_TEST(message.tells_more == !is_last);
         BOOST_TEST(message.asks == (is_last ? 4U : 0U));

@@ -1,5 +1,5 @@
-// How nodes find each other. A host name can have several addresses. Some of them may be unreachable or outdated, or
-// belong to the node that dials.
+// How nodes find each other. A host name can have several addresses. An address may be unreachable or outdated, or may
+// belong to the dialling node itself.
 #include <phoenix/net/connect.hpp>
 #include <phoenix/net/stream.hpp>
 
@@ -136,10 +136,10 @@ BOOST_AUTO_TEST_CASE(addresses_that_a_name_gains_are_found_and_those_that_it_los
     const sim_peer& three = here.add(here.options(3));
     here.all.name_host(two.machine(), "peers.internal");
     BOOST_TEST(here.all.run_until([&] { return one.is_linked(2); }, 5s));
-    // A second node appears under the name while the first is linked.
+    // The address of node 3 is added to the host name after node 2 has been linked.
     here.all.name_host(addresses_of({&two, &three}), "peers.internal");
     BOOST_TEST(here.all.run_until([&] { return one.is_linked(3); }, 30s));
-    // If an address is removed from a name, the link to it stays up.
+    // The address of node 2 is removed from the host name, but the link to node 2 stays up.
     here.all.name_host(three.machine(), "peers.internal");
     here.all.run_for(60s);
     BOOST_TEST(one.is_linked(2));

@@ -1,5 +1,5 @@
-// A visitor (a program that is not a member) finds out in which objects two running nodes differ, without disturbing
-// them.
+// A visitor (a program that is not a member) finds out which objects differ between two running nodes. The visit does
+// not disturb the nodes.
 #include <phoenix/replication/comparison.hpp>
 #include <phoenix/replication/visitor.hpp>
 
@@ -22,7 +22,7 @@ namespace {
 using namespace std::chrono_literals;
 using lag = differing_object::lag;
 
-/// Two linked nodes that do not repair anything, and a machine for the visitor.
+/// Two linked nodes with automatic repair turned off, and a machine for the visitor.
 class comparison_lab {
 public:
     comparison_lab() {
@@ -41,7 +41,7 @@ public:
         (*this)[at].objects().edit<text_set>(key, [&](auto set) { set.add(element); });
     }
 
-    /// Removes an element from a node's copy, as if it had never arrived.
+    /// Empties the set `key` on one node, as if its elements had never arrived.
     void lose(std::size_t at, const std::string& key) {
         object_store& objects = (*this)[at].objects();
         objects.restore(objects.types().at<text_set>().id(), key, crdt::encode(text_set()));

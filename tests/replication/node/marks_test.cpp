@@ -1,4 +1,4 @@
-// node::mark() marks a node's writes so far, and wait_for_holders() counts the other nodes that have received them.
+// node::mark() identifies all of a node's writes so far. wait_for_holders() counts the other nodes that have them.
 #include <phoenix/replication/core/error.hpp>
 
 #include "node_lab.hpp"

@@ -1,4 +1,4 @@
-// Runs the nodes of a test on one loop, linked over the loopback interface.
+// Runs the nodes of a test on one event loop. The nodes are linked over the loopback interface.
 //
 //   on_each_driver([](node_lab& here, node_log& log) { return talk(here, log); });
 #pragma once

@@ -1,4 +1,4 @@
-// Nodes on real sockets share objects, join and leave, and have one session with each peer.
+// Nodes on real sockets: they share objects, join and leave the cluster, and keep one session with each peer.
 #include <phoenix/net/connect.hpp>
 #include <phoenix/replication/core/error.hpp>
 
@@ -65,10 +65,10 @@ net::task<> both_dial(node_lab& here, node_log& log) {
     BOOST_TEST(!log.has("protocol violation"));
 }
 
-/// Starts node 2 and, after the time `between`, node 1. They dial each other, and must keep the connection that node 1
-/// has dialled, since its id is lower. Node 2 must stop dialling.
+/// Starts node 2, waits for `between`, and starts node 1. They dial each other, and must keep the connection that node
+/// 1 has dialled, since node 1 has the lower id. Node 2 must stop dialling.
 net::task<> dial_each_other(node_lab& here, net::nanoseconds between) {
-    // Each node needs the other's port before it starts. Two temporary nodes find free ports.
+    // Each node needs the other's port before it starts. So start two temporary nodes, and reuse their ports.
     test_node& first = here.start(7);
     test_node& second = here.start(8);
     const std::string to_first = first.address();
@@ -261,8 +261,8 @@ net::task<> clock_set_back(node_lab& here, node_log& log) {
     co_await here.expected();
 }
 
-/// Node 2 restarts twice, and dials another peer each time. Each peer knows only the first incarnation of node 2, so
-/// both restarts choose a number above it. The two numbers must differ.
+/// Node 2 restarts twice, and dials a different peer each time. Each peer knows only node 2's first incarnation, so
+/// each time, node 2 chooses an incarnation above the first. The two new incarnations must differ.
 net::task<> clock_set_back_twice(node_lab& here, node_log&) {
     test_node& a = here.start(1);
     test_node& c = here.start(3);

@@ -1,5 +1,5 @@
-// A protocol_host runs a node's protocols. If one protocol throws, the others still run. A peer gets no frames that it
-// would refuse.
+// A `protocol_host` runs a node's protocols. If one protocol throws, the others still run. The host does not send a
+// frame that the peer would refuse.
 #include <phoenix/net/loop.hpp>
 #include <phoenix/replication/detail/protocol_host.hpp>
 

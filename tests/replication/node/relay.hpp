@@ -26,7 +26,7 @@ public:
 
     [[nodiscard]] std::string address() const { return door_.local_endpoint().to_string(); }
 
-    /// Starts or stops dropping all bytes. Old and new connections stay open, so neither node gets an error.
+    /// Starts or stops dropping all bytes. Connections are still accepted and stay open, so neither node gets an error.
     void swallow(bool swallows) noexcept { swallows_ = swallows; }
 
     /// The bytes that were forwarded from dialling nodes, in one vector for each connection.

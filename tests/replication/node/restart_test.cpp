@@ -1,4 +1,4 @@
-// How nodes start and stop on simulated machines, also with missing peers, pauses and wrong clocks.
+// How nodes start and stop on simulated machines. The tests include missing peers, pauses and wrong clocks.
 #include <phoenix/codec/identity.hpp>
 
 #include "sim_lab.hpp"
@@ -40,7 +40,7 @@ BOOST_AUTO_TEST_CASE(a_starting_node_waits_three_seconds_for_a_missing_peer_if_a
     const sim_peer& two = here.add(here.options(2, {"10.0.0.1:7000", "10.0.0.99:7000"}));
     here.all.run_for(2900ms);
     BOOST_TEST(!is_open(two));
-    // The node must wake up by itself: no other event happens in this time.
+    // No other event wakes node 2 during this time, so it must have set a timer.
     BOOST_TEST(here.all.run_until([&] { return is_open(two); }, 200ms));
 }
 
@@ -103,8 +103,8 @@ BOOST_AUTO_TEST_CASE(a_node_with_a_wrong_clock_does_not_change_the_cluster_time_
     BOOST_TEST(three.links() == 0U);
     const std::uint64_t time = one->cluster_time();
     // Node 2 restarts. It accepts node 3, because a starting node does not compare clocks. Node 2 then tells nodes 1
-    // and 3 about each other. These two now accept each other as well, because a node compares clocks only with nodes
-    // that it has never heard of.
+    // and 3 about each other. Nodes 1 and 3 now accept each other as well, because a node compares clocks only with
+    // nodes that it has never heard of.
     here.all.stop(two.machine());
     here.all.start(two.machine());
     here.all.run_for(20s);

@@ -31,7 +31,7 @@ public:
 
     /// Options for the next start of the machine's process.
     node_options how;
-    /// Registers further types at each start, unless null.
+    /// An optional function that registers further types at each start.
     void (*add_types)(type_registry&) = nullptr;
     /// A further protocol for each start, unless null.
     protocol* own_protocol = nullptr;
@@ -111,7 +111,7 @@ public:
         return how;
     }
 
-    /// Adds a machine with the next address, from 10.0.0.1 on. Its process starts when the test lets time pass.
+    /// Adds a machine. Addresses count up from 10.0.0.1. The machine's process starts when the test lets time pass.
     sim_peer& add(node_options how) {
         sim_peer& added = peers_.emplace_back(std::move(how));
         net::loop_options logged;

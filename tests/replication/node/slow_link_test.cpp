@@ -32,7 +32,7 @@ struct course {
     std::size_t arrived = 0;
 };
 
-/// Runs node 1, which first writes all objects, or node 2, which dials node 1.
+/// Runs one of the two nodes. Node 1 first writes all objects. Node 2 dials node 1.
 net::task<> run_node(net::sim::node& self, course& its) {
     type_registry types;
     types.add<texts>("texts");

@@ -30,7 +30,7 @@ codec::hello hello_of_a_stranger() {
     return mine;
 }
 
-/// Sends bytes, and waits until the node closes the connection. Returns the node's last `bye`; if none came, code 999.
+/// Sends bytes, and waits until the node closes the connection. Returns its last `bye`, with code 999 if it sent none.
 net::task<codec::bye> say(net::endpoint where, std::vector<std::byte> words) {
     net::stream talk = co_await net::connect(where);
     codec::bye heard{999, {}, 0};

@@ -1,4 +1,4 @@
-// Nodes with different types: a type is added, and changed, by a rolling upgrade.
+// Nodes that know different types. Rolling upgrades add a type or change its version.
 #include <phoenix/crdt/grow_counter.hpp>
 #include <phoenix/crdt/or_set.hpp>
 #include <phoenix/crdt/pn_counter.hpp>
@@ -48,7 +48,7 @@ net::task<> add_a_type(node_lab& here, node_log& /*log*/) {
     test_node& upgraded = here.start(dialing(2, old));
     here.expect("counters arrive", [&] { return upgraded.counted() == 5; });
     co_await here.expected();
-    // No node can use the new type until node 1 knows it. This includes nodes that have no link to node 1.
+    // Until node 1 knows the new type, no node can use it, not even a node that has no link to node 1.
     BOOST_TEST(refuses_names(upgraded, "node 1 does not know this type yet"));
     test_node& third = here.start(dialing(3, upgraded));
     here.expect("linked", [&] { return third.counted() == 5; });
@@ -87,7 +87,7 @@ const auto first = tallies<crdt::grow_counter>(1);
 const auto second = tallies<tally, crdt::grow_counter>(2);
 const auto third_version = tallies<late_tally, tally>(3);
 
-/// Restarts both nodes, one after the other, with other types.
+/// Restarts both nodes, one after the other. The new processes use `types`.
 net::task<> replace_both(node_lab& here, test_node*& one, test_node*& two, const type_registry& types) {
     co_await here.stop(*one);
     one = &here.start(dialing(1, *two), types);

@@ -1,4 +1,4 @@
-// Checks the quorums that a Raft configuration computes against a simple count of the voters.
+// A Raft configuration computes quorums. These tests compare its results with a simple count of the voters.
 #include <phoenix/replication/raft/core/configuration.hpp>
 #include <phoenix/replication/raft/core/consensus.hpp>
 
@@ -32,7 +32,7 @@ bool majority_has(const std::vector<member>& voters, const acknowledgements& mat
     return 2 * static_cast<std::size_t>(count) > voters.size();
 }
 
-/// Checks that a quorum has the commit index, and that no quorum has the next index.
+/// Checks that a quorum has acknowledged the commit index, and that no quorum has acknowledged the next index.
 void check_commit_index(const configuration& group, const acknowledgements& matched) {
     const auto quorum_has = [&](std::uint64_t index) {
         return majority_has(group.voters, matched, index) &&
@@ -45,7 +45,7 @@ void check_commit_index(const configuration& group, const acknowledgements& matc
     }
 }
 
-/// Checks each rotation of ascending, descending and repeated indexes.
+/// Checks the commit index for every rotation of three lists of indexes: ascending, descending, and with duplicates.
 void check_rotations(const configuration& group, std::size_t nodes) {
     acknowledgements ascending(nodes);
     std::iota(ascending.begin(), ascending.end(), 1);
@@ -97,7 +97,7 @@ BOOST_AUTO_TEST_CASE(a_group_has_at_most_32_voters_including_those_that_are_join
     BOOST_CHECK_THROW(full.validate(), std::system_error);
 }
 
-/// A crash can leave a snapshot on disk whose term is later than that of the saved vote.
+/// After a crash, the saved snapshot can have a later term than the saved vote.
 BOOST_AUTO_TEST_CASE(a_member_starts_at_least_in_the_term_of_its_snapshot) {
     saved_state saved;
     saved.snapshot.index = log_index(7);

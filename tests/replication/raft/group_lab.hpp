@@ -41,7 +41,7 @@ struct pending_snapshot {
     std::uint64_t state;
 };
 
-/// One process with its disk. The state machine is a hash of all applied entries.
+/// One process with its disk. The state of its state machine is just a hash of all applied entries.
 struct lab_member {
     member_id id;
     /// The durable data.
@@ -53,7 +53,7 @@ struct lab_member {
     net::monotonic_time now;
     log_index applied;
     std::uint64_t state = 0;
-    /// Texts of the commands that were applied since the start.
+    /// The texts of the commands that this process has applied since it started.
     std::vector<std::string> commands;
 };
 
@@ -61,7 +61,7 @@ class group_lab {
 public:
     group_lab(configuration first, const raft_options& how, std::uint64_t seed = 1);
 
-    /// Adds a process that has no data yet, and runs it.
+    /// Adds a process that has no data yet. Call start() to run it.
     lab_member& add(std::uint64_t node);
 
     [[nodiscard]] lab_member& at(std::uint64_t node) { return hosts.at(node); }
@@ -79,7 +79,7 @@ public:
     void take_snapshot(lab_member& which);
     void read(lab_member& which, std::uint64_t id);
 
-    /// Delivers all messages and completes all writes until there are none, or until `is_done` returns true after a round.
+    /// Delivers messages and completes writes until none are left. Stops early if `is_done` returns true after a round.
     void settle(const std::function<bool()>& is_done = {});
 
     void fail(const std::string& what);
@@ -87,7 +87,7 @@ public:
     std::map<std::uint64_t, lab_member> hosts;
     std::deque<message> network;
     std::deque<pending_snapshot> snapshots;
-    /// Pairs of a sending and a receiving node. Their messages and snapshots are lost on delivery.
+    /// The cut links, as pairs of sender and receiver. deliver() drops the messages and snapshots on these links.
     std::set<std::pair<std::uint64_t, std::uint64_t>> cut_links;
     std::vector<read_outcome> reads;
     std::vector<proposal_refused> refused;
@@ -121,7 +121,7 @@ private:
     std::map<term, member_id> leaders_;
     std::map<std::pair<log_index, term>, known_entry> entries_;
     std::map<log_index, applied_entry> applied_;
-    /// For each read under way, the last index that any member had applied when the read began.
+    /// For each pending read, the last index that any member had applied when the read began.
     std::map<std::uint64_t, log_index> reads_;
 };
 

@@ -1,8 +1,8 @@
-// Runs 300 random schedules of a Raft group with 3 to 7 members, or 60 under AddressSanitizer.
-// PHOENIX_TEST_CASES=100000 runs more. PHOENIX_TEST_SEED=seed PHOENIX_TEST_CASES=1 repeats a failed one.
+// Runs 100 random schedules, or 30 under AddressSanitizer. Each schedule uses a Raft group with 3 to 7 members.
+// `PHOENIX_TEST_CASES=100000` runs more schedules. `PHOENIX_TEST_SEED=<seed> PHOENIX_TEST_CASES=1` repeats one.
 //
 // Messages are lost, repeated and reordered. Links are cut in one direction or both, clocks run at different speeds,
-// writes become durable late, processes crash, and the members change. After each step, group_lab checks the safety
+// writes become durable late, processes crash, and membership changes. After each step, `group_lab` checks the safety
 // properties. When the faults have ended, the group must elect a leader and commit a proposal.
 #include <phoenix/config.hpp>
 

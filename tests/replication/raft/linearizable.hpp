@@ -26,9 +26,9 @@ struct register_operation {
     operation_kind kind = operation_kind::read;
     /// The value that was read or written. Written values are unique, and differ from the initial value 0.
     std::uint64_t value = 0;
-    /// For a swap: it writes only if the register has this value.
+    /// A swap writes only if the register has this value.
     std::uint64_t expected = 0;
-    /// For a swap: true if it has written `value`.
+    /// True if the operation is a swap that has written `value`.
     bool has_swapped = false;
 };
 
@@ -36,7 +36,7 @@ class linearizability_check {
 public:
     explicit linearizability_check(std::vector<register_operation> history) : all_(std::move(history)) {
         // Drop operations of unknown outcome, except for writes whose value another operation may have seen. A failed
-        // swap does not record the value that it saw, so it may have seen any.
+        // swap does not record the value that it saw, so it may have seen any write.
         const bool has_failed_swap = std::ranges::any_of(all_, [](const register_operation& each) {
             return each.end != 0 && each.kind == operation_kind::swap && !each.has_swapped;
         });
@@ -116,8 +116,8 @@ private:
     return linearizability_check(std::move(history)).run();
 }
 
-/// Returns the first operation, in order of completion, that contradicts the earlier ones. Precondition: the history is
-/// not linearizable.
+/// Orders the operations by end time, and returns the first one that contradicts earlier ones. Precondition: the
+/// history is not linearizable.
 [[nodiscard]] inline register_operation first_contradiction(std::vector<register_operation> history) {
     std::vector<std::uint64_t> ends;
     for (const register_operation& each : history) {

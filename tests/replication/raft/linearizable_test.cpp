@@ -61,7 +61,7 @@ BOOST_AUTO_TEST_CASE(random_histories_of_a_real_register_are_accepted_until_one_
         std::vector<register_operation> history;
         std::uint64_t present = 0;
         for (std::uint64_t at = 10; at < 2000; at += 10) {
-            // Each operation takes effect at `at`. It begins up to 29 time units earlier, and ends up to 29 later.
+            // Each operation takes effect at `at`. Its start and its end are each at most 29 time units from `at`.
             const std::uint64_t begin = at - std::min<std::uint64_t>(random() % 30, at - 1);
             const std::uint64_t end = at + random() % 30;
             if (random() % 2 == 0) {

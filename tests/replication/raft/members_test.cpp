@@ -1,4 +1,4 @@
-// The members and leaders of Raft groups, on whole nodes with simulated networks and disks.
+// Changes of members and leaders in Raft groups. The tests run complete nodes with simulated networks and disks.
 #include <phoenix/replication/core/error.hpp>
 
 #include "service_lab.hpp"
@@ -203,7 +203,7 @@ BOOST_AUTO_TEST_CASE(trap_lost_disk_votes) {
     here.restart(3);
     here.all.run_for(10s);
     BOOST_TEST(here.leader() == 0U);
-    // The group automatically replaces node 2's old member by the new one, and reports this in log and status.
+    // With its new disk, node 2 is a new member. It automatically replaces the old member, and the group reports this.
     here.restart(1);
     BOOST_TEST(here.has_converged());
     BOOST_TEST(here.at(1).has_said("node 2 has a new data directory"));
@@ -269,7 +269,7 @@ BOOST_AUTO_TEST_CASE(former_members_that_return_do_not_overwrite_a_recovered_gro
 BOOST_AUTO_TEST_CASE(a_group_whose_directories_were_all_copied_can_be_recovered) {
     service_lab here({.nodes = 1});
     here.write(1, "tea");
-    // A copy is normally recognized by its inodes. Simulated files have none, so remove the disk id instead.
+    // A copied directory is recognized by an inode number. Simulated files have none, so remove the disk id instead.
     disk_image copy = here.copy_disk(1);
     copy.erase("disk");
     here.restart(1, copy);

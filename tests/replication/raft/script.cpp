@@ -75,7 +75,7 @@ private:
         }
     }
 
-    /// Reads "1 2 3:9 learners 4", where 9 is a priority. A node stands for the member on its current disk.
+    /// Parses "1 2 3:9 learners 4", where 9 is a priority. Each member is identified by its node and its current disk.
     [[nodiscard]] configuration members_in(const words& given, std::size_t from = 0) const {
         configuration made;
         std::vector<member>* list = &made.voters;
@@ -147,7 +147,7 @@ private:
         }
     }
 
-    /// Lets time pass at all nodes in small steps, and settles after each one.
+    /// Advances the time of all nodes in small steps, and calls settle() after each step.
     void run_for(const words& given) {
         constexpr std::uint64_t step_ms = 10;
         for (std::uint64_t passed = 0; passed < value(given, 0); passed += step_ms) {
@@ -162,7 +162,7 @@ private:
         lab_->settle([&] { return candidate.core->leading() != nullptr; });
     }
 
-    /// Cuts the links from the first node to the other given nodes, or to all nodes. "1->2" cuts one direction only.
+    /// "1" cuts all links of node 1, "1 2 3" cuts its links to nodes 2 and 3, and "1->2" cuts one direction only.
     void cut(const words& given) {
         const std::uint64_t from = value(given, 0);
         if (const std::size_t arrow = given[0].find("->"); arrow != std::string::npos) {
@@ -174,7 +174,7 @@ private:
         });
     }
 
-    /// Restarts a node with an empty disk, and therefore as a new member.
+    /// Restarts a node with an empty disk, which makes the node a new member.
     void wipe(lab_member& which) {
         lab_->crash(which, 0);
         ++which.id.disk;

@@ -1,7 +1,7 @@
 // Runs text scripts that drive the members of a Raft group step by step.
 //
-// A script consists of commands, each followed by its expected output. In this format, test suites of other Raft
-// libraries can be translated line by line. scripts/README.md lists the commands.
+// A script consists of commands, each followed by its expected output. The tests of other Raft libraries can be
+// translated into this format line by line. scripts/README.md lists the commands.
 //
 //   BOOST_TEST(run_script("members 1 2 3\n----\n\ncampaign 1\nsettle\nstatus 1\n----\n1 leader ...\n") == ...);
 #pragma once

@@ -1,5 +1,5 @@
-// Each file in scripts/ is a test case with the name of the file, such as raft_scripts/trap_append_aba.
-// PHOENIX_REWRITE=1 replaces the expected output of the selected scripts by the actual one.
+// Each file in scripts/ is a test case that is named after the file, such as `raft_scripts/trap_append_aba`.
+// `PHOENIX_REWRITE=1` replaces the expected output of the selected scripts with the actual output.
 #include "script.hpp"
 
 #include <boost/test/unit_test.hpp>
@@ -24,7 +24,7 @@ std::filesystem::path script_folder() {
     return std::filesystem::path(source != nullptr ? source : ".") / "tests/replication/raft/scripts";
 }
 
-/// Returns no files if the folder is missing. This happens when the build lists the suites without PHOENIX_SOURCE.
+/// Returns no files if the folder is missing. This happens when the build lists suites with `PHOENIX_SOURCE` unset.
 std::set<std::filesystem::path> script_files() {
     std::set<std::filesystem::path> found;
     std::error_code ignored;

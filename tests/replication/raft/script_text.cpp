@@ -51,7 +51,7 @@ struct body_text {
     }
 };
 
-/// Returns the node, followed by one apostrophe for each time that its disk was replaced.
+/// Returns the node's id, followed by one apostrophe for each time that its disk was replaced.
 [[nodiscard]] std::string name_of(const member_id& id) {
     return number(id.node) + std::string(id ? id.disk - 1 : 0, '\'');
 }

@@ -15,7 +15,7 @@ namespace phoenix::replication::raft::testing {
 /// Returns "index/term".
 [[nodiscard]] std::string place(log_index index, term in);
 
-/// Returns a text such as "1->2 t1 vote granted". Commands select messages by its words.
+/// Returns a text such as "1->2 t1 vote granted". Script commands select messages by words in this text.
 [[nodiscard]] std::string message_text(const message& from);
 
 /// Returns one line with the role, the term and the leader of a member.

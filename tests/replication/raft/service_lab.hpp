@@ -39,8 +39,8 @@ using disk_image = std::map<std::string, std::vector<std::byte>>;
 
 [[nodiscard]] std::vector<std::byte> bytes_of(std::string_view text);
 
-/// Appends each command to a list, and returns the new length as text. The command "lease" also takes the key "lock" for
-/// five seconds.
+/// Appends each command to a list, and returns the new length as text. The command "lease" also acquires a five-second
+/// lease on the key "lock".
 class text_list final : public state_machine {
 public:
     [[nodiscard]] std::vector<std::byte> apply(const command& next) override;
@@ -72,10 +72,10 @@ public:
 struct lab_options {
     std::uint64_t nodes = 3;
     bool has_disks = true;
-    /// If true, the first group is founded on node 1, and has all nodes as voters.
+    /// If true, the first group is founded on node 1, with all nodes as voters.
     bool is_founded = true;
     std::size_t groups = 1;
-    /// If not 0, groups save a snapshot after this many entries, and keep only 5 entries before it.
+    /// If not 0, groups save a snapshot after this many entries, and keep only the 5 entries that precede it.
     std::uint64_t snapshot_after = 0;
     std::function<void(service_options&)> adjust = {};
     std::uint64_t seed = 1;
@@ -137,7 +137,7 @@ public:
 
     void kill(std::uint64_t id) { all.kill(machine(id)); }
 
-    /// Starts a node, after killing its process if it has one, and waits until the new process has read its disk.
+    /// Kills the process of a node, if any, starts a new one, and waits until the new process has read its disk.
     void restart(std::uint64_t id, std::optional<disk_image> with = {});
 
     /// Returns the content of a node's disk. The node must have a process.
@@ -171,16 +171,16 @@ public:
     /// Proposes a text, and does not wait. The result is set when the proposal ends.
     std::optional<outcome>& offer(std::uint64_t on, std::string_view text);
 
-    /// Proposes texts that must be committed, and adds them to `written`.
+    /// Proposes `text` `count` times, and adds each copy to `written`. Throws if a proposal is not committed.
     void write(std::uint64_t on, const std::string& text, int count = 1);
 
-    /// Collects the commands that a watch on this node returns. If the watch fails, its error is the last text.
+    /// Collects the commands that a watch on this node returns. If the watch fails, its error message is appended.
     [[nodiscard]] const texts& watch(std::uint64_t on, log_index from = log_index(1));
 
     /// Returns the node that leads the first group; 0 if there is none within a few seconds.
     std::uint64_t leader();
 
-    /// Returns true if, after a bounded wait, every node is a voter and holds exactly the written texts.
+    /// Returns true if, after a bounded wait, every node is a voter and holds exactly the texts in `written`.
     [[nodiscard]] bool has_converged();
 
     /// Returns the simulated time that a function takes.

@@ -1,4 +1,4 @@
-// Proposals, reads, watches and leases of Raft groups, on whole nodes with simulated networks and disks.
+// Tests of proposals, reads, watches and leases in Raft groups. Nodes run with simulated networks and disks.
 #include <phoenix/net/connect.hpp>
 #include <phoenix/net/deadline.hpp>
 #include <phoenix/net/listener.hpp>
@@ -22,7 +22,7 @@ namespace {
 
 constexpr net::nanoseconds election_timeout = raft_options().election_timeout;
 
-/// Answers one connection to port 9000 with a linearizable read.
+/// Waits for a connection to port 9000, then makes a linearizable read and returns its result.
 net::task<texts> answer_read(lab_node* on) {
     net::listener door(on->machine->here(), net::endpoint::any_v4(9000));
     const net::stream client = co_await door.accept();
@@ -321,7 +321,7 @@ BOOST_AUTO_TEST_CASE(a_watch_returns_each_change_once_and_in_order_across_leader
     const texts& seen = here.watch(5);
     for (int round = 0; round < 20; ++round) {
         here.await(5, here.group(5).transfer(1));
-        // The leader fails before the proposer has the outcome, so the command can be in the log twice.
+        // The leader fails before the proposer has the outcome, so a retry can put the command in the log twice.
         const std::optional<outcome>& caught =
             here.offer(5, here.written.emplace_back(std::to_string(round)));
         here.all.run_for(round * 50us);
@@ -366,7 +366,7 @@ BOOST_AUTO_TEST_CASE(trap_watch_skips_changes) {
     here.write(1, "milk", 50);
     here.all.rejoin(here.machine(3));
     BOOST_TEST(here.has_converged());
-    // The node received a snapshot instead of the changes, and the watch says so.
+    // The node received a snapshot instead of the changes, so the watch fails with an error.
     BOOST_TEST_REQUIRE(seen.size() == 2U);
     BOOST_TEST(mentions(seen.back(), "watch from there on"), seen.back());
 }

@@ -1,4 +1,4 @@
-// Snapshots of a map that keeps changing, compared with copies of a plain map.
+// Takes snapshots of a `snapshot_map` while it keeps changing, and compares each with a copy of a `std::map`.
 #include <phoenix/net/sim/random.hpp>
 #include <phoenix/replication/raft/group/snapshot_map.hpp>
 
@@ -23,7 +23,7 @@ namespace {
 using text_map = snapshot_map<std::uint64_t, std::string>;
 using part_list = std::vector<std::vector<std::byte>>;
 
-/// Adds the next part to a list. Returns false if there is none.
+/// Appends the next part of a snapshot to `to`. Returns false if no part is left.
 bool take_part(snapshot_parts& from, part_list& to) {
     crdt::byte_writer next;
     from.write_next(next);

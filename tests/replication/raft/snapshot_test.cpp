@@ -24,7 +24,7 @@ namespace {
     return leading != nullptr && leading->peers().back().state() == replication_state::restoring;
 }
 
-/// Makes node 3 miss so much that it needs a snapshot, and waits until the transfer begins.
+/// Makes node 3 miss so many entries that it needs a snapshot, and waits until the transfer begins.
 void begin_to_send(service_lab& here, const std::string& text, int count = 50) {
     here.kill(3);
     here.all.run_for(1s);
@@ -141,7 +141,7 @@ BOOST_AUTO_TEST_CASE(trap_snapshot_receive_crash) {
 BOOST_AUTO_TEST_CASE(trap_log_purged_during_snapshot) {
     service_lab here({.snapshot_after = 20});
     begin_to_send(here, "milk");
-    // While the node installs the snapshot, the leader saves later ones. The node needs none of them.
+    // The leader saves newer snapshots while node 3 installs the first. Node 3 must catch up without the newer ones.
     here.all.stall_disk(here.machine(3), 3s);
     here.all.run_for(1s);
     const std::uint64_t before = here.status(1).snapshot.value;
@@ -154,7 +154,7 @@ BOOST_AUTO_TEST_CASE(trap_log_purged_during_snapshot) {
 BOOST_AUTO_TEST_CASE(trap_slow_snapshot_apply) {
     service_lab here({.snapshot_after = 20});
     begin_to_send(here, std::string(50'000, 'x'));
-    // The node needs a minute to install the snapshot. The leader does not send it again.
+    // Node 3 needs a minute to install the snapshot. The leader must not resend the snapshot during that time.
     here.all.stall_disk(here.machine(3), 60s);
     here.all.run_for(5s);
     const std::uint64_t before = here.status(1).counters.snapshot_bytes_sent;
@@ -172,7 +172,7 @@ BOOST_AUTO_TEST_CASE(a_member_whose_snapshot_was_cut_short_can_still_become_the_
     here.await(1, here.group(1).transfer(3));
 }
 
-/// Node 3 fails in random ways while it needs snapshots. PHOENIX_TEST_SEED=seed PHOENIX_TEST_CASES=1 repeats a run.
+/// Node 3 fails at random while it needs snapshots. To rerun, set `PHOENIX_TEST_SEED` and `PHOENIX_TEST_CASES=1`.
 BOOST_AUTO_TEST_CASE(a_member_that_fails_while_it_needs_snapshots_catches_up) {
     const std::uint64_t first = replication::testing::from_environment("PHOENIX_TEST_SEED", 1);
     const std::uint64_t cases = replication::testing::from_environment("PHOENIX_TEST_CASES", 10);

@@ -32,7 +32,7 @@ void frequent_checkpoints(service_options& how) {
     return names;
 }
 
-/// Returns a lab whose node 3 has a snapshot, a segment, a checkpoint, and records after it.
+/// Returns a lab whose node 3 has a snapshot, a segment, a checkpoint, and log records newer than the checkpoint.
 [[nodiscard]] std::unique_ptr<service_lab> lab_with_all_files() {
     auto here =
         std::make_unique<service_lab>(lab_options{.snapshot_after = 100, .adjust = frequent_checkpoints});

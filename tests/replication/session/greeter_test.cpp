@@ -87,7 +87,7 @@ net::task<> meet(net::loop& here) {
     BOOST_TEST(two.doorman.strangers() == 0U);
 }
 
-/// Node 1 begins incarnation 5000 during its handshake with node 2, which knows node 1's incarnations up to `known`.
+/// Node 1 switches to incarnation 5000 in mid-handshake. `known` is node 2's highest known incarnation of node 1.
 net::task<> begin_another(net::loop& here, std::uint64_t known) {
     lone_node one(here, 1);
     lone_node two(here, 2);

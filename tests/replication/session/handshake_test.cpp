@@ -1,4 +1,4 @@
-// Accepted and refused handshakes. If one is refused, each side gets the reason.
+// Accepted and refused handshakes. If a handshake is refused, each side gets the reason.
 #include <phoenix/codec/messages.hpp>
 #include <phoenix/replication/core/type_id.hpp>
 #include <phoenix/replication/session/handshake.hpp>
@@ -376,8 +376,8 @@ BOOST_AUTO_TEST_CASE(unknown_versions_are_refused) {
 }
 
 BOOST_AUTO_TEST_CASE(trap_node_id_reuse) {
-    // A node needs a higher incarnation number at each start. Peers refuse a loading node whose number is too low, and
-    // name the highest number that they know. The node can then choose a higher one. The time 0 means "loading".
+    // Each start needs a higher incarnation number. If a node is still loading (`time_us` is 0) and its number is too
+    // low, peers refuse it and report the highest number that they know. The node can then choose a higher number.
     meeting both;
     both.dialer_moment.time_us = 0;
     both.acceptor_knows = [](std::uint64_t node) {
@@ -416,7 +416,7 @@ BOOST_AUTO_TEST_CASE(an_older_process_with_the_same_node_id_is_accepted_if_it_ha
 }
 
 BOOST_AUTO_TEST_CASE(trap_clock_set_right) {
-    // Nodes with different times are linked if they have heard of each other before, or if one is still loading.
+    // Nodes with different times are linked if they have heard of each other before, or if either is still loading.
     for (const std::uint64_t known : {1001U, 0U}) {
         meeting both;
         both.dialer_moment.time_us = known != 0 ? both.dialer_moment.time_us + 3'600'000'000 : 0;

@@ -1,4 +1,4 @@
-// A running session whose peer is the test, over an in-memory transport.
+// A session that runs over an in-memory transport. The test plays the peer.
 //
 //   lone_session one(here);
 //   one->send(bulk("hello"));
@@ -68,7 +68,7 @@ public:
 
     [[nodiscard]] frame_stream& peer() noexcept { return *peer_; }
 
-    /// Awaits the next frame for the peer, except for pings. Returns an empty frame at the end of the stream.
+    /// Awaits the next frame that the session sends, skipping pings. Returns an empty frame at the end of the stream.
     [[nodiscard]] net::task<codec::frame> next_sent() {
         for (;;) {
             const std::optional<codec::received_frame> received = co_await peer_->read();

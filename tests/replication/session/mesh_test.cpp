@@ -1,4 +1,4 @@
-// The class mesh manages the sessions of one node. These tests run meshes on simulated machines.
+// The class `mesh` manages the sessions of one node. These tests run meshes on simulated machines.
 #include <phoenix/net/connect.hpp>
 #include <phoenix/net/sim/world.hpp>
 #include <phoenix/net/stream.hpp>
@@ -98,7 +98,7 @@ private:
 };
 
 struct mesh_lab {
-    /// Adds a machine with the next address, from 10.0.0.1 on. It starts when the test lets time pass.
+    /// Adds a machine, which starts when the test lets time pass. The addresses are 10.0.0.1, 10.0.0.2 and so on.
     mesh_machine& add(std::uint64_t id, std::vector<std::string> peers = {}) {
         return machines.emplace_back(all, id, std::move(peers));
     }
@@ -128,7 +128,7 @@ BOOST_AUTO_TEST_CASE(two_nodes_that_dial_each_other_keep_one_session) {
     here.all.run_for(10s);
     BOOST_TEST(one.up - one.down == 1U);
     BOOST_TEST(two.up - two.down == 1U);
-    // Both keep the connection that the node with the lower id dialled.
+    // Both nodes keep the connection that was dialled by the node with the lower id.
     BOOST_TEST((one->find(2)->side() == handshake::side::dialer));
     BOOST_TEST((two->find(1)->side() == handshake::side::acceptor));
     BOOST_TEST(one->counters().refused == 0U);
@@ -161,7 +161,7 @@ BOOST_AUTO_TEST_CASE(a_peer_that_the_mesh_handler_refuses_is_told_the_reason) {
     const std::string failure = two->targets()[0].failure;
     BOOST_TEST(failure.find("one node too many") != std::string::npos, failure);
     BOOST_TEST(one.up == 0U);
-    // Once node 2 has a session, it is removed from refusals().
+    // Node 2 is removed from refusals() once it has a session.
     one.unwanted = 0;
     BOOST_TEST(here.run_until([&] { return one.is_linked(2) && two.is_linked(1); }));
     BOOST_TEST(one->refusals().empty());

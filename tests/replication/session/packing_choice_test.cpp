@@ -21,7 +21,7 @@ using namespace std::chrono_literals;
 constexpr double mb = 1e6;
 constexpr net::nanoseconds step = 1ms;
 
-/// A node that always has more to send, and the network to its peer. All speeds are in bytes per second.
+/// A model of a node that always has data to send, and of its network. All speeds are in bytes per second.
 struct connection {
     double network = 0;
     /// The speed at which the node makes frames, without and with compression.

@@ -124,7 +124,7 @@ net::task<> receive_packed(net::loop& here) {
     co_await one.stop();
 }
 
-/// A peer that has not proved that it knows the secret cannot make this node decompress anything.
+/// Until a peer has proved that it knows the secret, it cannot make this node decompress anything.
 net::task<> pack_too_early(net::loop& /*here*/) {
     auto [near, far] = memory_transport::connect(1 << 20);
     frame_stream sender(std::move(near), codec::limits());

@@ -51,7 +51,7 @@ void check_bye(const codec::frame& sent, close_reason reason, const std::string&
     BOOST_TEST(told.text.find(text) != std::string::npos, told.text);
 }
 
-/// A control frame overtakes queued bulk frames, but not those already in the transport or waiting in write().
+/// A control frame overtakes queued bulk frames, but not frames that are already in the transport or in write().
 net::task<> overtake(net::loop& here) {
     lone_session one(here, {}, 20);
     one->send(bulk("1"));

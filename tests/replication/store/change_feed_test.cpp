@@ -24,7 +24,7 @@ using text_set = crdt::or_set<std::string>;
 const crdt::replica_id self{1, 10};
 const crdt::replica_id other{2, 20};
 
-/// The highest bid of each bidder. This type cannot report which part of a joined state was new.
+/// The highest bid of each bidder. The join() of this type cannot report which part of its argument was new.
 class bids {
 public:
     bids() = default;
@@ -83,7 +83,7 @@ struct bench {
         open<text_set>(key).edit([&](auto&& set) { set.add(element); });
     }
 
-    /// Adds elements to the other node's copy of a set, and joins that copy.
+    /// Adds elements to the other node's copy of a set, and joins that copy into `objects`.
     void join(const std::string& key, const std::vector<std::string>& elements) {
         for (const std::string& each : elements) {
             theirs[key].add(other, each);
@@ -180,7 +180,7 @@ BOOST_FIXTURE_TEST_CASE(only_interested_subscribers_are_called, bench) {
     add("7", "milk");
     deliver();
     BOOST_TEST(told["7"] == 1);
-    // deliver() has found that no subscription of this object is left, so its changes are no longer recorded.
+    // deliver() has found that the object has no subscribers left, so changes to it are no longer recorded.
     add("7", "salt");
     BOOST_TEST(changes.empty());
 }
@@ -237,8 +237,8 @@ BOOST_FIXTURE_TEST_CASE(a_callback_may_edit_objects_and_start_or_end_subscriptio
 }
 
 BOOST_FIXTURE_TEST_CASE(the_destructor_of_a_callback_may_start_subscriptions, bench) {
-    // The callback of "guests" ends its own subscription and, when destroyed, subscribes to 200 other objects. This
-    // makes the feed drop objects without subscribers, but it must keep "guests" until all its callbacks have run.
+    // The callback of "guests" ends its own subscription and, when destroyed, subscribes to 200 other objects. The feed
+    // then drops objects that have no subscribers, but must keep "guests" while it is running the callbacks.
     std::vector<subscription> more;
     const auto subscribe_to_many = [&](const int* owned) {
         delete owned;

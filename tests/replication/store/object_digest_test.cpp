@@ -1,4 +1,4 @@
-// Two stores repair an object: one sends the digest of its state, and the other returns what the first one lacks.
+// Two stores repair an object: one sends the digest of its state, and the other returns what the sender lacks.
 #include <phoenix/crdt/error.hpp>
 #include <phoenix/crdt/or_set.hpp>
 #include <phoenix/replication/store/object_store.hpp>

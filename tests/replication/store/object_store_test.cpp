@@ -142,7 +142,7 @@ BOOST_AUTO_TEST_CASE(local_changes_with_long_keys_are_refused_and_create_no_obje
     // Longer keys are accepted from other nodes, since those nodes may have a higher limit.
     objects.join(sets().id(), "123456789", set_of({"tea"}));
     BOOST_TEST(objects.read<text_set>("123456789").contains("tea"));
-    // The node lowers its limit when a member with a lower one joins the cluster.
+    // A node calls limit_keys() when a member with a lower limit joins the cluster.
     objects.limit_keys(4);
     BOOST_TEST(!objects.can_change(sets(), "12345678"));
     BOOST_TEST((refusal_of([&] { add(objects, "12345678", "milk"); }) == errc::limit_exceeded));
@@ -260,12 +260,12 @@ BOOST_AUTO_TEST_CASE(restoring_an_object_replaces_its_state_without_sending_it_o
     const text_set& basket = objects.read<text_set>("basket");
     BOOST_TEST(basket.size() == 2U);
     BOOST_TEST(basket.contains("tea"));
-    // The object keeps its pending change, so the other nodes still get it.
+    // The object keeps its pending change, so that change still reaches the other nodes.
     BOOST_TEST(basket.contains("mine"));
     BOOST_TEST(objects.pending() == 1U);
     BOOST_TEST(crdt::decode<text_set>(pending_of(objects, "basket")).size() == 1U);
     BOOST_TEST(hears.told.empty());
-    // Restored states count as changes, so a peer that later asks for all changes that it missed also gets them.
+    // Restored states count as changes, so they are included when a peer later asks for the changes that it missed.
     BOOST_TEST(objects.table().find_changed(0, before) == 0U);
     BOOST_TEST(objects.table().find_changed(1, before) == 1U);
     BOOST_CHECK_THROW(objects.restore(sets().id(), "none", std::vector<std::byte>(9, std::byte{0xee})),

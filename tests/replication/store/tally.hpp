@@ -1,4 +1,4 @@
-// The second and the third version of the type grow_counter, to test upgrades. Both also store the largest single
+// Versions 2 and 3 of `grow_counter`, for tests of upgrades. Besides the total, both store the largest single
 // increment.
 #pragma once
 

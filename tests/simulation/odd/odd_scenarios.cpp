@@ -55,8 +55,8 @@ sim::outcome hang(const sim::run_options& how) {
     return sim::conclude(all, "");
 }
 
-/// Up to seed 200, every fifth seed fails for one reason, and all other seeds for a second one. Above 200, each seed
-/// fails for a reason of its own. The closer a seed is to the next multiple of 100, the fewer events it has.
+/// Up to seed 200, multiples of 5 fail with "exists twice", and other seeds with "is lost". Above 200, each seed fails
+/// for a reason of its own. The closer a seed is to the next multiple of 100, the fewer events it has.
 sim::outcome fail(const sim::run_options& how) {
     sim::world all = how.make_world(sim::plan());
     all.add_node();

@@ -35,10 +35,10 @@ constexpr std::string_view columns = "     seconds  node    what";
 /// Exit status of the process that writes the files.
 enum ending_status : int { as_before = 0, incomplete = 3, differs = 4 };
 
-/// If a seed's first run did not end, its rerun is killed after recording nothing for this many seconds.
+/// If a seed's first run did not end, the rerun is killed once it has recorded nothing for this many seconds.
 constexpr unsigned silence_max = 1;
 
-/// Writes the log and the diagram. Each entry is flushed before the next event, which may crash the process.
+/// Writes the log and the diagram. Each entry is flushed immediately, since the next event may crash the process.
 class writer {
 public:
     writer(const journal_files::paths& where, const diagram_heading& heading)
@@ -140,7 +140,7 @@ std::string last_entry(const std::filesystem::path& log) {
     std::ifstream file(log);
     std::string last;
     for (std::string line; std::getline(file, line);) {
-        // Other lines belong to the heading, continue an entry, or are output of the process.
+        // An entry begins with a time. Other lines are the heading, continuation lines, or output of the process.
         constexpr std::size_t point = 5;
         if (line.size() > point && line[point] == '.' && line[point - 1] >= '0' && line[point - 1] <= '9') {
             last = std::move(line);

@@ -30,12 +30,12 @@ public:
         std::filesystem::path diagram;
     };
 
-    /// Removes the seed's files from an earlier run of the same command, since they would suggest that the seed still
-    /// fails. `replay` contains the arguments of that command. Files of other commands, such as one with --no-faults,
-    /// are kept.
+    /// Removes the files that an earlier run of the same command wrote for this seed, since they would suggest that the
+    /// seed still fails. `replay` contains the arguments of that command. Files of other commands, such as one with
+    /// --no-faults, are kept.
     void remove(const scenario& what, std::uint64_t seed, const std::string& replay) const;
 
-    /// Starts to write the files of a seed. `replay` is the command that repeats it. Throws std::system_error.
+    /// Starts to write the files of a seed. `replay` is the command that reruns the seed. Throws std::system_error.
     paths write(const scenario& what, const runner_options& how, const seed_result& known,
                 const std::string& replay);
 

@@ -52,7 +52,7 @@ nanoseconds time_of(const plan_setting& setting) {
 
 using setter = std::function<void(const plan_setting&, plan&)>;
 
-/// Returns a setter for the field that find(plan) returns.
+/// Returns a setter for the field that `find(plan)` returns.
 template <class Find>
 setter time_at(Find find) {
     return [find](const plan_setting& setting, plan& to) {

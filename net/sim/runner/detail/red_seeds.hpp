@@ -20,7 +20,7 @@ public:
 
     void add(const seed_result& one);
 
-    /// Returns the groups, the largest first. Groups of equal size are ordered by their shortest journals.
+    /// Returns the groups, the largest first. In a tie, the group with the shortest journal comes first.
     [[nodiscard]] std::vector<kind> kinds() const;
 
 private:

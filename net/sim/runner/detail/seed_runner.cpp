@@ -84,16 +84,16 @@ void send(int pipe, const report& said) {
     ::_exit(0);
 }
 
-/// One worker process. Each runs every nth seed, where n is the number of workers.
+/// One worker process. With `n` workers, each runs every `n`th seed.
 struct worker {
-    /// The first seed of this worker that has not ended; none if all have ended.
+    /// This worker's first unfinished seed; empty if all its seeds are finished.
     std::optional<std::uint64_t> next;
     pid_t process = -1;
     int pipe = -1;
     std::optional<std::uint64_t> seed;
     clock::time_point since;
     bool was_slow = false;
-    /// The seed for which a warning about its duration was printed.
+    /// The last seed that was reported as slow.
     std::optional<std::uint64_t> said_slow;
 };
 
@@ -231,7 +231,7 @@ private:
             pass(one, *at);
             is_going_ = told_(failure_of(*at, was_slow, status));
         }
-        // The remaining seeds need a new process, even if this one crashed between two seeds.
+        // The remaining seeds need a new process, even if the old process crashed between two seeds.
         if (is_going_ && one.next) {
             start(one);
         }

@@ -13,7 +13,7 @@ namespace {
 
 /// Maximum number of sessions. Beyond it, the least recently used session is evicted.
 constexpr std::size_t sessions_max = 1000;
-/// Limits for the verdicts of fences. Beyond them, the oldest verdicts are forgotten.
+/// Maximum number and total size of stored fence verdicts. Beyond these limits, the oldest verdicts are forgotten.
 constexpr std::size_t settled_max = 65'536;
 constexpr std::size_t settled_bytes_max = 16UL * 1024 * 1024;
 

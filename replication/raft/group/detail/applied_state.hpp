@@ -3,9 +3,9 @@
 //
 // A process proposes its operations in a session, and numbers them from 1. If it does not learn the result of an
 // operation, it proposes the same number again, perhaps to another leader. The group remembers each result until the
-// process has received it, so the second copy has no effect. A fence settles an operation of unknown outcome: if it was
-// not applied before the fence, it never will be. Source: D. Ongaro, "Consensus: Bridging Theory and Practice", 2014,
-// section 6.3.
+// process has received it, so the second copy has no effect. A fence is an entry that settles an unknown outcome: if
+// the operation was not applied before the fence, it never will be. Source: D. Ongaro, "Consensus: Bridging Theory and
+// Practice", 2014, section 6.3.
 #pragma once
 
 #include <phoenix/crdt/core/byte_stream.hpp>
@@ -68,8 +68,8 @@ public:
     ~applied_state();
 
     /// Applies an entry. Returns the outcome of its operation; nullopt if the entry belongs to no operation, or if the
-    /// process has already received the outcome. Throws errc::unsupported_format if the kind is unknown. The member
-    /// must then not apply any later entry.
+    /// process has already received the outcome. Throws errc::unsupported_format if the entry's kind is unknown. After
+    /// that error, the member must not apply any later entry.
     std::optional<outcome> apply(log_index index, const entry& next);
 
     [[nodiscard]] log_index index() const noexcept { return index_; }
@@ -125,7 +125,7 @@ private:
     std::map<std::uint64_t, session> sessions_;
     /// The verdicts of the most recent fences.
     std::map<operation_id, kept_verdict> settled_;
-    /// The keys of settled_, oldest first, and the total size of their results.
+    /// The keys of `settled_`, oldest first, and the total size of the results in `settled_`.
     std::map<log_index, operation_id> settled_order_;
     std::size_t settled_bytes_ = 0;
     std::vector<open_snapshot*> snapshots_;

@@ -1,4 +1,4 @@
-// Does the work that one running group asks for: sends its messages, writes its entries, and transfers its snapshots.
+// Performs the I/O of one running group: sends its messages, writes its entries, and transfers its snapshots.
 #pragma once
 
 #include <phoenix/net/scope.hpp>
@@ -20,30 +20,30 @@ namespace phoenix::replication::raft {
 class group_driver final : private group_host {
 public:
     /// Starts the group. `log` is null if the node has no directory. `incoming` is the index of an incomplete snapshot,
-    /// or 0. `schedule` asks for a call of run(). All arguments must outlive the driver, and the driver must outlive
-    /// its tasks in `work`.
+    /// or 0. The driver calls `schedule` when it needs a call of run(). All arguments must outlive the driver, and the
+    /// driver must outlive its tasks in `work`.
     group_driver(hosted_group& group, shared_log* log, net::scope& work, log_index incoming,
                  std::function<void()> schedule);
 
     [[nodiscard]] hosted_group& group() const noexcept { return group_; }
 
-    /// Handles a message. `founding` is the configuration::founding of its sender.
+    /// Handles a message. `founding` is the sender's `configuration::founding`.
     void receive(const message& received, std::uint64_t founding);
 
     void receive(std::uint64_t node, codec::raft_snapshot part) { receiver_.receive(node, std::move(part)); }
 
     void receive(std::uint64_t node, const codec::raft_snapshot_ack& ack) { sender_.receive(node, ack); }
 
-    /// Reports that messages to and from a node may have been lost, and that it may have a different directory now.
+    /// Reports that messages to and from a node may have been lost, and that the node may have a new directory.
     void reset_peer(std::uint64_t node);
 
     /// If a node has lost durable entries, tells it so again, in case it has missed the first message.
     void repeat_doubts(std::uint64_t node);
 
-    /// Does all work that is due, and returns when to call it again.
+    /// Does all work that is due. Returns the time at which run() must be called again.
     [[nodiscard]] net::monotonic_time run();
 
-    /// The record of the shared log that the group waits for; 0 if there is none.
+    /// The number of the group's oldest pending record in the shared log; 0 if there is none.
     [[nodiscard]] std::uint64_t awaited_record() const noexcept {
         return writes_.empty() ? 0 : writes_.front().record;
     }

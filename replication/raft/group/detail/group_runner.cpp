@@ -166,7 +166,7 @@ void group_runner::reset_peer(std::uint64_t node) {
 }
 
 void group_runner::receive(std::uint64_t node, const codec::raft_hello& greeting) {
-    // The peer ignored all messages that arrived before it sent its greeting.
+    // Before the peer sent its greeting, it ignored all messages, so they count as lost.
     reset_peer(node);
     if (greeting.doubted == 0) {
         for (auto& [id, each] : slots_) {
@@ -236,7 +236,7 @@ void group_runner::run_group(std::uint64_t group) {
     move_in(writers_, group, own.awaited_record, own.driver->awaited_record(), std::uint64_t{0});
     hosted_group& hosted = own.driver->group();
     if (!hosted.doubt.empty() && doubt_.empty()) {
-        // Until the restart, clients must not read a state that is known to be wrong.
+        // Until this node rejoins as a new member, clients must not read a state that is known to be wrong.
         hosted.stop_applying(hosted.doubt);
         renew(hosted.doubt);
     }

@@ -1,6 +1,6 @@
 // Runs all groups of a node under one member id: routes their messages, and calls each group when it has work.
 //
-// The cost of a turn depends on the number of groups with work, not on the number of groups.
+// The cost of a loop turn depends on the number of groups that have work, not on the total number of groups.
 #pragma once
 
 #include <phoenix/codec/raft_messages.hpp>
@@ -57,7 +57,7 @@ public:
 private:
     struct slot {
         std::optional<group_driver> driver;
-        /// The keys of this group in timers_ and in writers_; no_deadline and 0 if it is not there.
+        /// This group's keys in `timers_` and `writers_`; `no_deadline` or 0 if the group is not in that set.
         net::monotonic_time due = net::no_deadline;
         std::uint64_t awaited_record = 0;
         bool is_scheduled = false;
@@ -89,7 +89,7 @@ private:
     std::map<std::uint64_t, slot> slots_;
     /// Groups to run in the next tick.
     std::vector<std::uint64_t> scheduled_;
-    /// Groups by the time of their next timeout, and by the record that they wait for.
+    /// Groups sorted by their next timeout (`timers_`), and by the log record that they wait for (`writers_`).
     std::set<std::pair<net::monotonic_time, std::uint64_t>> timers_;
     std::set<std::pair<std::uint64_t, std::uint64_t>> writers_;
 

@@ -75,8 +75,8 @@ void hosted_group::reset_peer(std::uint64_t node) {
 }
 
 bool hosted_group::can_submit() const noexcept {
-    // A non-member cannot submit requests, since it would never learn their outcome. A new voter waits until its
-    // promotion is complete: in a rolling restart, its first reply tells operators that they can restart the next node.
+    // A non-member cannot submit requests, since it would never learn their outcome. A new voter waits until it is
+    // fully promoted: in a rolling restart, operators restart the next node once this one answers a request.
     const configuration& members = core_->log().members();
     const auto own = std::ranges::find(members.learners, core_->self(), &member::id);
     const bool is_joining =
@@ -150,8 +150,8 @@ net::monotonic_time hosted_group::time_due() const {
     if (!deadline) {
         return net::no_deadline;
     }
-    // A time entry is due at the deadline or 1 s after the last entry, whichever is earlier. A deadline that the last
-    // entry has already reached needs no time entry of its own: it expires when that entry is applied.
+    // A time entry is due at the deadline or 1 s after the last entry, whichever is earlier. If the last entry's time
+    // is at or past the deadline, the deadline needs no time entry: it expires when the last entry is applied.
     const std::chrono::microseconds last = core_->log().last_time();
     const std::chrono::microseconds wanted = *deadline > last ? std::min(*deadline, last + 1s) : last + 1s;
     const net::monotonic_time now = with_.loop.now();

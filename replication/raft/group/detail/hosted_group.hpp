@@ -43,7 +43,7 @@ class group_host {
 public:
     /// Asks for a call of hosted_group::tick().
     virtual void wake() = 0;
-    /// Saves a snapshot immediately. Called at a save_entry, where all members save one.
+    /// Saves a snapshot immediately. Called when a `save_entry` is applied, so that all members save the same state.
     virtual void save_with_all() = 0;
     virtual void found(std::shared_ptr<founding_request> request) = 0;
 
@@ -106,7 +106,7 @@ public:
 
     // --- The state.
 
-    /// The last entry in the state; 0 while the state is incomplete.
+    /// The last entry that was applied to the state; 0 while the state is incomplete.
     [[nodiscard]] log_index applied() const noexcept { return is_restoring_ ? log_index() : state_.index(); }
 
     /// The total entry::cost() of all entries that this process has applied. Excludes save entries and state reports,
@@ -122,7 +122,7 @@ public:
     /// Returns the position of the state in the log. Precondition: !is_restoring().
     [[nodiscard]] snapshot_point point() const;
 
-    /// While this is set, the state is incomplete: no entry is applied, no read completes, and the member is unfit.
+    /// Marks the state as incomplete. Meanwhile, no entry is applied, no read completes, and the member avoids leading.
     void set_restoring(bool is_restoring);
 
     [[nodiscard]] bool is_restoring() const noexcept { return is_restoring_; }
@@ -151,8 +151,8 @@ public:
     /// Waits until the entry with this index was applied. Throws errc::unavailable if it never will be.
     [[nodiscard]] net::task<> until_applied(log_index index);
 
-    /// Waits until the group is running, and `reason` returns an empty string. Calls `reason` after each applied
-    /// entry, and at short intervals. After the timeout, throws errc::unavailable with `action` and the last reason.
+    /// Waits until the group is running and `reason` returns an empty string. Calls `reason` after each applied entry,
+    /// and at short intervals. After the timeout, throws errc::unavailable with `action` and the last reason.
     [[nodiscard]] net::task<> wait_while(obstacle reason, std::string action, net::nanoseconds timeout);
 
     /// Asks the leader to change the members. `*refused` is set if it refuses.
@@ -172,11 +172,11 @@ private:
     void apply();
     void apply(log_index index);
     void compare(const state_report& next);
-    /// When the leader must next commit an entry to advance the group's time; no_deadline if nothing can expire.
+    /// The time at which the leader must propose the next `time_entry`; `no_deadline` if nothing can expire.
     [[nodiscard]] net::monotonic_time time_due() const;
     /// True if requests can be passed to a leader.
     [[nodiscard]] bool can_submit() const noexcept;
-    /// Ends requests that cannot succeed, because too few nodes answer.
+    /// Ends the requests that cannot succeed because too few nodes answer.
     void give_up_without_quorum();
     void end_requests(const std::string& why);
     [[nodiscard]] bool hears(const member_id& who) const;
@@ -196,7 +196,7 @@ private:
     /// True once a configuration has contained this member.
     bool was_member_ = false;
     member_id leader_seen_;
-    /// When leader_seen_ last changed.
+    /// The time at which `leader_seen_` last changed.
     net::monotonic_time leader_seen_at_;
     std::map<member_id, net::monotonic_time> heard_at_;
     /// The earliest time at which the leader may propose another time entry.
@@ -210,12 +210,12 @@ private:
     std::set<log_index> skipped_;
     state_comparison comparison_;
     group_history history_;
-    /// Events up to this entry were logged by an earlier process.
+    /// An earlier process has already written log messages for the events up to this entry.
     log_index logged_until_;
 
     proposal_queue proposals_;
     read_queue reads_;
-    /// The id of the latest request_change(), and the receiver of its refusal.
+    /// The id of the latest request_change(), and the place to store the leader's refusal of that request.
     std::uint64_t change_id_ = 0;
     std::weak_ptr<std::optional<refusal>> change_refused_;
     /// Set whenever waiting coroutines should recheck their conditions. Waiters reset it.

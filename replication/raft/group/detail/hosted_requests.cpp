@@ -142,7 +142,7 @@ std::string hosted_group::diagnose() const {
 }
 
 void hosted_group::give_up_without_quorum() {
-    // Followers hear from each other only in elections. So after losing the leader, give the others time to answer.
+    // Followers hear from each other only in elections. So if the leader was just lost, give them time to answer.
     if (can_submit() || with_.loop.now() - leader_seen_at_ < options_.election_timeout / 4) {
         return;
     }
@@ -157,7 +157,7 @@ void hosted_group::give_up_without_quorum() {
     const bool is_voter = members.is_voter(core_->self());
     const bool expects_leader = members.has_quorum(
         [&](const member_id& id) { return is_voter ? hears(id) : with_.links.reaches(id); });
-    // A node with a new directory becomes a member soon if a leader already sends it the log.
+    // If a leader is already sending its log to a node with a new directory, that node will soon be a member.
     const bool may_be_member = members.has(core_->self()) || core_->leader();
     const net::monotonic_time began = with_.loop.now() - 2 * options_.election_timeout;
     if ((expects_leader && may_be_member) || std::min(proposals_.oldest(), reads_.oldest()) > began) {

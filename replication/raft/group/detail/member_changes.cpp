@@ -66,13 +66,13 @@ private:
 [[nodiscard]] net::task<> change_members(hosted_group* group, std::string action, member_edit edit,
                                          net::nanoseconds timeout) {
     const net::monotonic_time deadline = net::later(group->context().loop.now(), timeout);
-    // Catch up first, since an outdated list of members could look as if the change had been made.
+    // Catch up first, since an outdated list of members could wrongly suggest that the change has been made.
     co_await group->catch_up(timeout, action);
     const hosted_group::obstacle attempts = change_attempts(*group, action, std::move(edit));
     co_await group->wait_while(attempts, action, deadline - group->context().loop.now());
 }
 
-/// The member_edit that adds a node.
+/// The `member_edit` that adds a node.
 [[nodiscard]] std::string add_node(configuration& to, const service_context& with, member added, bool votes) {
     const std::uint64_t node = added.id.node;
     const member* const voter = find_node(to.voters, node);
@@ -147,7 +147,7 @@ net::task<> transfer_leadership(hosted_group* group, std::uint64_t node, net::na
         if (find_node(group->core().log().members().voters, node) == nullptr) {
             refuse_request(*group, action, "it is not a voter");
         }
-        // The leader refuses proposals during a transfer. So ask only once, in case the target node does not answer.
+        // Ask only once: a transfer blocks proposals, so retrying with an unresponsive node would keep them blocked.
         if (!std::exchange(has_asked, true)) {
             group->core().transfer(with.loop.now(), node);
             group->wake();

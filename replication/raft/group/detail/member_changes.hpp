@@ -24,7 +24,7 @@ namespace phoenix::replication::raft {
 void recover_alone(hosted_group& group);
 
 /// If this member is the leader, begins to replace a member whose node has announced a different directory. The new
-/// member joins as a learner. Returns true if there is such a member.
+/// member joins as a learner. Returns true if a member needs to be replaced.
 bool replace_lost_member(hosted_group& group);
 
 } // namespace phoenix::replication::raft

@@ -1,9 +1,9 @@
-// The links that carry the messages of Raft groups. Of several links to a node, the one to its latest process is used.
+// The links that carry Raft messages. If there are several links to a node, the link to its latest process is used.
 //
-// Nodes greet each other with the ids of their data directories. A message is sent only if its recipient is the member
-// named in the greeting. All groups share the same frames. Each group limits its own data in flight, but many groups
-// together could overload a link. So messages with entries are dropped while the link's backlog is large; Raft sends
-// them again.
+// Nodes greet each other with the ids of their data directories. A message is sent only if the greeting of the
+// receiving node names the member that the message is addressed to. All groups share the same frames. Each group limits
+// its own data in flight, but many groups together could overload a link. So messages with entries are dropped while
+// the link's backlog is large; Raft sends them again.
 #pragma once
 
 #include <phoenix/codec/raft_messages.hpp>
@@ -34,14 +34,14 @@ public:
     /// Precondition: the link is known.
     void set_greeting(link_id link, const codec::raft_hello& greeting) noexcept;
 
-    /// Returns null unless the node is linked, and takes part in its groups.
+    /// Returns null unless the node is linked and is running its groups.
     [[nodiscard]] const codec::raft_hello* greeting_of(std::uint64_t node) const noexcept;
 
     /// True if the node of `who` is linked, and has announced the disk id of `who`.
     [[nodiscard]] bool reaches(const member_id& who) const noexcept;
 
-    /// Sets the greeting for all current and future links. The default value means that this node takes part in no
-    /// group.
+    /// Sets the greeting for all current and future links. A default-constructed greeting means that this node takes
+    /// part in no group.
     void announce(const codec::raft_hello& own);
 
     /// Tells a member that it has lost entries, and must join again.
@@ -73,7 +73,7 @@ private:
         std::vector<codec::frame> frames = {};
     };
 
-    /// Returns the position in peers_ of the link that is used for a node; nullopt if there is none.
+    /// Returns the position in `peers_` of the link that is used for a node; nullopt if there is none.
     [[nodiscard]] std::optional<std::size_t> place_of(std::uint64_t node) const noexcept;
     static void flush_messages(peer& to, protocol_output& out);
 

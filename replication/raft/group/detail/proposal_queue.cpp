@@ -57,7 +57,7 @@ void proposal_queue::submit(consensus& to) {
         retry_due_ = net::no_deadline;
     }
     const std::uint64_t settled = settled_before();
-    // Links and the leader accept only so many bytes at once. Beyond that, operations wait until earlier ones end.
+    // Links and the leader accept a limited number of bytes at once. Further operations wait until earlier ones end.
     const std::size_t window_bytes =
         to.leading() != nullptr ? options_.uncommitted_bytes_max : options_.forwarded_bytes_max;
     if (submitted_ == 0) {

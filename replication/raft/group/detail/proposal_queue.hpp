@@ -42,9 +42,9 @@ struct waiting_operation {
     unsigned copies = 0;
     /// True from when a copy is sent until it is applied, or considered lost.
     bool is_in_flight = false;
-    /// When to propose it, or to propose it again.
+    /// The time at which the operation is next proposed.
     net::monotonic_time due;
-    /// Set when `result` is set, or on a timeout.
+    /// Signalled when `result` is set, or on a timeout.
     net::event done;
     std::optional<outcome> result;
 };
@@ -57,11 +57,11 @@ public:
     proposal_queue(const proposal_queue&) = delete;
     proposal_queue& operator=(const proposal_queue&) = delete;
 
-    /// Numbers an operation, and proposes it with the next submit(). Call remove() before it is destroyed.
+    /// Numbers an operation, and proposes it with the next submit(). Call remove() before destroying the operation.
     void add(waiting_operation& added);
 
     /// Removes an operation. If its outcome is unknown, proposes a fence for it in the background, so that the group
-    /// need not keep its result.
+    /// need not keep the operation's result.
     void remove(waiting_operation& gone);
 
     /// Proposes everything that is due.
@@ -84,7 +84,7 @@ public:
     /// Ends the operations that began at or before this time.
     void give_up(net::monotonic_time began, const std::string& reason);
 
-    /// When submit() may have something to do.
+    /// The earliest time at which submit() may have something to do.
     [[nodiscard]] net::monotonic_time next_due() const noexcept;
 
     /// The start time of the oldest operation that a coroutine is waiting for; no_deadline if there is none.
@@ -109,7 +109,7 @@ private:
 
     net::loop& loop_;
     const raft_options& options_;
-    /// Added to the number of an operation to get the id of its proposal. It is random, so that a late refusal meant
+    /// The id of a proposal is this base plus the operation's number. The base is random, so that a late refusal meant
     /// for an earlier process of this member matches nothing.
     const std::uint64_t proposal_base_;
 
@@ -119,9 +119,9 @@ private:
     net::monotonic_time session_due_;
 
     std::uint64_t last_number_ = 0;
-    /// By number. Includes the operations of fences_.
+    /// The operations by number, including those in `fences_`.
     std::map<std::uint64_t, waiting_operation*> waiting_;
-    /// submit() has seen all operations up to this number, and none of them is due before retry_due_.
+    /// submit() has seen all operations up to this number, and none of them is due before `retry_due_`.
     std::uint64_t submitted_ = 0;
     net::monotonic_time retry_due_ = net::no_deadline;
     std::size_t bytes_in_flight_ = 0;

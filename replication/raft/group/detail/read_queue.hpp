@@ -21,7 +21,7 @@ struct waiting_read {
     net::monotonic_time due;
     /// The id of the request; 0 before the first one.
     std::uint64_t request = 0;
-    /// The entry to apply before the state is read; 0 while it is unknown.
+    /// The index of the entry that must be applied before the state is read; 0 until the leader has answered.
     log_index index;
     /// The reason why the read was abandoned.
     std::string failure;
@@ -56,7 +56,7 @@ public:
     /// Ends the reads that began at or before this time.
     void give_up(net::monotonic_time began, const std::string& reason);
 
-    /// When submit() has something to do.
+    /// The earliest time at which submit() has something to do.
     [[nodiscard]] net::monotonic_time next_due() const noexcept;
 
     /// When the oldest read began; no_deadline if there is none.

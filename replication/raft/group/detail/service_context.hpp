@@ -34,10 +34,10 @@ public:
     /// True if the directory has files that were set aside because of damage.
     bool has_damaged_files = false;
 
-    /// Waits long enough after `bytes` of snapshot data to stay within service_options::snapshot_bytes_per_second.
-    /// Always yields to other work on the loop.
+    /// Accounts for `bytes` of snapshot data, and waits long enough to keep the rate within
+    /// `service_options::snapshot_bytes_per_second`. Always yields to other work on the loop.
     [[nodiscard]] net::sleep_awaiter pace(std::size_t bytes) noexcept {
-        // Timers can fire late. Later data may be sent faster to catch up, but by no more than credit_max.
+        // If a timer fires late, the following waits are shortened to catch up, by at most `credit_max` in total.
         constexpr net::nanoseconds credit_max = std::chrono::milliseconds(10);
         const net::nanoseconds length(bytes * 1'000'000'000 / options.snapshot_bytes_per_second);
         paced_until_ = net::later(std::max(paced_until_, loop.now() - credit_max), length);

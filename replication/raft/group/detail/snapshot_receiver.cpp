@@ -53,7 +53,7 @@ net::task<> snapshot_receiver::run() {
         }
         if (!offset) {
             co_await discard();
-            // Delay the answer, since it makes the sender start over at once, while the disk may still be full.
+            // Delay the answer: it makes the sender start over at once, and the disk may still be full.
             co_await net::sleep_for(std::chrono::seconds(1));
         }
         answer(parts_.front(), offset.value_or(0));

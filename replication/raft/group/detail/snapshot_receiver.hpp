@@ -1,4 +1,4 @@
-// Receives the snapshot of a group from its leader, and has the snapshot_store install it.
+// Receives the snapshot of a group from its leader, and passes it to the `snapshot_store` for installation.
 #pragma once
 
 #include <phoenix/codec/raft_messages.hpp>
@@ -25,7 +25,7 @@ public:
 
     void receive(std::uint64_t node, codec::raft_snapshot part);
 
-    /// Removes an incomplete snapshot whose entries have arrived by other means.
+    /// Removes the incomplete snapshot if this member has meanwhile committed all entries that the snapshot covers.
     void drop_if_obsolete();
 
 private:

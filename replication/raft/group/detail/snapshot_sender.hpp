@@ -1,7 +1,7 @@
-// Sends the snapshot of a group to the members whose missing entries are no longer in the leader's log.
+// Sends the snapshot of a group to members that need entries which the leader has already removed from its log.
 //
-// The receiver answers each record with the number of bytes that it has, perhaps from an earlier transfer. The sender
-// skips these bytes. It waits for answers as long as the link is up, since a slow disk is no reason to start over.
+// The receiver answers each record with the number of bytes it holds, including any from an earlier transfer. The
+// sender skips these bytes. It waits for answers as long as the link is up: a slow disk is no reason to start over.
 #pragma once
 
 #include <phoenix/codec/raft_messages.hpp>

@@ -14,7 +14,7 @@ namespace phoenix::replication::raft {
 
 namespace {
 
-/// Replaces a file with the records, and returns their size. If `path` is empty, only reads the records.
+/// Writes the records to the file `path`, and returns their size. If `path` is empty, only reads the records.
 [[nodiscard]] net::task<std::uint64_t> write_records(service_context* with, record_source* from,
                                                      std::string path) {
     std::optional<record_writer> file;
@@ -112,7 +112,7 @@ void snapshot_store::save_if_due() {
                bytes * thirds / 3 >= how.snapshot_after_bytes;
     };
     if (is_due(2) && bytes * 2 / 3 >= snapshot_bytes_ / 4) {
-        save(false); // 50% past the threshold: stop waiting for a common snapshot
+        save(false); // 50% past the threshold: stop waiting for the leader's `save_entry`
     } else if (is_due(3) && core.leading() != nullptr && asked_at_ != std::pair(latest, core.vote().term) &&
                all_know(state_report_entry)) {
         asked_at_ = {latest, core.vote().term};

@@ -38,8 +38,8 @@ public:
     /// Returns the records of the latest snapshot, for another member. Throws the errors of net::file.
     [[nodiscard]] net::task<std::unique_ptr<record_source>> open();
 
-    /// Continues from a complete snapshot received from the leader, unless its entries have arrived meanwhile. Returns
-    /// when it is durable; the state is restored afterwards. Throws the errors of net::file.
+    /// Installs a complete snapshot from the leader, unless the entries that it covers have arrived meanwhile. Returns
+    /// once the snapshot is durable; the state is restored afterwards. Throws the errors of net::file.
     [[nodiscard]] net::task<> install(partial_snapshot* arrived, member_id from, std::uint64_t session);
 
     /// Founds the group with this node as its only member. `backup` is the path of the initial state, or empty.
@@ -59,7 +59,7 @@ private:
     net::scope& work_;
     /// Held while the snapshot file is replaced, and while the state is restored.
     net::semaphore busy_{1};
-    /// hosted_group::applied_bytes() at the last snapshot, and the size of that snapshot.
+    /// The value of hosted_group::applied_bytes() at the last snapshot, and the size of that snapshot.
     std::uint64_t saved_at_bytes_;
     std::uint64_t snapshot_bytes_ = 0;
     /// The snapshot index and the term at the time when this member last asked all members to save their state.

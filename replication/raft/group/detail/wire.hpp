@@ -9,7 +9,7 @@
 
 namespace phoenix::replication::raft {
 
-/// Appends a message of a group. The entries in `to` point to the data in `from`, which must outlive them.
+/// Appends a message of a group. The entries in `to` point into `from`, so `from` must outlive `to`.
 void add_step(codec::raft_steps& to, std::uint64_t group, std::uint64_t founding, const message& from);
 
 /// Returns the approximate size of a message in a frame.
@@ -23,7 +23,7 @@ public:
     explicit step_reader(const codec::raft_steps& all) noexcept : all_(all) {}
 
     /// Returns the next message. `sender` and `receiver` are the nodes at the ends of the link. Throws
-    /// errc::protocol_violation. Precondition: fewer than raft_steps::steps.size() messages were read.
+    /// errc::protocol_violation. Precondition: the frame has an unread message.
     [[nodiscard]] message next(std::uint64_t sender, std::uint64_t receiver);
 
 private:
