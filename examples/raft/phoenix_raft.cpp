@@ -26,9 +26,9 @@ constexpr const char* usage =
 
   phoenix-raft status HOST:PORT...     Show the role and the log of each peer
   phoenix-raft recover HOST:PORT...    Let the best survivor continue alone if a majority is lost for good.
-                                       List all peers. Writes that only the lost peers had are gone
+                                       Pass all peers. Writes that only the lost peers had are gone
   phoenix-raft backup NAME HOST:PORT   Save the keys as NAME.raft in the peer's --data directory
-  phoenix-raft restore NAME HOST:PORT  Found a new group from NAME.raft in the peer's --data directory
+  phoenix-raft restore NAME HOST:PORT  Start a new group from NAME.raft in the peer's --data directory
   phoenix-raft --help | --version
 
 HOST:PORT is an address at which a peer serves clients (--resp).

@@ -44,8 +44,8 @@ void run_exec(call& c) {
                std::to_string(transaction::bytes_max) + " bytes");
     }
     if (has_watched) {
-        refuse("EXECABORT Transaction discarded because WATCH protects only blocks on keys that begin with "
-               "raft:");
+        refuse("EXECABORT Transaction discarded because WATCH works only if all keys of the transaction "
+               "begin with raft:");
     }
     if (block->keys() == key_kind::ordinary && c.owner.is_loading()) {
         refuse("EXECABORT Transaction discarded because of: Redis is loading the dataset in memory");
@@ -62,8 +62,8 @@ void run_watch(call& c) {
     if (c.client.block != nullptr) {
         refuse("ERR WATCH inside MULTI is not allowed");
     }
-    refuse("ERR WATCH is supported only for keys that begin with raft:, because other peers accept writes to "
-           "other keys at the same time, so EXEC could not tell whether they had changed");
+    refuse("ERR WATCH is supported only for keys that begin with raft: (any peer can write other keys, so "
+           "EXEC cannot tell whether those keys have changed)");
 }
 
 void run_unwatch(call& c) {

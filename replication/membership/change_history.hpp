@@ -1,7 +1,7 @@
 // Uses a peer's version vector to determine which changes of the local object store the peer lacks.
 //
 //   change_history history;
-//   history.add(objects.changes(), joined);      // only while the batches in `joined` contain all changes
+//   history.add(objects.changes(), joined);      // requires that the version vector `joined` covers every change
 //   const std::uint64_t last = history.find(peer.has);      // the peer has all changes up to number `last`
 //
 // Each call of add() sets a mark. At most 64 marks are kept: many recent ones, and few old ones. A peer whose vector

@@ -107,7 +107,7 @@ private:
     void deliver(message arrived);
     /// True if the receiver no longer exists and its machine answers with a reset.
     [[nodiscard]] bool asks_for_reset(const message& arrived) const noexcept;
-    /// Suspends this direction until the link `closed` opens. That link is needed either for the first waiting message
+    /// Suspends this direction until the given link reopens. That link is needed either for the first waiting message
     /// or for the answer to that message.
     void stand_still(link& closed);
     /// Starts the retransmission timeout, if any of the waiting messages needs an acknowledgement.

@@ -3,7 +3,7 @@
 //
 // A process proposes its operations in a session, and numbers them from 1. If it does not learn the result of an
 // operation, it proposes the same number again, perhaps to another leader. The group remembers each result until the
-// process has received it, so the second copy has no effect. A fence is an entry that settles an unknown outcome: if
+// process has received it, so a retry is not applied again. A fence is an entry that settles an unknown outcome: if
 // the operation was not applied before the fence, it never will be. Source: D. Ongaro, "Consensus: Bridging Theory and
 // Practice", 2014, section 6.3.
 #pragma once
