@@ -16,8 +16,7 @@ operation_log_digest operation_log_digest::read(byte_reader& in) {
     made.settled = causal_context::read(in);
     if (!made.seen.includes(made.logged) || !made.seen.includes(made.settled) ||
         !made.logged.common_with(made.settled).empty()) {
-        byte_reader::fail_at(
-            at, "logged and settled dots to be seen dots, and no dot to be both logged and settled");
+        byte_reader::fail_at(at, "every logged or settled dot to have been seen, and no dot to be both");
     }
     return made;
 }

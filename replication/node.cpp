@@ -43,7 +43,7 @@ void node_options::validate() const {
     constexpr options_check expect("node_options");
     expect(id > 0, "id", "at least 1");
     expect(members.empty() || std::ranges::find(members, id) != members.end(), "members",
-           "empty, or to contain id");
+           "empty, or to contain this node's id");
     expect(std::ranges::find(members, 0U) == members.end(), "members", "ids above 0");
     constexpr std::size_t memory_min = 16UL * 1024 * 1024;
     expect(memory_max == 0 || memory_max >= memory_min, "memory_max", "0, or at least 16 MiB");

@@ -100,7 +100,7 @@ std::string to_text(const claims& shown) {
 void resource_options::validate() const {
     if (available && *available < 0) {
         throw_error(errc::negative_amount,
-                    "resource_options: expected the field available to be at least 0, found " +
+                    "resource_options: expected the field `available` to be at least 0, found " +
                         std::to_string(*available));
     }
 }

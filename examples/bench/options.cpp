@@ -76,7 +76,7 @@ void add_options(CLI::App& app, given_options& given, command& made) {
                    "Messages that each connection sends before it waits for their replies (ping, resp)")
         ->capture_default_str();
     app.add_flag("-J,--json", made.as_json, "Print the result as JSON");
-    app.add_option("--report", made.report, "Also write the result as a page for a browser")
+    app.add_option("--report", made.report, "Also write the result as an HTML report")
         ->type_name("FILE.html");
     app.add_option("--driver", given.driver, "auto, uring or asio")
         ->check(CLI::IsMember(drivers()))
@@ -103,12 +103,12 @@ void add_redis_options(CLI::App& app, command& made) {
 }
 
 void add_subcommands(CLI::App& app, command& made) {
-    CLI::App* const compare = app.add_subcommand(
-        "compare", "Compare runs that --json has written: compare before*.json vs after*.json");
+    CLI::App* const compare =
+        app.add_subcommand("compare", "Compare runs saved with --json: compare before*.json vs after*.json");
     compare->add_option("files", made.files, "Files of both sides, with 'vs' between them")->required();
     compare->add_flag("-J,--json", made.as_json, "Print the comparison as JSON");
     CLI::App* const report =
-        app.add_subcommand("report", "Write a page for a browser from a file that --json has written");
+        app.add_subcommand("report", "Write an HTML report from a file saved with --json");
     report->add_option("files", made.files, "RUN.json and FILE.html")->required()->expected(2);
     app.require_subcommand(0, 1);
 }

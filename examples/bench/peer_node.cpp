@@ -71,7 +71,7 @@ net::task<> catch_up_with_server(replication::node* self) {
     const replication::node_status now = self->status();
     if (now.links.empty()) {
         throw std::runtime_error("no link to the server's node at " + now.targets.at(0).address +
-                                 ": check that no firewall blocks this port, which is the one after --port");
+                                 ": check that no firewall blocks this port (the value of --port plus 1)");
     }
 }
 

@@ -62,7 +62,7 @@ std::string reason(const replication::compared_node& behind, const replication::
                " has: the link is slow or down";
     }
     return name_of(behind) + " has received all changes of " + name_of(ahead) +
-           ", so it has lost this one: the next repair restores it";
+           " but has since lost this change: the next repair restores it";
 }
 
 /// Returns the text, shortened to the part around `at`.
@@ -147,7 +147,7 @@ void print(const replication::comparison& all, const replication::differing_obje
     }
     if (each.behind == lag::neither) {
         std::cout << "    both have the same changes, so one copy is damaged: the next repair keeps the "
-                     "majority's\n";
+                     "copy that most nodes have\n";
     }
     if (each.behind == lag::first || each.behind == lag::both) {
         std::cout << "    " << reason(first, second) << '\n';

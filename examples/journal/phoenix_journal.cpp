@@ -69,7 +69,7 @@ int main(int count, char** arguments) try {
                  "it is intact, 1 if it is "
                  "damaged, 2 after an error");
     app.set_version_flag("--version", "phoenix-journal " PHOENIX_VERSION_STRING);
-    app.add_option("directory", directory, "The node's directory. The node may run meanwhile")->required();
+    app.add_option("directory", directory, "The node's directory. The node may be running")->required();
     app.add_flag("--records", prints_records, "Print each record of the journal");
     app.add_flag("--repair", repairs,
                  "Drop the damaged parts, so that a node without peers can start. Stop the node first. If "

@@ -251,7 +251,7 @@ net::task<> agreement::add_member(std::span<const std::string_view> request) {
 std::string agreement::backup_path(std::string_view name) const {
     constexpr std::string_view allowed = "abcdefghijklmnopqrstuvwxyzABCDEFGHIJKLMNOPQRSTUVWXYZ0123456789_-";
     if (backups_.empty()) {
-        refuse("ERR expected a peer with --data, which keeps backups in that directory");
+        refuse("ERR expected a peer with --data: backups are stored in the --data directory");
     }
     if (name.empty() || name.find_first_not_of(allowed) != std::string_view::npos) {
         refuse("ERR expected a name of letters, digits, _ and -, found " + std::string(name));

@@ -33,8 +33,8 @@ public:
     keyspace& operator=(const keyspace&) = delete;
     ~keyspace() override;
 
-    /// Returns null if the key was never written or has expired. For a deleted key, returns a value of type
-    /// none. Valid until the key changes. Small values can also move between two turns of the loop (heap.hpp).
+    /// Returns null if the key was never written or has expired. For a deleted key, returns a value of type none.
+    /// Valid until the key changes or this turn of the loop ends: defragmentation may move small values (heap.hpp).
     [[nodiscard]] const redis_value* find(std::string_view key) const {
         const redis_value* const found = objects_.find<redis_value>(key);
         return found != nullptr && !has_expired(*found) ? found : nullptr;

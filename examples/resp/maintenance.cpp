@@ -47,7 +47,7 @@ std::optional<int> run_maintenance(int argc, char** argv) {
     CLI::App app("phoenix-peer: backups");
     app.add_option("--data", directory, "The peer's directory")->required();
     CLI::Option* const backup =
-        app.add_option("--backup", to, "Write a backup to this file; the peer may run meanwhile");
+        app.add_option("--backup", to, "Write a backup to this file; the peer may be running");
     app.add_option("--restore", from, "Create the directory from this backup, before the peer is started")
         ->excludes(backup);
     try {

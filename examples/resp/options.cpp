@@ -136,10 +136,10 @@ parsed_options parse_options(int argc, char** argv) {
                    "The lowest level that is logged: trace, debug, info, warning, error or off")
         ->check(CLI::IsMember(levels))
         ->capture_default_str();
-    app.add_option(
-           "--compression", compression,
-           "How changes are compressed on the way to peers: auto (only where they arrive sooner), none, "
-           "zlib, lz4, snappy or zstd")
+    app.add_option("--compression", compression,
+                   "How changes are compressed on the way to peers: auto (only if that speeds up the "
+                   "transfer), none, "
+                   "zlib, lz4, snappy or zstd")
         ->check(CLI::IsMember({"auto", "none", "zlib", "lz4", "snappy", "zstd"}))
         ->capture_default_str();
     app.add_option("--delta-buffer-bytes", made.delta_buffer_bytes,

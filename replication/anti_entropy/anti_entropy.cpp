@@ -314,7 +314,7 @@ void anti_entropy::tick(net::monotonic_time now, protocol_output& out) {
         out.log(net::log_level::error, "corrupt object",
                 "the memory of an object has changed by itself: '" +
                     std::string(object ? object->key() : "") +
-                    "'. It is replaced by the copy of a peer. Check the memory of this machine");
+                    "'. It is replaced with a peer's copy. Check the memory of this machine");
         if (!is_hashing_) {
             schedule_round(now, {});
         }

@@ -42,10 +42,9 @@ void protocol_host::add(protocol& added) {
         const auto number = static_cast<std::uint8_t>(kind);
         const bool is_known = number >= first_own_kind || !codec::to_text(kind).empty();
         if (number < first_kind || !is_known || by_kind_[number] != nullptr) {
-            throw_error(
-                errc::invalid_options,
-                "adding a protocol: expected frame kinds from 192 on that no other protocol has, found " +
-                    std::to_string(number));
+            throw_error(errc::invalid_options,
+                        "adding a protocol: expected unused frame kinds of 192 or above, found " +
+                            std::to_string(number));
         }
     }
     protocols_.push_back({&added});

@@ -163,7 +163,7 @@ void persistence::tick() {
         loop_.log(
             net::log_level::error, disk_component, "stranded",
             "after loading again, this node lacks changes that are on its disk, so it writes no snapshots: "
-            "restart it, unless the node that has taken these changes returns");
+            "restart it, unless the peer that received these changes comes back");
     }
     objects_.set_disk_full(!accepts_changes());
 }

@@ -112,11 +112,11 @@ void recovery::report_damage(const std::string& what) {
     const std::string text = "the data in " + directory_ + " is damaged: " + what;
     if (!has_peers_) {
         throw_error(errc::unreadable_data,
-                    text + ". This node names no peer that could replace it. Restore a backup, or use "
+                    text + ". No peer is configured that could replace the data. Restore a backup, or use "
                            "phoenix-journal --repair to continue without the damaged part");
     }
     found_.is_damaged = true;
-    loop_.log(net::log_level::error, "replication.durability", "damaged", text + "; the peers replace it");
+    loop_.log(net::log_level::error, "replication.durability", "damaged", text + "; peers will repair it");
 }
 
 net::task<> recovery::mark_damage() {

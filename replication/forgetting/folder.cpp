@@ -17,7 +17,7 @@ constexpr std::size_t folds_per_barrier = 8192;
 
 net::monotonic_time folder::serve(net::monotonic_time now) {
     // Data can still arrive after the loading phase, so start over after a later transfer. Do so only if no fold was
-    // prepared: a second fold of an object in the same incarnation would reuse the folded share.
+    // prepared: an incarnation has only one share to fold into, so it must not fold an object twice.
     if (step_ == step::done && !has_asked_ && with_.delta.counters().transfers_joined != transfers_) {
         reset();
     }

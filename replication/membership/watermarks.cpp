@@ -115,7 +115,7 @@ bool watermarks::serve(peer_link& peer, link_state& link, protocol_output& out) 
         if (!link.takes_part && std::ranges::any_of(peer.has, is_in_mark)) {
             out.fail(peer.id,
                      "node " + std::to_string(peer.peer.node) +
-                         " has missed removals that were forgotten, and its release cannot load again: "
+                         " has missed removals that were forgotten, and its release cannot reload data: "
                          "upgrade it, or restart it without its data");
             return false;
         }

@@ -177,7 +177,7 @@ std::vector<codec::frame> handshake::take_proof(const codec::frame& frame) {
         throw handshake_refused(
             close_reason::clock_skew,
             "nodes " + std::to_string(how_.self.node) + " and " + std::to_string(peer_.replica.node) +
-                " were started without contact to each other: expected their times at most " +
+                " were started without contact with each other: expected their clocks to be at most " +
                 seconds_text(static_cast<std::uint64_t>(how_.clock_skew_max.count())) + " apart, found " +
                 seconds_text(apart) + ": set the clock that is wrong, and restart that node");
     }

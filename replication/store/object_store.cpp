@@ -264,7 +264,7 @@ void object_store::check_change(const object_type& type, std::string_view key) c
     if (key.size() > key_bytes_max_) {
         throw_error(errc::limit_exceeded,
                     "changing an object: expected a key of at most " + std::to_string(key_bytes_max_) +
-                        " bytes, which all nodes accept, found " + std::to_string(key.size()));
+                        " bytes (the limit that all nodes accept), found " + std::to_string(key.size()));
     }
 }
 

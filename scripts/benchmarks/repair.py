@@ -18,7 +18,7 @@ PROGRAM = "phoenix_bench_repair"
 AIMS = {"repair: heartbeat": "<= 96", "repair, 1 differing keys: bytes": "<= 1,200", "repair, 20 differing keys: bytes": "<= 1,200",
         "repair, 20 differing keys: round trips": "1", "repair, 100 differing keys: bytes": "<= 4,000",
         "repair, 10,000 differing keys: bytes": "<= 400,000",
-        "repair: bytes for a node that missed 1 % of the changes, of those for a new node": "<= 3"}
+        "repair: bytes for a node that missed 1 % of the changes, relative to a new node": "<= 3"}
 
 # For each scene: the command, the number of different keys or members, and the longest duration in seconds.
 WRITES = {"SET among a million keys": (("SET", "key:__rand_int__", "value"), 1_000_000, 300),

@@ -224,7 +224,7 @@ void measure_return(const replication::type_registry& types, std::size_t keys) {
         std::exit(1);
     }
     const crdt::bench::report to("repair");
-    to.line("bytes for a node that missed 1 % of the changes, of those for a new node", "%",
+    to.line("bytes for a node that missed 1 % of the changes, relative to a new node", "%",
             100 * missed / all);
 }
 

@@ -473,7 +473,7 @@ BOOST_AUTO_TEST_CASE(hostile_bytes_are_refused) {
     const auto digest = encode(operation_log_digest{});
     BOOST_TEST((decode<operation_log_digest>(digest) == operation_log_digest()));
     BOOST_TEST(says(refusal_of<operation_log_digest>({1, 0, 1, 1, 1, 1, 0, 0, 0}),
-                    "logged and settled dots to be seen dots, and no dot to be both logged and settled"));
+                    "every logged or settled dot to have been seen, and no dot to be both"));
 }
 
 BOOST_AUTO_TEST_SUITE_END()

@@ -341,7 +341,7 @@ int run_scenarios(int count, char** arguments, const std::vector<scenario>& all)
     app.add_option("--jobs", asked.how.jobs, "number of parallel processes")
         ->capture_default_str()
         ->check(CLI::Range(1, 1024));
-    app.add_option("--timeout", timeout, "seconds after which a seed that still runs is red")
+    app.add_option("--timeout", timeout, "time limit for each seed, in seconds; a slower seed fails")
         ->capture_default_str()
         ->check(CLI::Range(1, 86'400));
     app.add_flag("--twice", asked.how.twice, "run each seed twice, and compare the traces");
@@ -350,7 +350,7 @@ int run_scenarios(int count, char** arguments, const std::vector<scenario>& all)
     app.add_flag("--no-faults", asked.how.run.without_faults, "disable all faults");
     app.add_flag("--stop", asked.stops_at_red, "stop at the first red seed");
     app.add_flag("--traces", asked.traces,
-                 "print a hash of each seed's events, which is equal on all machines and with all compilers");
+                 "print a hash of each seed's events; the hash is the same for all machines and compilers");
     app.add_option("--journal", asked.journal,
                    "folder for event logs and diagrams of one seed, or of up to three red seeds in a range");
     app.add_flag("--log", shows_log,

@@ -51,7 +51,7 @@ std::vector<entry> entry_log::copy(const index_range& range) const {
 }
 
 index_range entry_log::prefix(index_range range, std::size_t bytes) const noexcept {
-    // A binary search. Prefixes that end before `low` cost too little.
+    // A binary search. Invariant: every prefix that ends before `low` costs less than `bytes`.
     for (log_index low = range.first.previous(); low < range.last && cost(range) > bytes;) {
         const log_index middle(low.value + (range.last.value - low.value) / 2);
         if (cost({range.first, middle}) >= bytes) {

@@ -82,7 +82,7 @@ void group_driver::perform(output& work) {
         with.loop.log(
             net::log_level::error, raft_component, "unreliable",
             "group " + group_.name() + ": node " + std::to_string(each.node) +
-                " has lost entries that it had reported as durable, so it no longer counts, and has to "
+                " has lost entries that it had reported as durable. It is no longer counted and must "
                 "join again as a new member");
         with.links.send_doubt(each);
     }

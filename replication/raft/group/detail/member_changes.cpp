@@ -92,8 +92,8 @@ private:
     place_member(to.learners, added);
     if (votes) {
         return "node " + std::to_string(node) +
-               " is a learner, and becomes a voter once it has received the state. If it does not, its log "
-               "tells why";
+               " is a learner, and becomes a voter once it has received the state. If it stays a learner, "
+               "see its log";
     }
     remove_node(to.voters, node);
     return {};
