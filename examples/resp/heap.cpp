@@ -94,13 +94,24 @@ using namespace std::chrono_literals;
     return place;
 }
 
-/// Moves all small keys. Takes a tenth of the loop's time while it runs.
-net::task<> relocate_keys(replication::object_store* objects) {
-    for (std::size_t place = 0; place != replication::no_place;) {
-        const net::nanoseconds began = thread_time();
-        place = relocate_some(*objects, place);
-        co_await net::sleep_for(9 * (thread_time() - began));
+/// Moves all small keys, and repeats this until a pass frees less than 1 % of the allocated memory. Takes a tenth of the
+/// loop's time while it runs. Returns the CPU time that it took.
+net::task<net::nanoseconds> defragment(replication::object_store* objects) {
+    net::nanoseconds spent{0};
+    std::size_t wasted = wasted_bytes();
+    for (bool has_gained = true; has_gained;) {
+        for (std::size_t place = 0; place != replication::no_place;) {
+            const net::nanoseconds began = thread_time();
+            place = relocate_some(*objects, place);
+            const net::nanoseconds took = thread_time() - began;
+            spent += took;
+            co_await net::sleep_for(9 * took);
+        }
+        ::malloc_trim(0);
+        const std::size_t before = std::exchange(wasted, wasted_bytes());
+        has_gained = wasted + allocated_bytes() / 100 < before;
     }
+    co_return spent;
 }
 
 } // namespace
@@ -140,11 +151,9 @@ net::task<> release_free_memory(net::loop* here, replication::object_store* obje
         }
         if (here->now() >= rest_until && std::exchange(may_have_gaps, false) &&
             wasted_bytes() > allocated_bytes() / 16) {
-            const net::monotonic_time began = here->now();
-            co_await relocate_keys(objects);
-            ::malloc_trim(0);
-            // This pause limits relocation to 1 % of the loop's time on average.
-            rest_until = here->now() + 9 * (here->now() - began);
+            const net::nanoseconds spent = co_await defragment(objects);
+            // This pause limits defragmentation to 1 % of the loop's time on average.
+            rest_until = here->now() + 90 * spent;
         }
     }
 }

@@ -86,10 +86,18 @@ void keyspace::note_object(const replication::stored_object& object) {
 }
 
 keyspace::item keyspace::at(std::size_t place) const {
+    // Callers visit the places in order, but after many deletions, successive keys can lie anywhere in memory. So this
+    // prefetches a later key, and avoids reading the value.
+    constexpr std::size_t distance = 16;
+    if (const replication::stored_object* const later = objects_.table().find_at(place + distance)) {
+        __builtin_prefetch(later);
+        __builtin_prefetch(later + 1);
+    }
     const replication::stored_object& object = objects_.at(place);
     const redis_value* const value = value_of(object);
-    return value != nullptr && value->types() > 0 && !has_expired(*value) ? item{object.key(), value}
-                                                                          : item{{}, nullptr};
+    const bool is_lasting = place < noted_.size() && noted_[place].types > 0 && !noted_[place].is_indexed;
+    const bool is_visible = value != nullptr && (is_lasting || (value->types() > 0 && !has_expired(*value)));
+    return is_visible ? item{object.key(), value} : item{{}, nullptr};
 }
 
 const redis_value* keyspace::value_of(const replication::stored_object& object) const {

@@ -64,19 +64,24 @@ object_table::found_object object_table::search_or_create(const object_type& typ
     while (first_free_ < groups_.size() && ~groups_[first_free_].used == 0) {
         ++first_free_;
     }
-    if (first_free_ == groups_.size() || groups_[first_free_].objects == nullptr) {
-        auto objects = std::make_unique<decltype(group::objects)::element_type>();
-        groups_.resize(std::max(groups_.size(), first_free_ + 1));
-        groups_[first_free_].objects = std::move(objects);
+    const std::size_t page_index = first_free_ * group_size / page_size;
+    pages_.resize(std::max(pages_.size(), page_index + 1));
+    if (pages_[page_index] == nullptr) {
+        pages_[page_index] = std::make_unique<page>();
     }
+    groups_.resize(std::max(groups_.size(), first_free_ + 1));
     group& home = groups_[first_free_];
     const auto index = static_cast<std::size_t>(std::countr_one(home.used));
     made->place_ = static_cast<std::uint32_t>(first_free_ * group_size + index);
     home.used |= bit_of(index);
     recent_ = made.get();
     by_name_.insert(hash, recent_);
-    (*home.objects)[index] = std::move(made);
+    owner_of(recent_->place_) = std::move(made);
     return {*recent_, true};
+}
+
+bool object_table::is_unused(std::size_t page_index) const noexcept {
+    return std::ranges::all_of(*pages_[page_index], [](const auto& each) { return each == nullptr; });
 }
 
 void object_table::erase(stored_object& gone) noexcept {
@@ -85,10 +90,10 @@ void object_table::erase(stored_object& gone) noexcept {
     by_name_.erase(hash_of(gone.type(), gone.key()), &gone);
     recent_ = nullptr;
     group& home = groups_[place / group_size];
-    (*home.objects)[place % group_size].reset();
+    owner_of(place).reset();
     home.used &= ~bit_of(place);
-    if (home.used == 0) {
-        home.objects.reset();
+    if (home.used == 0 && is_unused(place / page_size)) {
+        pages_[place / page_size].reset();
     }
     first_free_ = std::min(first_free_, place / group_size);
     while (!groups_.empty() && groups_.back().used == 0) {
@@ -99,7 +104,7 @@ void object_table::erase(stored_object& gone) noexcept {
 
 std::unique_ptr<stored_object> object_table::replace(std::size_t place,
                                                      std::unique_ptr<stored_object> copy) noexcept {
-    std::unique_ptr<stored_object>& original = (*groups_[place / group_size].objects)[place % group_size];
+    std::unique_ptr<stored_object>& original = owner_of(place);
     copy->changed_ = original->changed_;
     copy->place_ = original->place_;
     copy->is_watched_ = original->is_watched_;

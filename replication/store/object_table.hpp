@@ -1,7 +1,7 @@
 // The objects of a store, indexed by type and key, and by place.
 //
 // A place is a small number that an object keeps as long as it exists. A new object gets the lowest free place. Places
-// form groups of 64, so that searches can skip whole groups, and empty groups take almost no memory. Not thread-safe.
+// form groups of 64, so that searches can skip whole groups. Not thread-safe.
 #pragma once
 
 #include <phoenix/crdt/core/hash_index.hpp>
@@ -33,9 +33,7 @@ public:
     [[nodiscard]] std::size_t places() const noexcept;
 
     /// Precondition: the place is in use.
-    [[nodiscard]] stored_object& at(std::size_t place) const noexcept {
-        return *(*groups_[place / group_size].objects)[place % group_size];
-    }
+    [[nodiscard]] stored_object& at(std::size_t place) const noexcept { return *owner_of(place); }
 
     /// Returns null if the place is free. `place` may be out of range.
     [[nodiscard]] stored_object* find_at(std::size_t place) const noexcept {
@@ -113,6 +111,10 @@ public:
 
 private:
     static constexpr std::size_t group_size = 64;
+    /// Smaller arrays would be scattered among the objects, and each would keep a page of memory from being freed.
+    static constexpr std::size_t page_size = 8 * group_size;
+
+    using page = std::array<std::unique_ptr<stored_object>, page_size>;
 
     struct group {
         /// The number of the last change of any object in the group.
@@ -120,9 +122,14 @@ private:
         /// Bit masks of the places that are in use, and of the places whose objects are removed.
         std::uint64_t used = 0;
         std::uint64_t removed = 0;
-        /// Null while no place is in use.
-        std::unique_ptr<std::array<std::unique_ptr<stored_object>, group_size>> objects;
     };
+
+    [[nodiscard]] std::unique_ptr<stored_object>& owner_of(std::size_t place) const noexcept {
+        return (*pages_[place / page_size])[place % page_size];
+    }
+
+    /// True if none of the places in the page with this index is in use.
+    [[nodiscard]] bool is_unused(std::size_t page_index) const noexcept;
 
     [[nodiscard]] static std::uint64_t bit_of(std::size_t place) noexcept {
         return std::uint64_t{1} << place % group_size;
@@ -144,6 +151,8 @@ private:
 
     /// Invariant: the last group is not empty.
     std::vector<group> groups_;
+    /// The objects, by place. A page is null while none of its places is in use.
+    std::vector<std::unique_ptr<page>> pages_;
     /// All groups before this one are full.
     std::size_t first_free_ = 0;
     crdt::detail::hash_index<stored_object*> by_name_;

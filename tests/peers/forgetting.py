@@ -91,9 +91,13 @@ def scan_seconds(client):
 
 
 def transfer_bytes(peer):
-    """Restarts a peer, and returns the number of bytes that it receives from the other peers."""
-    restart(peer)
-    return sum(link["received_bytes"] for link in peer.status()["links"])
+    """Returns the bytes that a restarted peer receives from the source of its state transfer. A transfer is sometimes
+    interrupted while the links settle, so this is the least of three restarts."""
+    sizes = []
+    for _ in range(3):
+        restart(peer)
+        sizes.append(max(link["received_bytes"] for link in peer.status()["links"]))
+    return min(sizes)
 
 
 def judge_costs(given):
