@@ -124,12 +124,16 @@ public:
     void write(byte_writer& out) const;
     [[nodiscard]] static share_table read(byte_reader& in);
 
-    /// Writes only the sums of `up` and `down`, because neither folding nor forgetting changes these sums.
+    /// Writes the replica and the counted units of each share that counts; forgetting changes neither. The sums alone
+    /// would not show that two copies have lost different increments of the same amount.
     void write_content(byte_writer& out) const {
-        for (const std::size_t lane : {up, down}) {
-            const wide_sum all = sum(lane);
-            out.write_varint(static_cast<std::uint64_t>(all));
-            out.write_varint(static_cast<std::uint64_t>(all >> 64));
+        out.write_varint(static_cast<std::uint64_t>(std::ranges::count_if(shares_, counts)));
+        for (const share& each : shares_) {
+            if (counts(each)) {
+                write_value(out, each.key);
+                out.write_varint(rest(each.total, up));
+                out.write_varint(rest(each.total, down));
+            }
         }
     }
 

@@ -446,6 +446,17 @@ BOOST_AUTO_TEST_CASE(states_that_look_the_same_to_clients_have_the_same_content)
     BOOST_TEST((content(lived) != content(fresh)));
 }
 
+BOOST_AUTO_TEST_CASE(copies_that_have_lost_different_increments_of_the_same_amount_differ_in_content) {
+    const auto content_after_increment = [](const crdt::replica_id& by) {
+        redis_value value;
+        (void)incr(value, by, 5);
+        crdt::byte_writer out;
+        value.write_content(out);
+        return out.take();
+    };
+    BOOST_TEST((content_after_increment({1, 10}) != content_after_increment({1, 11})));
+}
+
 BOOST_AUTO_TEST_CASE(a_value_that_never_had_a_deadline_is_encoded_without_one) {
     const crdt::replica_id here{1, 10};
     redis_value value;
