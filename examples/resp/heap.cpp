@@ -94,13 +94,22 @@ using namespace std::chrono_literals;
     return place;
 }
 
-/// Moves all small keys, and repeats this until a pass frees less than 1 % of the allocated memory. Takes a tenth of the
-/// loop's time while it runs. Returns the CPU time that it took.
+/// True if the number of keys has changed by at most 1/16.
+[[nodiscard]] bool is_steady(std::size_t keys_before, std::size_t keys_now) noexcept {
+    return std::max(keys_before, keys_now) - std::min(keys_before, keys_now) <= keys_before / 16;
+}
+
+/// Moves all small keys, and repeats this until a pass frees less than 1 % of the allocated memory. Gives up if many keys
+/// are created or deleted meanwhile. Takes a tenth of the loop's time while it runs. Returns the CPU time that it took.
 net::task<net::nanoseconds> defragment(replication::object_store* objects) {
+    const std::size_t keys = objects->size();
     net::nanoseconds spent{0};
     std::size_t wasted = wasted_bytes();
     for (bool has_gained = true; has_gained;) {
         for (std::size_t place = 0; place != replication::no_place;) {
+            if (!is_steady(keys, objects->size())) {
+                co_return spent;
+            }
             const net::nanoseconds began = thread_time();
             place = relocate_some(*objects, place);
             const net::nanoseconds took = thread_time() - began;
@@ -136,10 +145,11 @@ net::task<> release_free_memory(net::loop* here, replication::object_store* obje
     net::monotonic_time rest_until{};
     for (;;) {
         const std::uint64_t rebuilds = all.rebuilds();
+        const std::size_t keys = all.size();
         co_await net::sleep_for(500ms);
         peak = std::max(peak, all.size());
         const std::size_t few = all.size() / 16;
-        if (all.removed() > few || all.rebuilds() != rebuilds) {
+        if (all.removed() > few || all.rebuilds() != rebuilds || !is_steady(keys, all.size())) {
             continue;
         }
         if (peak - all.size() + rebuilds - released_at > few + objects_min) {
@@ -152,6 +162,7 @@ net::task<> release_free_memory(net::loop* here, replication::object_store* obje
         if (here->now() >= rest_until && std::exchange(may_have_gaps, false) &&
             wasted_bytes() > allocated_bytes() / 16) {
             const net::nanoseconds spent = co_await defragment(objects);
+            may_have_gaps = !is_steady(keys, all.size());
             // This pause limits defragmentation to 1 % of the loop's time on average.
             rest_until = here->now() + 90 * spent;
         }

@@ -74,10 +74,14 @@ def allocated(peers):
     return max(peer.status()["memory"]["used"] for peer in peers)
 
 
+def resident(peers):
+    return max(peer.memory_bytes() for peer in peers)
+
+
 def until_memory_is_steady(peers, seconds):
-    """Waits until memory use has not fallen for `seconds`. Peers free the metadata of live keys only once a minute."""
+    """Waits until no memory was freed for this long. Some records inside of keys are forgotten only once a minute."""
     before = math.inf
-    while (found := allocated(peers)) < 0.99 * before:
+    while (found := allocated(peers) + resident(peers)) < 0.99 * before:
         before = found
         time.sleep(seconds)
 
@@ -119,7 +123,7 @@ def judge_costs(given):
         with old[0].client() as ours, new[0].client() as theirs:
             scans = [(scan_seconds(ours), scan_seconds(theirs)) for _ in range(101)]
         figures = {"allocated memory, bytes": [allocated(each) for each in (old, new)],
-                   "resident memory, bytes": [max(peer.memory_bytes() for peer in each) for each in (old, new)],
+                   "resident memory, bytes": [resident(each) for each in (old, new)],
                    "SCAN, microseconds": [round(1e6 * statistics.median(each)) for each in zip(*scans)],
                    "transfer, bytes": [transfer_bytes(each[-1]) for each in (old, new)]}
         for name, (found, fresh) in figures.items():
