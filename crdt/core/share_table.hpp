@@ -124,15 +124,18 @@ public:
     void write(byte_writer& out) const;
     [[nodiscard]] static share_table read(byte_reader& in);
 
-    /// Writes the replica and the counted units of each share that counts; forgetting changes neither. The sums alone
-    /// would not show that two copies have lost different increments of the same amount.
+    /// Writes the replica and the ranges of counted units of each share that counts; forgetting changes neither. The
+    /// amounts alone would not show that two copies have lost different increments of the same amount.
     void write_content(byte_writer& out) const {
         out.write_varint(static_cast<std::uint64_t>(std::ranges::count_if(shares_, counts)));
         for (const share& each : shares_) {
             if (counts(each)) {
                 write_value(out, each.key);
-                out.write_varint(rest(each.total, up));
-                out.write_varint(rest(each.total, down));
+                for (const std::size_t lane : {up, down}) {
+                    const std::uint64_t units = rest(each.total, lane);
+                    out.write_varint(units);
+                    out.write_varint(units > 0 ? each.total[total_of(lane)] : 0);
+                }
             }
         }
     }

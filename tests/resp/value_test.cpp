@@ -455,6 +455,12 @@ BOOST_AUTO_TEST_CASE(copies_that_have_lost_different_increments_of_the_same_amou
         return out.take();
     };
     BOOST_TEST((content_after_increment({1, 10}) != content_after_increment({1, 11})));
+    // This copy has only the second of two equal increments by one replica.
+    redis_value both;
+    (void)incr(both, {1, 10}, 5);
+    crdt::byte_writer second;
+    incr(both, {1, 10}, 5).write_content(second);
+    BOOST_TEST((second.take() != content_after_increment({1, 10})));
 }
 
 BOOST_AUTO_TEST_CASE(a_value_that_never_had_a_deadline_is_encoded_without_one) {
