@@ -93,6 +93,29 @@ template <class Table>
     return columns;
 }
 
+[[nodiscard]] std::size_t bytes_of(const entry_columns& columns) noexcept {
+    return bytes_a_run * columns.types.size() + bytes_an_entry * columns.key_ends.size() +
+           columns.keys.size() + columns.deltas.size();
+}
+
+/// The places of the columns in a message that is being built. The order of the members determines the layout.
+struct written_columns {
+    written_columns(message_builder& out, const entry_columns& from)
+        : deltas(out.column(from.deltas)), keys(out.column(from.keys)),
+          delta_ends(out.column(from.delta_ends)), key_ends(out.column(from.key_ends)),
+          type_ends(out.column(from.type_ends)), types(out.column(from.types)) {}
+
+    template <class Number>
+    using place = flatbuffers::Offset<flatbuffers::Vector<Number>>;
+
+    place<std::uint8_t> deltas;
+    place<std::uint8_t> keys;
+    place<std::uint32_t> delta_ends;
+    place<std::uint32_t> key_ends;
+    place<std::uint32_t> type_ends;
+    place<std::uint64_t> types;
+};
+
 } // namespace
 
 entries_writer::entries_writer(const limits& bounds) : bounds_(bounds) {
@@ -157,34 +180,34 @@ void entries_writer::clear() noexcept {
     deltas_.clear();
 }
 
+entries_view entries_writer::entries() const noexcept {
+    return entries_view({types_, type_ends_, key_ends_, keys_, delta_ends_, deltas_});
+}
+
 frame entries_writer::finish(const batch_head& head) {
-    detail::check_head("batch", head);
-    message_builder out(frame_kind::batch, bounds_, bytes() - fixed_bytes);
-    const auto deltas = out.column(std::span<const std::byte>(deltas_));
-    const auto keys = out.column(std::span<const std::byte>(keys_));
-    const auto delta_ends = out.column(std::span<const std::uint32_t>(delta_ends_));
-    const auto key_ends = out.column(std::span<const std::uint32_t>(key_ends_));
-    const auto type_ends = out.column(std::span<const std::uint32_t>(type_ends_));
-    const auto types = out.column(std::span<const std::uint64_t>(types_));
-    frame made = out.finish(wire::CreateBatch(
-        out.flat(), head.origin.node, head.origin.incarnation, head.first, head.last, head.latest.wall_us,
-        head.latest.logical, types, type_ends, key_ends, keys, delta_ends, deltas, head.group_last));
+    frame made = detail::encode_batch(head, entries().columns_, bounds_);
     clear();
     return made;
 }
 
 frame entries_writer::finish(std::uint64_t transfer, std::uint64_t sequence) {
     message_builder out(frame_kind::transfer_objects, bounds_, bytes() - fixed_bytes);
-    const auto deltas = out.column(std::span<const std::byte>(deltas_));
-    const auto keys = out.column(std::span<const std::byte>(keys_));
-    const auto delta_ends = out.column(std::span<const std::uint32_t>(delta_ends_));
-    const auto key_ends = out.column(std::span<const std::uint32_t>(key_ends_));
-    const auto type_ends = out.column(std::span<const std::uint32_t>(type_ends_));
-    const auto types = out.column(std::span<const std::uint64_t>(types_));
-    frame made = out.finish(wire::CreateTransferObjects(out.flat(), transfer, sequence, types, type_ends,
-                                                        key_ends, keys, delta_ends, deltas));
+    const written_columns all(out, entries().columns_);
+    frame made =
+        out.finish(wire::CreateTransferObjects(out.flat(), transfer, sequence, all.types, all.type_ends,
+                                               all.key_ends, all.keys, all.delta_ends, all.deltas));
     clear();
     return made;
+}
+
+frame detail::encode_batch(const batch_head& head, const entry_columns& columns, const limits& bounds) {
+    check_head("batch", head);
+    message_builder out(frame_kind::batch, bounds, bytes_of(columns));
+    const written_columns all(out, columns);
+    return out.finish(wire::CreateBatch(out.flat(), head.origin.node, head.origin.incarnation, head.first,
+                                        head.last, head.latest.wall_us, head.latest.logical, all.types,
+                                        all.type_ends, all.key_ends, all.keys, all.delta_ends, all.deltas,
+                                        head.group_last));
 }
 
 entry entries_view::operator[](std::size_t index) const noexcept {

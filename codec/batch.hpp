@@ -48,6 +48,8 @@ struct entry {
     std::span<const std::byte> delta = {};
 };
 
+class entries_view;
+
 /// A builder of frames with entries. It reuses its memory for the next frame.
 class entries_writer {
 public:
@@ -71,6 +73,9 @@ public:
     [[nodiscard]] std::size_t bytes() const noexcept;
 
     [[nodiscard]] const limits& bounds() const noexcept { return bounds_; }
+
+    /// The entries added so far. Valid until the writer changes.
+    [[nodiscard]] entries_view entries() const noexcept;
 
     void clear() noexcept;
 
@@ -98,6 +103,14 @@ struct entry_columns {
     std::span<const std::uint32_t> delta_ends;
     std::span<const std::byte> deltas;
 };
+
+namespace detail {
+
+/// Returns a `batch` frame with these columns, which are not checked. Throws errc::malformed_message for an invalid
+/// head, and errc::limit_exceeded if the frame is too large.
+[[nodiscard]] frame encode_batch(const batch_head& head, const entry_columns& columns, const limits& bounds);
+
+} // namespace detail
 
 /// A forward range of entries; a view into the payload.
 class entries_view {
@@ -146,6 +159,11 @@ public:
 
     [[nodiscard]] bool empty() const noexcept { return columns_.key_ends.empty(); }
 
+    /// The total size of all keys and deltas.
+    [[nodiscard]] std::size_t content_bytes() const noexcept {
+        return columns_.keys.size() + columns_.deltas.size();
+    }
+
     /// Takes time logarithmic in the number of types. Precondition: `index < size()`.
     [[nodiscard]] entry operator[](std::size_t index) const noexcept;
 
@@ -156,6 +174,7 @@ public:
 
 private:
     friend class batch_view;
+    friend class entries_writer;
     friend class transfer_objects_view;
 
     explicit entries_view(const entry_columns& columns) noexcept : columns_(columns) {}

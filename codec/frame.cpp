@@ -92,6 +92,10 @@ std::string_view to_text(frame_kind kind) noexcept {
         return "barrier";
     case frame_kind::watermark:
         return "watermark";
+    case frame_kind::short_batch:
+        return "short_batch";
+    case frame_kind::short_report:
+        return "short_report";
     }
     return {};
 }

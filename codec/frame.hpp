@@ -64,6 +64,8 @@ enum class frame_kind : std::uint8_t {
     report_request = 143,
     barrier = 144,
     watermark = 145,
+    short_batch = 146,
+    short_report = 147,
 };
 
 inline constexpr frame_kind first_optional_kind{128};
@@ -98,9 +100,11 @@ enum class compression : std::uint8_t { none = 0, zlib = 1, lz4 = 2, snappy = 3,
     case frame_kind::object_copies:
     case frame_kind::object_offer:
     case frame_kind::raft_snapshot:
+    case frame_kind::packed:
     case frame_kind::packed_batch:
     case frame_kind::packed_objects:
     case frame_kind::report_request:
+    case frame_kind::short_batch:
         return lane::bulk;
     default:
         return lane::control;

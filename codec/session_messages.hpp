@@ -67,6 +67,8 @@ inline constexpr std::uint64_t durability = 8;
 inline constexpr std::uint64_t delayed_reports = 16;
 /// Frames of the kinds `barrier` and `watermark`.
 inline constexpr std::uint64_t forgetting = 32;
+/// Frames of the kinds `short_batch` and `short_report` (short_frames.hpp).
+inline constexpr std::uint64_t short_frames = 64;
 
 } // namespace feature
 

@@ -1,8 +1,10 @@
 #include <phoenix/net/loop.hpp>
 
 #include <phoenix/net/default_driver.hpp>
+#include <phoenix/net/detail/cpu_set.hpp>
 #include <phoenix/net/error.hpp>
 
+#include <algorithm>
 #include <exception>
 #include <string>
 
@@ -121,6 +123,7 @@ void loop::run_main(start_function start, void* branch, strand& main) {
     }
     PHOENIX_ASSERT(main_strand_ == nullptr && !polling_,
                    "loop::run was called while the loop runs: await the task, or spawn it");
+    const detail::cpu_pin pinned(options_.cpu);
     polling_ = true;
     // If the driver cannot run here, this throws before any task has begun.
     try {
@@ -201,13 +204,34 @@ void loop::wait() {
         give_up_where_lost();
     }
     monotonic_time deadline = timers_.next_deadline();
-    if (next_turn_polls_ || !ready_.empty() || (gave_up_ && !timers_.empty()) || !prepare_to_sleep()) {
-        deadline = monotonic_time::min();
-    }
+    const bool has_work = next_turn_polls_ || !ready_.empty() || (gave_up_ && !timers_.empty());
     ++statistics_.turns;
-    driver_->turn(deadline);
-    sleeping_.store(false, std::memory_order_relaxed);
+    if (has_work || options_.busy_poll == nanoseconds(0) || !poll_busily(deadline)) {
+        if (has_work || !prepare_to_sleep()) {
+            deadline = monotonic_time::min();
+        }
+        driver_->turn(deadline);
+        sleeping_.store(false, std::memory_order_relaxed);
+    }
     begin_turn();
+}
+
+bool loop::poll_busily(monotonic_time deadline) {
+    if (driver_->capabilities().hosted || destroying_) {
+        return false;
+    }
+    // The loop does not count as sleeping, so other threads need no system call to wake it.
+    sleeping_.store(false, std::memory_order_relaxed);
+    const monotonic_time give_up = later(driver_->now(), options_.busy_poll);
+    for (;;) {
+        driver_->turn(monotonic_time::min());
+        if (!ready_.empty() || !end_of_turn_.empty() || !posts_.empty() || stop_requested_.load()) {
+            return true;
+        }
+        if (const monotonic_time now = driver_->now(); now >= std::min(deadline, give_up)) {
+            return now >= deadline;
+        }
+    }
 }
 
 void loop::begin_turn() noexcept {

@@ -344,6 +344,8 @@ private:
     void work() noexcept;
     void give_up_where_lost() noexcept;
     void wait();
+    /// Polls the driver for at most loop_options::busy_poll. Returns true if there is work, or `deadline` has passed.
+    [[nodiscard]] bool poll_busily(monotonic_time deadline);
     void run_ready() noexcept;
     void drain_posts() noexcept;
     void begin_turn() noexcept;

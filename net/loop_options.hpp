@@ -3,10 +3,12 @@
 
 #include <phoenix/net/log.hpp>
 
+#include <chrono>
 #include <cstddef>
 #include <cstdint>
 #include <exception>
 #include <functional>
+#include <optional>
 
 namespace phoenix::net {
 
@@ -36,6 +38,15 @@ struct loop_options {
     /// Size of io_uring's submission queue; 8 to 32'768, rounded up to a power of two. The completion queue
     /// is eight times as large, but has at most 65'536 entries.
     std::uint32_t ring_entries = 512;
+    /// Time for which an idle loop keeps checking for events before it sleeps; 0 to 24 h. Waking a sleeping CPU takes
+    /// longer than handling a small message, so polling lowers the latency. But the loop uses a whole CPU as long as
+    /// events are closer together than this time, so give it a CPU of its own. README.md has measurements. Has no effect
+    /// inside an io_context or a simulator.
+    std::chrono::nanoseconds busy_poll{0};
+    /// The CPU to which loop::run() pins its thread until it returns; 0 to 1023. run() throws errc::invalid_options if
+    /// the process may not use that CPU. The loop's threads for files and name lookups are not pinned, but threads that
+    /// your tasks start are.
+    std::optional<unsigned> cpu = std::nullopt;
 
     /// Throws errc::invalid_options with the field, its value and the accepted values.
     void validate() const;

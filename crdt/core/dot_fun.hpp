@@ -8,6 +8,7 @@
 #include <boost/container/small_vector.hpp>
 
 #include <algorithm>
+#include <concepts>
 #include <utility>
 
 namespace phoenix::crdt::detail {
@@ -16,6 +17,9 @@ template <byte_value Value>
 class dot_fun {
 public:
     struct entry {
+        template <class Source>
+        entry(compact_dot d, Source&& from) : under(d), value(std::forward<Source>(from)) {}
+
         compact_dot under;
         Value value;
     };
@@ -43,10 +47,15 @@ public:
         return place != entries_.end() && place->under == d ? &place->value : nullptr;
     }
 
-    void insert(compact_dot d, Value value) {
+    template <std::convertible_to<Value> Source = Value>
+    void insert(compact_dot d, Source&& value) {
+        if (entries_.empty()) [[likely]] {
+            entries_.emplace_back(d, std::forward<Source>(value));
+            return;
+        }
         const auto place = lower_bound(d);
         PHOENIX_ASSERT(place == entries_.end() || place->under != d, "a dot is minted once", d.counter());
-        entries_.insert(place, entry{d, std::move(value)});
+        entries_.insert(place, entry(d, std::forward<Source>(value)));
     }
 
     void erase(compact_dot d) {
@@ -101,12 +110,17 @@ public:
     }
 
     void write(byte_writer& out, const slot_ranks& ranks) const {
+        out.write_varint(size());
+        if (size() == 1) [[likely]] {
+            write_dot(out, ranks(entries_.front().under));
+            write_value(out, entries_.front().value);
+            return;
+        }
         boost::container::small_vector<std::pair<compact_dot, const Value*>, 4> sorted;
         for (const entry& each : entries_) {
             sorted.emplace_back(ranks(each.under), &each.value);
         }
         std::ranges::sort(sorted, {}, [](const auto& each) { return each.first; });
-        out.write_varint(sorted.size());
         for (const auto& [ranked, value] : sorted) {
             write_dot(out, ranked);
             write_value(out, *value);
@@ -121,7 +135,7 @@ public:
             if (!made.empty() && d <= made.entries_.back().under) {
                 byte_reader::fail_at(at, "dots in ascending order, each once");
             }
-            made.entries_.push_back(entry{d, read_value<Value>(in)});
+            made.entries_.emplace_back(d, read_value<Value>(in));
         }
         return made;
     }

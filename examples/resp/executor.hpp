@@ -150,9 +150,7 @@ public:
 
     [[nodiscard]] bool is_loading() const noexcept { return peers_.is_loading(); }
 
-    void prefetch(std::span<const std::span<const std::string_view>> requests) const {
-        keys_.prefetch(requests);
-    }
+    void prefetch(std::span<const std::span<const std::string_view>> group) { keys_.prefetch(group); }
 
     [[nodiscard]] keyspace& keys() noexcept { return keys_; }
 

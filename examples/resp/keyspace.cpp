@@ -31,27 +31,29 @@ keyspace::~keyspace() {
     objects_.remove_erasure_observer(*this);
 }
 
-void keyspace::prefetch(std::span<const std::span<const std::string_view>> requests) const {
+void keyspace::announce(std::span<const std::span<const std::string_view>> group) {
     // Usually, the first argument is the key. The second is a member or a field, if the command has one.
-    std::array<std::string_view, replication::object_table::prefetched> keys;
-    std::array<std::string_view, replication::object_table::prefetched> names;
-    std::size_t count = 0;
-    std::size_t named = 0;
-    for (const std::span<const std::string_view> each : requests) {
-        if (each.size() > 1 && count < keys.size()) {
-            keys[count++] = each[1];
-            if (each.size() > 2 && each[1] == keys[0]) {
-                names[named++] = each[2];
+    const auto key_of = [](std::span<const std::string_view> request) {
+        return request.size() > 1 ? request[1] : std::string_view();
+    };
+    constexpr std::size_t requests_max = replication::object_prefetcher::capacity;
+    group = group.first(std::min(group.size(), requests_max));
+    const std::string_view first_key = key_of(group[0]);
+    ahead_.clear();
+    if (first_key.empty() || first_key != key_of(group[1])) {
+        for (const std::span<const std::string_view> each : group) {
+            ahead_.announce(type_, key_of(each));
+        }
+    } else if (const redis_value* const shared = find(first_key)) {
+        // A request on another key only causes a useless prefetch, so the keys are not compared.
+        std::array<std::string_view, requests_max> names;
+        std::size_t count = 0;
+        for (const std::span<const std::string_view> each : group) {
+            if (each.size() > 2) {
+                names[count++] = each[2];
             }
         }
-    }
-    if (count < 2) {
-        return;
-    }
-    if (keys[0] != keys[1]) {
-        objects_.table().prefetch(type_, std::span(keys).first(count));
-    } else if (const redis_value* const shared = named > 1 ? find(keys[0]) : nullptr) {
-        shared->prefetch(std::span(names).first(named));
+        shared->prefetch(std::span(names).first(count));
     }
 }
 

@@ -10,6 +10,7 @@
 #pragma once
 
 #include <phoenix/replication/store/deadline_index.hpp>
+#include <phoenix/replication/store/object_prefetcher.hpp>
 #include <phoenix/replication/store/object_store.hpp>
 
 #include "expiry_clock.hpp"
@@ -46,8 +47,14 @@ public:
     }
 
     /// Prefetches the keys of requests that arrived together. Short commands would otherwise mostly wait for cache
-    /// misses. If the first two requests have the same key, prefetches the requested members or fields instead.
-    void prefetch(std::span<const std::span<const std::string_view>> requests) const;
+    /// misses. Call it before each request: with the whole group before its first request, and with no requests before
+    /// the others. If the first two requests have the same key, prefetches the requested members or fields instead.
+    void prefetch(std::span<const std::span<const std::string_view>> group) {
+        if (group.size() > 1) {
+            announce(group);
+        }
+        ahead_.advance();
+    }
 
     /// Calls `edit` with a redis_value::editor for the key. If the key has expired, its old contents are removed
     /// first. An expired or deleted key also loses its old deadline.
@@ -141,6 +148,8 @@ private:
         unix_milliseconds deadline;
     };
 
+    void announce(std::span<const std::span<const std::string_view>> group);
+
     template <bool StartsAnew, class Edit>
     void change(std::string_view key, Edit&& edit) {
         objects_.edit<redis_value>(key, [&](redis_value::editor& value) {
@@ -187,6 +196,7 @@ private:
 
     phoenix::replication::object_store& objects_;
     const phoenix::replication::object_type& type_;
+    phoenix::replication::object_prefetcher ahead_{objects_.table()};
     const expiry_clock& clock_;
     client_clock clients_;
     /// Indexed by place in the store.

@@ -125,6 +125,15 @@ parsed_options parse_options(int argc, char** argv) {
     app.add_option("--driver", driver, "auto, uring or asio")
         ->check(CLI::IsMember(drivers))
         ->capture_default_str();
+    std::int64_t busy_poll = 0;
+    app.add_option(
+           "--busy-poll", busy_poll,
+           "Microseconds for which the idle peer polls for requests before it sleeps. Lowers the latency, "
+           "but can use a whole CPU")
+        ->check(CLI::Range(0, 1'000'000'000))
+        ->capture_default_str();
+    app.add_option("--cpu", made.cpu, "The number of a CPU to which the peer pins itself")
+        ->check(CLI::Range(0, 1023));
     app.add_option("--cluster", made.cluster, "The cluster's name; nodes of other clusters are refused")
         ->required();
     app.add_option(
@@ -219,6 +228,7 @@ parsed_options parse_options(int argc, char** argv) {
             all.backlog_bytes_max = std::min(all.backlog_bytes_max, all.total_backlog_bytes_max);
         }
         made.driver = drivers.at(driver);
+        made.busy_poll = std::chrono::microseconds(busy_poll);
         if (app.count("--data") > 0 && made.data.empty()) {
             throw std::invalid_argument("--data: expected the path of a directory, found an empty text");
         }

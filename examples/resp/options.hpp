@@ -23,6 +23,9 @@ struct peer_options {
     std::vector<std::string> peers;
     std::vector<std::uint64_t> members;
     phoenix::net::driver_kind driver = phoenix::net::driver_kind::automatic;
+    /// See net::loop_options.
+    std::chrono::microseconds busy_poll{0};
+    std::optional<unsigned> cpu;
     std::string cluster;
     /// Peers may use any of these secrets. This node tries the first one, and then the others if a peer rejects it.
     std::vector<std::string> secrets;

@@ -223,6 +223,8 @@ int run_program(peer_options options) {
 
     net::loop_options how;
     how.driver = options.driver;
+    how.busy_poll = options.busy_poll;
+    how.cpu = options.cpu;
     how.log.level = options.log;
     net::loop here(how);
     // Clients choose the keys, so the hash function needs a secret seed.

@@ -27,7 +27,9 @@ constexpr std::size_t threads_max = 2;
 /// lock may be held by threads that exist only in the parent.
 class file_threads::crew {
 public:
-    explicit crew(driver& owner) : owner_(owner), process_(::getpid()) { threads_.reserve(threads_max); }
+    crew(driver& owner, const cpu_set& cpus) : owner_(owner), cpus_(cpus), process_(::getpid()) {
+        threads_.reserve(threads_max);
+    }
 
     crew(const crew&) = delete;
     crew& operator=(const crew&) = delete;
@@ -100,7 +102,10 @@ public:
 private:
     [[nodiscard]] bool start_thread() noexcept try {
         const without_signals masked;
-        threads_.emplace_back([this] { work(); });
+        threads_.emplace_back([this] {
+            cpus_.apply();
+            work();
+        });
         return true;
     } catch (...) {
 
@@ -130,6 +135,7 @@ private:
     }
 
     driver& owner_;
+    const cpu_set cpus_;
     const pid_t process_;
     std::mutex mutex_;
     std::condition_variable changed_;
@@ -160,7 +166,7 @@ bool file_threads::submit(file_op& operation) noexcept {
     leave_inherited();
     try {
         if (crew_ == nullptr) {
-            crew_ = std::make_unique<crew>(owner_);
+            crew_ = std::make_unique<crew>(owner_, cpus_);
         }
         if (crew_->push(operation)) {
             return true;

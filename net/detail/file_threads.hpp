@@ -5,6 +5,7 @@
 // loop's thread may use this class.
 #pragma once
 
+#include <phoenix/net/detail/cpu_set.hpp>
 #include <phoenix/net/file_op.hpp>
 
 #include <memory>
@@ -41,6 +42,8 @@ private:
     void leave_inherited() noexcept;
 
     driver& owner_;
+    /// The CPUs for the threads, which must not compete with a pinned loop (loop_options::cpu).
+    const cpu_set cpus_ = cpu_set::of_this_thread();
     std::unique_ptr<crew> crew_;
 };
 

@@ -53,7 +53,7 @@ struct request {
 /// State shared by the loop and the threads. The threads share its ownership, since a lookup may outlive the loop.
 class resolver::crew : public std::enable_shared_from_this<crew> {
 public:
-    explicit crew(loop& owner) : loop_(&owner), process_(::getpid()) {}
+    crew(loop& owner, const cpu_set& cpus) : loop_(&owner), cpus_(cpus), process_(::getpid()) {}
 
     /// False in a forked child, which does not have these threads.
     [[nodiscard]] bool is_ours() const noexcept { return process_ == ::getpid(); }
@@ -83,7 +83,10 @@ private:
     void start_thread() {
         try {
             const without_signals masked;
-            std::thread([self = shared_from_this()] { self->work(); }).detach();
+            std::thread([self = shared_from_this()] {
+                self->cpus_.apply();
+                self->work();
+            }).detach();
             ++threads_;
         } catch (const std::system_error&) {
             if (threads_ == 0) {
@@ -150,6 +153,7 @@ private:
     std::size_t threads_ = 0;
     std::size_t idle_ = 0;
 
+    const cpu_set cpus_;
     const pid_t process_;
 };
 
@@ -182,7 +186,7 @@ bool resolver::submit(resolve_op& operation) noexcept {
         }
         leave_inherited();
         if (crew_ == nullptr) {
-            crew_ = std::make_shared<crew>(loop_);
+            crew_ = std::make_shared<crew>(loop_, cpus_);
         }
         asked->operation = &operation;
         asked->owner = &loop_;

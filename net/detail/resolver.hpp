@@ -5,6 +5,7 @@
 // most 100 ms for the threads; a busy thread ends after its lookup. Only the loop's thread may use this class.
 #pragma once
 
+#include <phoenix/net/detail/cpu_set.hpp>
 #include <phoenix/net/op.hpp>
 
 #include <memory>
@@ -35,6 +36,8 @@ private:
     void leave_inherited();
 
     loop& loop_;
+    /// The CPUs for the threads, which must not compete with a pinned loop (loop_options::cpu).
+    const cpu_set cpus_ = cpu_set::of_this_thread();
     std::shared_ptr<crew> crew_;
 };
 

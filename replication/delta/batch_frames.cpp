@@ -5,8 +5,6 @@
 #include <phoenix/replication/delta/part_assembly.hpp>
 
 #include <algorithm>
-#include <array>
-#include <string_view>
 #include <utility>
 
 namespace phoenix::replication {
@@ -20,18 +18,25 @@ bool are_intact(std::span<const codec::frame> frames, std::size_t bytes) noexcep
     return found == bytes && std::ranges::all_of(frames, &codec::frame::has_correct_checksum);
 }
 
-codec::entries_view::iterator prefetch(const object_store& objects, codec::entries_view::iterator next,
-                                       const codec::entries_view::iterator& end) {
-    std::array<std::string_view, object_table::prefetched> keys;
-    std::size_t count = 0;
-    const std::uint64_t type = (*next).type;
-    for (; count < keys.size() && next != end && (*next).type == type; ++next) {
-        keys[count++] = key_text((*next).key);
+entry_prefetcher::entry_prefetcher(const object_store& objects, const codec::entries_view& entries) noexcept
+    : types_(objects.types()), objects_(objects.table()), next_(entries.begin()), end_(entries.end()) {
+    for (std::size_t left = object_prefetcher::capacity; left > 0 && next_ != end_; --left) {
+        announce_next();
     }
-    if (const object_type* const known = objects.types().find(type)) {
-        objects.table().prefetch(*known, std::span(keys).first(count));
+}
+
+void entry_prefetcher::advance() noexcept {
+    objects_.advance();
+    if (next_ != end_) {
+        announce_next();
     }
-    return next;
+}
+
+void entry_prefetcher::announce_next() noexcept {
+    const codec::entry each = *next_++;
+    if (const object_type* const known = types_.find(each.type)) {
+        objects_.announce(*known, key_text(each.key));
+    }
 }
 
 codec::batch_head head_of(const codec::frame& first, const codec::limits& limits) {
@@ -43,12 +48,9 @@ codec::batch_head head_of(const codec::frame& first, const codec::limits& limits
 }
 
 void join_entries(object_store& objects, const codec::batch_view& batch, std::vector<std::size_t>& changed) {
-    auto ahead = batch.entries().begin();
-    for (auto at = batch.entries().begin(); at != batch.entries().end(); ++at) {
-        if (at == ahead) {
-            ahead = prefetch(objects, ahead, batch.entries().end());
-        }
-        const codec::entry each = *at;
+    entry_prefetcher ahead(objects, batch.entries());
+    for (const codec::entry& each : batch.entries()) {
+        ahead.advance();
         if (const auto place = objects.join(each.type, key_text(each.key), each.delta)) {
             changed.push_back(*place);
         }

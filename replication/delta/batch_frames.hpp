@@ -9,6 +9,7 @@
 #include <phoenix/codec/batch.hpp>
 #include <phoenix/codec/frame.hpp>
 #include <phoenix/codec/limits.hpp>
+#include <phoenix/replication/store/object_prefetcher.hpp>
 #include <phoenix/replication/store/object_store.hpp>
 
 #include <cstddef>
@@ -24,10 +25,23 @@ namespace phoenix::replication {
 /// Returns true if the frames have `bytes` bytes in total, and their checksums are correct.
 [[nodiscard]] bool are_intact(std::span<const codec::frame> frames, std::size_t bytes) noexcept;
 
-/// Prefetches the objects of the next entries. Returns an iterator to the first entry that was not prefetched.
-[[nodiscard]] codec::entries_view::iterator prefetch(const object_store& objects,
-                                                     codec::entries_view::iterator next,
-                                                     const codec::entries_view::iterator& end);
+/// Prefetches the objects of entries during a loop over these entries.
+class entry_prefetcher {
+public:
+    /// Both arguments must outlive the prefetcher.
+    entry_prefetcher(const object_store& objects, const codec::entries_view& entries) noexcept;
+
+    /// Must be called before each entry is handled.
+    void advance() noexcept;
+
+private:
+    void announce_next() noexcept;
+
+    const type_registry& types_;
+    object_prefetcher objects_;
+    codec::entries_view::iterator next_;
+    codec::entries_view::iterator end_;
+};
 
 /// Joins the entries of one `batch` frame into `objects`. Appends the store indexes of the objects to `changed`.
 void join_entries(object_store& objects, const codec::batch_view& batch, std::vector<std::size_t>& changed);

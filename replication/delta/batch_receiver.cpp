@@ -14,28 +14,38 @@ namespace phoenix::replication {
 // --- Whole batches.
 
 void batch_receiver::receive_batch(net::monotonic_time now, const codec::received_frame& frame) {
+    receive_whole(now, frame.share());
+}
+
+void batch_receiver::receive_short(net::monotonic_time now, const codec::received_frame& frame) {
+    receive_whole(now, expander_.expand(frame.payload()));
+}
+
+void batch_receiver::receive_whole(net::monotonic_time now, const codec::frame& frame) {
     if (parts_) {
         throw_error(errc::protocol_violation, "expected the next part of a batch, found another batch");
     }
     const auto batch = codec::batch_view::read(frame.payload(), with_.options.frames);
+    expander_.remember(batch);
     const bool is_wanted = begin_batch(now, batch.head());
     if (group_) {
         ++frames_received_;
         if (is_wanted) {
-            hold(frame.share());
+            hold(frame);
         }
         end_member(now, batch.head());
     } else if (is_wanted) {
         join_batch(now, batch, frame);
     } else if (PHOENIX_PLANTED(echo_loop)) {
-        with_.out.send(from_.id, frame.share());
+        with_.out.send(from_.id, frame);
     }
     check();
 }
 
 void batch_receiver::join_batch(net::monotonic_time now, const codec::batch_view& batch,
-                                const codec::received_frame& frame) {
+                                const codec::frame& frame) {
     std::vector<std::size_t> touched;
+    touched.reserve(batch.entries().size());
     // Future local writes must get higher timestamps than the entries of this batch. The clock advances before the
     // join, because an invalid entry throws while the entries before it stay joined.
     with_.reports.receive_timestamp({batch.head().latest.wall_us, batch.head().latest.logical});
@@ -45,7 +55,7 @@ void batch_receiver::join_batch(net::monotonic_time now, const codec::batch_view
         cover_partly_joined(now, batch.head(), touched);
         throw;
     }
-    log(now, batch.head(), {frame.share()});
+    log(now, batch.head(), {frame});
 }
 
 bool batch_receiver::is_new(net::monotonic_time now, const codec::batch_head& head) {

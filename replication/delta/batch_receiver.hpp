@@ -12,6 +12,7 @@
 
 #include <phoenix/codec/batch.hpp>
 #include <phoenix/codec/frame.hpp>
+#include <phoenix/codec/short_frames.hpp>
 #include <phoenix/net/time.hpp>
 #include <phoenix/replication/delta/batch_sender.hpp>
 #include <phoenix/replication/delta/delta_context.hpp>
@@ -31,11 +32,13 @@ public:
     /// `sender` sends batches to the same peer. All arguments must outlive the receiver.
     batch_receiver(delta_context& with, batch_sender& sender, uncovered_objects& uncovered,
                    peer_link& from) noexcept
-        : with_(with), sender_(sender), uncovered_(uncovered), from_(from) {}
+        : with_(with), sender_(sender), uncovered_(uncovered), from_(from), expander_(with.options.frames) {}
 
     /// Receives a single-frame batch. Throws std::system_error if the peer violated the protocol. Joins made before the
     /// error are not undone.
     void receive_batch(net::monotonic_time now, const codec::received_frame& frame);
+    /// Like receive_batch(), for a `short_batch`.
+    void receive_short(net::monotonic_time now, const codec::received_frame& frame);
     /// Like receive_batch(), for one part of a batch that spans several frames.
     void receive_part(net::monotonic_time now, const codec::received_frame& frame);
 
@@ -70,8 +73,8 @@ private:
     [[nodiscard]] bool is_new(net::monotonic_time now, const codec::batch_head& head);
     /// Like is_new(), for a batch that may belong to a group.
     [[nodiscard]] bool begin_batch(net::monotonic_time now, const codec::batch_head& head);
-    void join_batch(net::monotonic_time now, const codec::batch_view& batch,
-                    const codec::received_frame& frame);
+    void receive_whole(net::monotonic_time now, const codec::frame& frame);
+    void join_batch(net::monotonic_time now, const codec::batch_view& batch, const codec::frame& frame);
     void end_parts(net::monotonic_time now);
     [[nodiscard]] incoming_batch& find_or_begin_parts(net::monotonic_time now,
                                                       const codec::batch_part& message);
@@ -89,6 +92,7 @@ private:
     batch_sender& sender_;
     uncovered_objects& uncovered_;
     peer_link& from_;
+    codec::batch_expander expander_;
     std::optional<incoming_batch> parts_;
     std::optional<incoming_group> group_;
     /// Number of frames received for multi-part batches and for groups, and how many of them were acknowledged.

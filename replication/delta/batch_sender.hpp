@@ -75,6 +75,9 @@ private:
     [[nodiscard]] bool send_batches_of(net::monotonic_time now, const crdt::replica_id& origin,
                                        net::monotonic_time& due);
     void send(net::monotonic_time now, const crdt::replica_id& origin, const logged_batch& batch);
+    /// Returns null unless the batch can be sent as a `short_batch`, which refers to the last batch sent on this link.
+    [[nodiscard]] const codec::frame* find_short_form(const crdt::replica_id& origin,
+                                                      const logged_batch& batch) const noexcept;
     void request_report_if_due(bool has_room);
     [[nodiscard]] net::monotonic_time earliest(const crdt::replica_id& origin,
                                                const logged_batch& batch) const;
@@ -108,8 +111,9 @@ private:
     /// Number of frames sent for multi-part batches and for groups, and how many of them the peer has acknowledged.
     std::uint64_t parts_sent_ = 0;
     std::uint64_t parts_acknowledged_ = 0;
-    /// The origin of the last batch that was sent. The next serve() starts with the origins after it.
+    /// The origin and number of the last batch that was sent. The next serve() starts with the origins after it.
     crdt::replica_id served_last_;
+    std::uint64_t served_number_ = 0;
 };
 
 } // namespace phoenix::replication

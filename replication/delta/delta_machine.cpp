@@ -48,7 +48,7 @@ std::span<const frame_kind> delta_machine::kinds() const noexcept {
         frame_kind::batch_ack,      frame_kind::behind,        frame_kind::transfer_request,
         frame_kind::transfer_begin, frame_kind::transfer_part, frame_kind::transfer_objects,
         frame_kind::transfer_ack,   frame_kind::transfer_end,  frame_kind::transfer_cancel,
-        frame_kind::report_request,
+        frame_kind::report_request, frame_kind::short_batch,   frame_kind::short_report,
     };
     return all;
 }
@@ -65,6 +65,7 @@ void delta_machine::link_up(net::monotonic_time now, link_id link, const link_pe
         peer.replica.incarnation);
     peer_link& reported = reports_.link_up(now, link, peer.replica);
     reported.requests_reports = (peer.features & codec::feature::delayed_reports) != 0;
+    reported.reads_short_frames = (peer.features & codec::feature::short_frames) != 0;
     links_.emplace(std::piecewise_construct, std::tuple(link),
                    std::forward_as_tuple(context_, reported, peer, uncovered_, interrupted_));
     check();
@@ -97,13 +98,18 @@ void delta_machine::receive_on(net::monotonic_time now, link_state& link,
     switch (frame.kind()) {
     case frame_kind::batch:
         return link.receiver.receive_batch(now, frame);
+    case frame_kind::short_batch:
+        return link.receiver.receive_short(now, frame);
     case frame_kind::batch_part:
         return link.receiver.receive_part(now, frame);
     case frame_kind::batch_ack:
         return link.sender.acknowledge_parts(now,
                                              codec::decode<codec::batch_ack>(frame.payload(), frames).parts);
     case frame_kind::report:
-        return receive_report(now, link, frame);
+        return receive_report(now, link, codec::decode<codec::report>(frame.payload(), frames));
+    case frame_kind::short_report:
+        return receive_report(
+            now, link, codec::expand_report(frame.payload(), to_wire(link.peer.peer), to_wire(self())));
     case frame_kind::report_request:
         static_cast<void>(codec::decode<codec::report_request>(frame.payload(), frames));
         return receive_report_request(link);
@@ -125,9 +131,8 @@ void delta_machine::receive_on(net::monotonic_time now, link_state& link,
     }
 }
 
-void delta_machine::receive_report(net::monotonic_time now, link_state& link,
-                                   const codec::received_frame& frame) {
-    if (reports_.receive(now, link.peer, codec::decode<codec::report>(frame.payload(), options_.frames))) {
+void delta_machine::receive_report(net::monotonic_time now, link_state& link, const codec::report& message) {
+    if (reports_.receive(now, link.peer, message)) {
         link.sender.set_progress(now);
     }
     link.sender.apply_peer_vector(now, link.peer.reported);
@@ -177,6 +182,7 @@ void delta_machine::tick(net::monotonic_time now, protocol_output& out) {
             }
         }
     }
+    joined_.shortened.clear();
     wake_at(note_changes(now));
     trim_log();
     for (const protocol_output::outgoing& each : out_.frames) {
@@ -321,6 +327,7 @@ void delta_machine::publish_leftovers(net::monotonic_time now) {
 
 void delta_machine::begin_incarnation(net::monotonic_time now, std::uint64_t incarnation) {
     own_.close(now);
+    joined_.shortened.reset();
     objects_.set_self({objects_.self().node, incarnation});
     reports_.guard().reset_overtaken();
     check();

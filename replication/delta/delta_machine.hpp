@@ -204,7 +204,7 @@ private:
     /// not count.
     [[nodiscard]] bool is_under_way(const crdt::version_vector& batches) const;
     void receive_on(net::monotonic_time now, link_state& link, const codec::received_frame& frame);
-    void receive_report(net::monotonic_time now, link_state& link, const codec::received_frame& frame);
+    void receive_report(net::monotonic_time now, link_state& link, const codec::report& message);
     void receive_report_request(link_state& from);
     void check() const noexcept;
 

@@ -25,8 +25,9 @@ struct delta_options {
     /// A state transfer pauses while this many of its bytes are in flight.
     std::size_t transfer_window_bytes = 1024UL * 1024;
 
-    /// Minimum time between two batches of this node while the earlier one is unacknowledged. node::mark() ignores it.
-    /// Zero gives the lowest latency, but costs more processor time above about 4,000 changes per second.
+    /// Minimum time between two batches of this node while changes are frequent, and the earlier batch is
+    /// unacknowledged. Changes are frequent if at least four are made in this time. node::mark() ignores it. Zero gives
+    /// the lowest latency, but costs more processor time above about 16,000 changes per second.
     net::nanoseconds batch_interval_min = std::chrono::microseconds(250);
 
     /// Maximum time that a batch stays open to collect changes. Reached when a peer has a backlog of earlier batches.
@@ -34,6 +35,9 @@ struct delta_options {
 
     /// Number of changes after which a batch is always closed. Larger batches would not fit into the inner CPU caches.
     std::size_t batch_changes_max = 1024;
+
+    /// Number of changed objects at which node::close_full_batch() closes a batch.
+    std::size_t batch_objects_max = 256;
 
     /// Maximum total size of a group of changes, which other nodes apply in one step (object_store::keep_together). The
     /// lowest `frames.object_bytes_max` in the cluster is a further limit. If the total exceeds either limit, the

@@ -20,6 +20,9 @@ constexpr std::size_t writer_kept_bytes = 1024UL * 1024;
 /// Upper bound for the part of a frame's size that does not depend on its entries.
 constexpr std::size_t frame_overhead = 256;
 
+/// A change waits for further changes only if at least this many can be expected before the batch is due.
+constexpr int collected_changes_min = 4;
+
 } // namespace
 
 own_batches::own_batches(delta_context& with) : with_(with), writer_(with.options.filled(with.lowest)) {}
@@ -41,7 +44,10 @@ net::monotonic_time own_batches::close_if_due(net::monotonic_time now, in_flight
     }
     net::monotonic_time due = net::later(open_since_, with_.options.batch_interval_max);
     if (earlier == in_flight::little) {
-        due = std::min(due, net::later(last_made_, with_.options.batch_interval_min));
+        const net::nanoseconds interval = with_.options.batch_interval_min;
+        const auto changes = static_cast<std::int64_t>(with_.objects.pending_changes());
+        const bool is_sparse = (open_since_ - last_made_) / changes >= interval / collected_changes_min;
+        due = std::min(due, is_sparse ? now : net::later(last_made_, interval));
     }
     if (due <= now || earlier == in_flight::nothing ||
         with_.objects.pending_changes() >= with_.options.batch_changes_max) {
@@ -68,6 +74,7 @@ std::uint64_t own_batches::close(net::monotonic_time now) {
         end_group(now, run);
         settle(run, run.all.size());
     } catch (...) {
+        with_.joined.shortened.reset();
         with_.objects.sweep_pending();
         throw;
     }
@@ -112,6 +119,10 @@ void own_batches::end_batch(net::monotonic_time now, closing& run, std::size_t e
         return add_to_group(now, run, std::move(added), bytes);
     }
     const codec::batch_head head = next_head();
+    if (std::ranges::any_of(with_.reports.links(),
+                            [](const auto& each) { return each.second.reads_short_frames; })) {
+        with_.joined.shortened.add(head, writer_.entries());
+    }
     log(now, head.first, head.last, {writer_.finish(head)});
     settle(run, end);
 }

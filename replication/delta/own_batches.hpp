@@ -5,8 +5,8 @@
 //   const std::uint64_t number = own.close(now);    // every change made until now is in this batch or an earlier one
 //
 // The changes of each object are joined into one delta until the batch is closed. The batch is closed at the end of the
-// event loop's turn if no earlier batch of this node is in flight. Otherwise, batches are paced: they are at least
-// delta_options::batch_interval_min apart, and farther apart if a peer has a backlog.
+// event loop's turn if no earlier batch of this node is in flight. Otherwise, frequent changes are paced: their batches are at
+// least delta_options::batch_interval_min apart, and farther apart if a peer has a backlog.
 //
 // If changes that are kept together (object_store::keep_together) fill several batches, these batches form a group.
 // Each batch of a group has a number of its own, but the batch log stores the whole group as one entry. A group is

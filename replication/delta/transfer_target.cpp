@@ -49,13 +49,9 @@ std::uint64_t transfer_target::take(const codec::transfer_objects_view& message,
         throw_error(errc::protocol_violation,
                     "receiving a transfer: expected the next part of an object, found whole objects");
     }
-    const auto end = message.entries().end();
-    auto ahead = message.entries().begin();
-    for (auto at = message.entries().begin(); at != end; ++at) {
-        if (at == ahead) {
-            ahead = prefetch(objects, ahead, end);
-        }
-        const codec::entry each = *at;
+    entry_prefetcher ahead(objects, message.entries());
+    for (const codec::entry& each : message.entries()) {
+        ahead.advance();
         join(objects, each.type, key_text(each.key), each.delta, changed);
     }
     return ++messages_;

@@ -78,6 +78,12 @@ public:
         return writes_.mark();
     }
 
+    void close_full_batch() {
+        if (objects_.pending() >= delta_.options().batch_objects_max) {
+            delta_.close_batch(loop_.now());
+        }
+    }
+
     [[nodiscard]] write_tracker& writes() noexcept { return writes_; }
 
     [[nodiscard]] node_status status() const;

@@ -18,6 +18,10 @@ namespace {
            kind == codec::frame_kind::transfer_objects;
 }
 
+[[nodiscard]] bool is_report(codec::frame_kind kind) noexcept {
+    return kind == codec::frame_kind::report || kind == codec::frame_kind::short_report;
+}
+
 } // namespace
 
 void node_impl::received(session& from, const codec::received_frame& frame) {
@@ -39,7 +43,7 @@ void node_impl::received(session& from, const codec::received_frame& frame) {
     if (objects_.skipped_types().size() != skipped_types_) {
         publish_abilities();
     }
-    if (frame.kind() == codec::frame_kind::report) {
+    if (is_report(frame.kind())) {
         life_.report_received(protocol_host::link_of(from), loop_.now(), wall_us(loop_));
     }
     work_.set();
@@ -60,7 +64,7 @@ void node_impl::trace(const session& from, const codec::received_frame& frame) {
         loop_.log(net::log_level::trace, node_component, "batch",
                   "batch " + to_text(from_wire(head.origin)) + ":" + std::to_string(head.first) + ".." +
                       std::to_string(head.last) + sender);
-    } else if (frame.kind() != codec::frame_kind::batch_ack && frame.kind() != codec::frame_kind::report) {
+    } else if (frame.kind() != codec::frame_kind::batch_ack && !is_report(frame.kind())) {
         loop_.log(net::log_level::trace, node_component, "frame",
                   std::string(codec::to_text(frame.kind())) + sender);
     }

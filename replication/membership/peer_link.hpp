@@ -63,6 +63,8 @@ struct peer_link {
     bool has_told_all = false;
     /// True if reports may be delayed, because the peer requests urgent ones (codec::feature::delayed_reports).
     bool requests_reports = false;
+    /// True if the peer can read short batches and reports (codec::feature::short_frames).
+    bool reads_short_frames = false;
     /// True if the peer has sent a batch since the last report to it.
     bool awaits_report = false;
     /// True if the peer's batches must be acknowledged in this turn.

@@ -148,7 +148,7 @@ void report_exchange::acknowledge(peer_link& to) {
     to.awaits_report = to.is_acknowledgement_due = false;
     codec::peer_report own{.about = to_wire(objects_.self()), .has = to.own.take_unreported(joined_)};
     if (!own.has.empty()) {
-        report_writer writer(empty_report(), frames_, out_, to.id);
+        report_writer writer(empty_report(), frames_, out_, objects_.self(), to);
         writer.add(std::move(own));
         writer.finish(!to.has_told_all);
     }
@@ -194,7 +194,7 @@ void report_exchange::send(net::monotonic_time now, peer_link& to) {
     codec::report head = empty_report();
     head.asks = to.questions.take_question();
     head.answers = to.questions.take_unanswered();
-    report_writer writer(std::move(head), frames_, out_, to.id);
+    report_writer writer(std::move(head), frames_, out_, objects_.self(), to);
     writer.add(std::move(own));
     for (codec::peer_report& each : rows) {
         writer.add(std::move(each));

@@ -1,5 +1,7 @@
 #include <phoenix/replication/membership/report_writer.hpp>
 
+#include <phoenix/codec/short_frames.hpp>
+#include <phoenix/replication/core/identity.hpp>
 #include <phoenix/replication/membership/relay.hpp>
 
 #include <algorithm>
@@ -12,8 +14,8 @@ std::size_t entries_per_frame(const codec::limits& limits) noexcept {
 }
 
 report_writer::report_writer(codec::report head, const codec::limits& limits, protocol_output& out,
-                             link_id link)
-    : limits_(limits), out_(out), link_(link), message_(std::move(head)),
+                             const crdt::replica_id& self, const peer_link& to)
+    : limits_(limits), out_(out), self_(self), to_(to), message_(std::move(head)),
       asks_(std::exchange(message_.asks, 0)), answers_(std::exchange(message_.answers, 0)),
       room_(entries_per_frame(limits)) {
     message_.tells_more = true;
@@ -49,7 +51,11 @@ void report_writer::finish(bool tells_more) {
 
 void report_writer::send() {
     std::ranges::sort(message_.peers, {}, &codec::peer_report::about);
-    out_.send(link_, codec::encode(message_, limits_));
+    codec::frame shortened;
+    if (to_.reads_short_frames) {
+        shortened = codec::shorten(message_, to_wire(self_), to_wire(to_.peer));
+    }
+    out_.send(to_.id, shortened.empty() ? codec::encode(message_, limits_) : std::move(shortened));
     message_.peers.clear();
     used_ = 0;
 }

@@ -1,6 +1,6 @@
 // Writes the rows of a report into one or more frames.
 //
-//   report_writer writer(head, limits, out, link);
+//   report_writer writer(head, limits, out, self, link);
 //   writer.add(std::move(row));
 //   writer.finish(has_more);
 //
@@ -10,7 +10,9 @@
 
 #include <phoenix/codec/delta_messages.hpp>
 #include <phoenix/codec/limits.hpp>
+#include <phoenix/crdt/replica.hpp>
 #include <phoenix/replication/core/protocol.hpp>
+#include <phoenix/replication/membership/peer_link.hpp>
 
 #include <cstddef>
 
@@ -22,7 +24,8 @@ namespace phoenix::replication {
 class report_writer {
 public:
     /// `head` has no rows. Its question and answer (question_log.hpp) are sent in the last frame.
-    report_writer(codec::report head, const codec::limits& limits, protocol_output& out, link_id link);
+    report_writer(codec::report head, const codec::limits& limits, protocol_output& out,
+                  const crdt::replica_id& self, const peer_link& to);
 
     void add(codec::peer_report row);
 
@@ -34,7 +37,8 @@ private:
 
     const codec::limits& limits_;
     protocol_output& out_;
-    link_id link_;
+    crdt::replica_id self_;
+    const peer_link& to_;
     codec::report message_;
     std::uint64_t asks_;
     std::uint64_t answers_;

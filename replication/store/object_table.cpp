@@ -31,24 +31,18 @@ stored_object* object_table::find(const object_type& type, std::string_view key,
     return recent_;
 }
 
-void object_table::prefetch(const object_type& type, std::span<const std::string_view> keys) const noexcept {
-    std::array<std::uint64_t, prefetched> hashes;
-    const std::size_t count = std::min(keys.size(), hashes.size());
-    for (std::size_t i = 0; i < count; ++i) {
-        hashes[i] = hash_of(type, keys[i]);
-        by_name_.prefetch(hashes[i]);
-    }
-    for (std::size_t i = 0; i < count; ++i) {
-        (void)by_name_.find(hashes[i], [](const stored_object* each) {
-            // Prefetches the cache lines with the key and the beginning of the state.
-            constexpr std::size_t line = 64;
-            const char* const begin = reinterpret_cast<const char*>(each);
-            for (const std::size_t offset : {0 * line, 1 * line, 2 * line, 3 * line, 4 * line}) {
-                crdt::detail::prefetch(begin + offset);
-            }
-            return true;
-        });
-    }
+void object_table::prefetch_object(std::uint64_t hash, std::size_t bytes) const noexcept {
+    constexpr std::size_t line = 64;
+    constexpr std::size_t bytes_max = 8 * line;
+    (void)by_name_.find(hash, [size = std::min(bytes, bytes_max)](const stored_object* each) {
+        const char* const begin = reinterpret_cast<const char*>(each);
+        for (std::size_t offset = 0; offset < size; offset += line) {
+            crdt::detail::prefetch(begin + offset);
+        }
+        // Objects do not begin at the start of a cache line, so the loop may have missed the last line.
+        crdt::detail::prefetch(begin + size - 1);
+        return true;
+    });
 }
 
 object_table::found_object object_table::search_or_create(const object_type& type, std::string_view key) {

@@ -13,7 +13,6 @@
 #include <cstdint>
 #include <limits>
 #include <memory>
-#include <span>
 #include <string_view>
 #include <vector>
 
@@ -24,9 +23,6 @@ inline constexpr std::size_t no_place = std::numeric_limits<std::size_t>::max();
 
 class object_table {
 public:
-    /// Maximum number of keys that prefetch() handles.
-    static constexpr std::size_t prefetched = 16;
-
     [[nodiscard]] std::size_t size() const noexcept { return by_name_.size(); }
 
     /// One more than the highest place in use.
@@ -54,8 +50,10 @@ public:
         }
     }
 
-    /// Prefetches the objects of the first `prefetched` keys, so that their cache misses overlap.
-    void prefetch(const object_type& type, std::span<const std::string_view> keys) const noexcept;
+    /// The two steps of object_prefetcher, for the object with this hash_of(). `bytes` is the size of the object.
+    void prefetch_index(std::uint64_t hash) const noexcept { by_name_.prefetch(hash); }
+
+    void prefetch_object(std::uint64_t hash, std::size_t bytes) const noexcept;
 
     struct found_object {
         stored_object& object;

@@ -1,8 +1,9 @@
 """The suite `resp`: runs redis-benchmark against two linked phoenix-peers, and against redis-server with one replica.
 
 The measured server runs on one core; redis-benchmark, the other peer and the replica run on another. phoenix-peer and redis-server
-alternate within a round.
-SET and INCR choose among 100,000 keys. SADD and HSET use one key, and choose among 100,000 elements or fields."""
+take turns several times within a measurement, so that a change in the speed of the machine affects both alike.
+SET and INCR choose among 100,000 keys. SADD and HSET use one key, and choose among 100,000 elements or fields. The scene
+"default list" runs redis-benchmark without options: each command uses a single key."""
 
 import os
 import re
@@ -11,18 +12,36 @@ import subprocess
 import sys
 import time
 from contextlib import ExitStack
+from dataclasses import dataclass
 
 from benchmarks.against import Step, in_one_call
 from benchmarks.programs import ProgramFailed, progress
 from benchmarks.result import Measured, of_ratios
 from peers.processes import HOST, Cluster, Failed, Process, free_ports, within
 
-COMMANDS = ("set", "incr", "sadd", "hset")
-PIPELINES = (1, 32)  # commands in flight on each connection (-P of redis-benchmark)
+WRITES = ("set", "incr", "sadd", "hset")
+# The tests that redis-benchmark runs by default, without those on lists and sorted sets, and without SPOP.
+DEFAULT_LIST = ("ping_inline", "ping_mbulk", "set", "get", "incr", "sadd", "hset", "mset")
 KEYS = 100_000
-RATE_AIM = ">= 0.7"
-REQUESTS = {1: 60_000, 32: 640_000}  # for each of PIPELINES; a run takes about a second
-QUICK_REQUESTS = {1: 10_000, 32: 64_000}
+
+
+@dataclass(frozen=True)
+class Scene:
+    name: str
+    commands: tuple
+    options: tuple # for redis-benchmark
+    requests: int # in a run, which takes about a second
+    quick_requests: int
+
+
+ONE_BY_ONE = Scene("-P 1", WRITES, ("-r", KEYS), 60_000, 10_000)
+PIPELINED = Scene("-P 32", WRITES, ("-r", KEYS, "-P", 32), 640_000, 64_000)
+DEFAULT = Scene("default list", DEFAULT_LIST, (), 30_000, 5_000)
+
+RATE = ("", "requests/s")
+SERVER_TIME = (", CPU per request", "us")
+FOLLOWER_TIME = (", CPU of the follower per request", "us")
+SENT = (", sent per write", "bytes")
 PEER = "../../examples/resp/phoenix-peer" # relative to the folder tests/bench of a build
 
 
@@ -114,15 +133,19 @@ def cpu_seconds(process):
 class Run:
     """One measurement of a pair of servers, in one or several slices."""
 
-    def __init__(self, pair, command, pipeline):
+    def __init__(self, pair, scene, command):
         pair.empty()
-        self.pair, self.command, self.pipeline = pair, command, pipeline
-        self.sent_before, self.cpu_before = pair.sent_bytes(), cpu_seconds(pair.server.process)
+        self.pair, self.scene, self.command = pair, scene, command
+        self.before = self.totals()
         self.requests, self.seconds = 0, 0.0
 
+    def totals(self):
+        return {SERVER_TIME: cpu_seconds(self.pair.server.process) * 1e6, FOLLOWER_TIME: cpu_seconds(self.pair.other.process) * 1e6,
+                SENT: self.pair.sent_bytes()}
+
     def send(self, requests):
-        words = pinned(OTHER_CPU, ["redis-benchmark", "-p", str(self.pair.server.port), "-t", self.command, "-r", str(KEYS),
-                                   "-n", str(requests), "-P", str(self.pipeline), "--csv"])
+        options = ("-p", self.pair.server.port, "-t", self.command, "-n", requests, *self.scene.options, "--csv")
+        words = pinned(OTHER_CPU, ["redis-benchmark", *map(str, options)])
         done = subprocess.run(words, stdout=subprocess.PIPE, stderr=subprocess.STDOUT, text=True, timeout=300)
         found = re.search(rf'^"{self.command}[^"]*","([\d.]+)"', done.stdout, re.MULTILINE | re.IGNORECASE)
         if done.returncode != 0 or not found:
@@ -134,58 +157,73 @@ class Run:
                 raise ProgramFailed(f"the second {self.pair.name} did not acknowledge all writes of the first within 20 s")
         self.requests += requests
         self.seconds += requests / float(found[1])
-        return self
 
     def results(self):
-        """Returns requests per second, bytes sent to the other server per write, and the processor time per request in microseconds."""
-        cpu_us = (cpu_seconds(self.pair.server.process) - self.cpu_before) * 1e6 / self.requests
-        return self.requests / self.seconds, (self.pair.sent_bytes() - self.sent_before) / self.requests, cpu_us
+        """Returns the value of each measure: the rate, and the growth of each total per request."""
+        found = {measure: (total - self.before[measure]) / self.requests for measure, total in self.totals().items()}
+        return {RATE: self.requests / self.seconds, **({} if self.scene is DEFAULT else found)}
 
 
-def scenes(given):
-    return [(pipeline, command) for pipeline in PIPELINES for command in COMMANDS
-            if not given.only or given.only in f"{command}, -P {pipeline}"]
+def chosen(given, scenes):
+    return [(scene, command) for scene in scenes for command in scene.commands
+            if not given.only or given.only in f"{command}, {scene.name}"]
 
 
-def requests_of(given):
-    return QUICK_REQUESTS if given.quick else REQUESTS
+def requests_of(given, scene):
+    return scene.quick_requests if given.quick else scene.requests
 
 
-def play_in_turns(folders, pipeline, command, requests):
-    """Measures a command with a new pair of peers for each build. The pairs take turns, so that a change in the speed of
-    the machine affects all builds alike."""
-    slices = 2 * (requests // QUICK_REQUESTS[pipeline])
+def play_in_turns(pairs, scene, command, requests, slices):
+    """Measures a command with each pair of servers. The pairs take turns. Returns the results of each pair."""
+    runs = [Run(pair, scene, command) for pair in pairs]
+    for number in range(slices):
+        for run in runs if number % 2 == 0 else runs[::-1]:
+            run.send(requests // slices)
+    return [run.results() for run in runs]
+
+
+def compare_builds(folders, scene, command, requests):
     try:
         with ExitStack() as clusters:
-            runs = [Run(PeerPair(clusters.enter_context(Cluster(folder / PEER, "bench"))), command, pipeline) for folder in folders]
-            for number in range(slices):
-                for run in runs if number % 2 == 0 else runs[::-1]:
-                    run.send(requests // slices)
-            results = [run.results() for run in runs]
+            pairs = [PeerPair(clusters.enter_context(Cluster(folder / PEER, "bench"))) for folder in folders]
+            results = play_in_turns(pairs, scene, command, requests, 2 * (requests // scene.quick_requests))
     except (Failed, OSError) as failure:
         raise ProgramFailed(str(failure)) from None
-    scene = f"-P {pipeline}"
-    return [{(scene, command, "requests/s"): rate, (scene, f"{command}, CPU per request", "us"): cpu_us,
-             (scene, f"{command}, sent per write", "bytes"): size} for rate, size, cpu_us in results]
+    return [{(scene.name, command + label, unit): value for (label, unit), value in each.items()} for each in results]
 
 
 def steps(given):
     tools()
-    return [Step(f"{command}, -P {pipeline}", PEER,
-                 lambda folders, _, pipeline=pipeline, command=command:
-                 play_in_turns(folders, pipeline, command, requests_of(given)[pipeline]), in_one_call)
-            for pipeline, command in scenes(given)]
+    return [Step(f"{command}, {scene.name}", PEER,
+                 lambda folders, _, scene=scene, command=command: compare_builds(folders, scene, command, requests_of(given, scene)),
+                 in_one_call)
+            for scene, command in chosen(given, (ONE_BY_ONE, PIPELINED))]
+
+
+def aim_of(scene, command, measure):
+    if measure == SENT:
+        return "<= 1.0"
+    if scene is PIPELINED:
+        return {RATE: ">= 0.9" if command == "sadd" else ">= 1.1", SERVER_TIME: "<= 0.75"}.get(measure, "")
+    return ">= 1.0" if measure == RATE else ""
+
+
+def compared(scene, command, rounds):
+    """Returns a result for each measure. `rounds` has the results of both pairs for each round."""
+    for measure in rounds[0][0]:
+        label, unit = command + measure[0], measure[1]
+        ours, theirs = ([each[measure] for each in pair] for pair in zip(*rounds))
+        yield of_ratios(f"{scene.name}: {command} / {RedisPair.name}{measure[0]}", ours, unit, RedisPair.name, theirs,
+                        scene=scene.name, label=label, aim=aim_of(scene, command, measure))
 
 
 def measure(_, given, find_programs):
     tools()
     program = find_programs() / PEER
-    requests = requests_of(given)
     measured = Measured(rounds=f"{given.repeat}, with {KEYS:,} keys, elements or fields, and 50 connections",
                         note="The measured server has one core, and all other processes share another. "
                              "-P is the number of commands in flight on each connection.")
-    chosen = scenes(given)
-    rates, sizes = {}, {}
+    found = {}
     try:
         with Cluster(program, "bench") as cluster:
             pairs = [PeerPair(cluster), RedisPair(cluster.folder)]
@@ -193,22 +231,12 @@ def measure(_, given, find_programs):
             for pair in pairs:
                 pair.start()
             for number in range(given.repeat):
-                for place, (pipeline, command) in enumerate(chosen):
-                    for pair in pairs if (number + place) % 2 == 0 else pairs[::-1]:
-                        progress(f"{command}, -P {pipeline}: round {number + 1} of {given.repeat}, {pair.name}")
-                        rate, size, _ = Run(pair, command, pipeline).send(requests[pipeline]).results()
-                        rates.setdefault((pipeline, command, pair.name), []).append(rate)
-                        sizes.setdefault((pipeline, command, pair.name), []).append(size)
+                for scene, command in chosen(given, (ONE_BY_ONE, PIPELINED, DEFAULT)):
+                    progress(f"{command}, {scene.name}: round {number + 1} of {given.repeat}")
+                    # Each slice starts redis-benchmark anew, so many short slices would mostly measure new connections.
+                    results = play_in_turns(pairs, scene, command, requests_of(given, scene), 1 if given.quick else 4)
+                    found.setdefault((scene, command), []).append(results)
     except (ProgramFailed, Failed, OSError) as failure:
         measured.failures.append(str(failure))
-    for pipeline, command in chosen:
-        ours, theirs = ((pipeline, command, pair) for pair in (PeerPair.name, RedisPair.name))
-        if len(rates.get(ours, [])) == 0 or len(rates.get(theirs, [])) == 0:
-            continue
-        scene = f"-P {pipeline}"
-        measured.results.append(of_ratios(f"{scene}: {command} / {RedisPair.name}", rates[ours], "requests/s", RedisPair.name,
-                                          rates[theirs], scene=scene, label=command, aim=RATE_AIM))
-        measured.results.append(of_ratios(f"{scene}: {command} / {RedisPair.name}, sent per write",
-                                          sizes[ours], "bytes", RedisPair.name, sizes[theirs], scene=scene,
-                                          label=f"{command}, sent per write"))
+    measured.results = [result for (scene, command), rounds in found.items() for result in compared(scene, command, rounds)]
     return measured

@@ -96,6 +96,8 @@ inline void copy_entries(entries_writer& to, const entries_view& from) {
     case frame_kind::packed:
     case frame_kind::packed_batch:
     case frame_kind::packed_objects:
+    case frame_kind::short_batch:
+    case frame_kind::short_report:
         break;
     }
     return frame::of(kind, lane::control, payload, writing);

@@ -78,6 +78,8 @@ BOOST_AUTO_TEST_CASE(errors_name_the_invalid_field_and_its_value) {
     refused("write_block_bytes", "1048577", [](loop_options& o) { o.write_block_bytes = 1'048'577; });
     refused("ring_entries", "7", [](loop_options& o) { o.ring_entries = 7; });
     refused("ring_entries", "32769", [](loop_options& o) { o.ring_entries = 32'769; });
+    refused("busy_poll", "-1 ns", [](loop_options& o) { o.busy_poll = nanoseconds(-1); });
+    refused("cpu", "1024", [](loop_options& o) { o.cpu = 1024; });
     refused("messages_per_window", "0", [](loop_options& o) { o.log.messages_per_window = 0; });
 }
 

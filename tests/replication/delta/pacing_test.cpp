@@ -64,6 +64,16 @@ BOOST_AUTO_TEST_CASE(frequent_changes_share_batches) {
     BOOST_TEST(bench.machine(0).counters().batches_made == 11U);
 }
 
+BOOST_AUTO_TEST_CASE(a_change_does_not_wait_if_few_others_would_share_its_batch) {
+    lab bench = quiet_mesh(2);
+    for (int number = 1; number <= 100; ++number) {
+        bench.count(0, "hits", 1);
+        bench.pass(0ns);
+        BOOST_TEST_REQUIRE(bench.count(1, "hits") == number);
+        bench.pass(100us);
+    }
+}
+
 BOOST_AUTO_TEST_CASE(an_answer_to_a_change_of_the_peer_is_not_paced) {
     lab bench = quiet_mesh(2);
     for (std::size_t number = 1; number <= 10; ++number) {

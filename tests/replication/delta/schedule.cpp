@@ -175,7 +175,8 @@ struct schedule::world {
     void connect(wire& w) {
         w.queues = {};
         w.is_whole = true;
-        const std::uint64_t features = one_in(4) ? 0 : codec::feature::delayed_reports;
+        const std::uint64_t features =
+            one_in(4) ? 0 : codec::feature::delayed_reports | codec::feature::short_frames;
         for (const std::size_t end : {0U, 1U}) {
             w.names[end] = link_id(++names);
             w.is_up[end] = true;

@@ -159,6 +159,19 @@ void acknowledge_a_batch(examples& made) {
     made["report"] = copy_of(reports.back().bytes());
 }
 
+void send_short_forms(examples& made) {
+    lab bench(2);
+    bench.set_features(codec::feature::delayed_reports | codec::feature::short_frames);
+    bench.connect(0, 1);
+    bench.settle();
+    for (const char* const key : {"x", "y"}) {
+        add(bench, 0, key, "tea");
+        bench.pass(report_options().interval);
+    }
+    made["short-batch"] = copy_of(bench.sent(0, 1, frame_kind::short_batch).at(0).bytes());
+    made["short-report"] = copy_of(bench.sent(1, 0, frame_kind::short_report).back().bytes());
+}
+
 /// The `anti_entropy` protocol of one lab node. It is linked to the other node.
 struct comparing_node {
     comparing_node(lab& bench, std::size_t node)
@@ -303,6 +316,7 @@ BOOST_AUTO_TEST_CASE(the_documented_examples_match_the_bytes_that_nodes_send) {
     examples made;
     shake_hands(made);
     acknowledge_a_batch(made);
+    send_short_forms(made);
     repair_an_object(made);
     remove_elements(made);
     transfer_states(made);

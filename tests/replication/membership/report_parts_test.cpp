@@ -34,6 +34,13 @@ tracked_vector vector_of(std::uint64_t origins) {
     return made;
 }
 
+/// The link from node 1 to its only peer.
+struct lone_link {
+    peer_table peers{1};
+    neighbourhood around{peers};
+    peer_link to{link_id{1}, {2, 1}, peers, around};
+};
+
 } // namespace
 
 // --- question_log: a node finds out whether a peer's reports are up to date.
@@ -122,7 +129,8 @@ BOOST_AUTO_TEST_CASE(a_row_larger_than_a_frame_is_sent_in_pieces) {
     protocol_output out;
     codec::report head;
     head.asks = 4;
-    report_writer writer(head, limits, out, link_id{1});
+    const lone_link link;
+    report_writer writer(head, limits, out, {1, 1}, link.to);
     codec::peer_report row{.about = {1, 1}, .joined_us = 99};
     for (std::uint64_t node = 1; node <= 20; ++node) {
         row.has.push_back({{node, 1}, 1});
@@ -148,7 +156,8 @@ BOOST_AUTO_TEST_CASE(a_row_sent_in_pieces_has_all_neighbours_in_the_last_piece) 
     codec::limits limits;
     limits.vector_entries_max = 10;
     protocol_output out;
-    report_writer writer({}, limits, out, link_id{1});
+    const lone_link link;
+    report_writer writer({}, limits, out, {1, 1}, link.to);
     codec::peer_report row{.about = {1, 1}, .tells_neighbours = true};
     for (std::uint64_t node = 1; node <= 20; ++node) {
         row.has.push_back({{node, 1}, 1});

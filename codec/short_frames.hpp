@@ -1,0 +1,96 @@
+// Short forms of the two most frequent frames: batches of small changes, and the reports that acknowledge them.
+//
+//   batch_shortener shortener;
+//   const frame sent = shortener.shorten(head, writer.entries());     // empty if the batch has no short form
+//
+//   batch_expander expander(bounds);
+//   expander.remember(batch);                                         // for each `batch` of the connection
+//   const frame restored = expander.expand(received.payload());       // for a `short_batch`
+//
+// Neighbouring entries of a batch have much in common: a prefix of their keys, the writer's identity, and most bytes of
+// a timestamp. A `short_batch` contains only the bytes in which each entry differs from the one before it. Its first
+// entry refers to the previous batch on the connection. Unlike compression, this takes only a few nanoseconds per
+// entry, and also works for a batch with a single entry. The receiver restores the ordinary frame, so logs and journals
+// never contain short forms. WIRE.md specifies the formats.
+#pragma once
+
+#include <phoenix/codec/batch.hpp>
+#include <phoenix/codec/delta_messages.hpp>
+#include <phoenix/codec/frame.hpp>
+#include <phoenix/codec/identity.hpp>
+#include <phoenix/codec/limits.hpp>
+
+#include <array>
+#include <cstddef>
+#include <cstdint>
+#include <span>
+#include <vector>
+
+namespace phoenix::codec {
+
+namespace detail {
+
+/// The beginning of a key or a delta, padded with zeros.
+using field_words = std::array<std::uint64_t, 8>;
+
+/// The parts of a batch that the next `short_batch` refers to: its head and its last entry.
+struct batch_reference {
+    batch_reference() = default;
+    batch_reference(const batch_head& of, const entries_view& entries) noexcept;
+
+    /// `head.last` is 0 if there was no batch yet.
+    batch_head head;
+    std::uint64_t type = 0;
+    /// The size of the key in the lower half, and the size of the delta in the upper half.
+    std::uint64_t sizes = 0;
+    field_words key{};
+    field_words delta{};
+};
+
+} // namespace detail
+
+/// Makes the short forms of consecutive batches.
+class batch_shortener {
+public:
+    /// Returns the `short_batch` for a batch, relative to the batch of the previous call. Returns an empty frame if the
+    /// batch does not directly follow that batch, if it belongs to a group, or if its entries are too large to gain.
+    [[nodiscard]] frame shorten(const batch_head& head, const entries_view& entries);
+
+private:
+    detail::batch_reference previous_;
+    std::vector<std::byte> payload_;
+};
+
+/// Restores the batches that arrive on one connection in their short form.
+class batch_expander {
+public:
+    explicit batch_expander(const limits& bounds) noexcept : bounds_(bounds) {}
+
+    /// Must be called for each `batch` frame of the connection, including those that expand() returns.
+    void remember(const batch_view& batch) noexcept { previous_ = {batch.head(), batch.entries()}; }
+
+    /// Returns the `batch` frame for the payload of a `short_batch`. The result must be verified by batch_view::read(),
+    /// like any received batch. Throws std::system_error (errc::malformed_message or errc::limit_exceeded).
+    [[nodiscard]] frame expand(std::span<const std::byte> payload);
+
+private:
+    limits bounds_;
+    detail::batch_reference previous_;
+    /// The columns of the batch. They are members so that their memory is reused.
+    std::vector<std::uint64_t> types_;
+    std::vector<std::uint32_t> type_ends_;
+    std::vector<std::uint32_t> key_ends_;
+    std::vector<std::uint32_t> delta_ends_;
+    std::vector<std::byte> keys_;
+    std::vector<std::byte> deltas_;
+};
+
+/// Returns the `short_report` for a report that `sender` sends to `receiver`. Returns an empty frame unless the report
+/// only says which batches of these two processes the sender has, and the sender is open.
+[[nodiscard]] frame shorten(const report& message, const identity& sender, const identity& receiver);
+
+/// Returns the report for the payload of a `short_report`. Throws std::system_error (errc::malformed_message).
+[[nodiscard]] report expand_report(std::span<const std::byte> payload, const identity& sender,
+                                   const identity& receiver);
+
+} // namespace phoenix::codec

@@ -1,0 +1,25 @@
+"""The suite `latency`: the time from a write until it is visible at another node, against the round trip of a raw socket.
+Shows what pinning and busy polling gain, and what they cost."""
+
+from benchmarks.programs import Programs, measure_lines
+from benchmarks.result import Measured, of_ratios, of_values
+
+PROGRAM = "phoenix_bench_latency"
+
+
+def result(name, unit, rival, lines):
+    scene, _, label = name.partition(": ")
+    values = [line["value"] for line in lines]
+    if rival is None:
+        return of_values(name, values, unit, scene=scene, label=label)
+    return of_ratios(f"{name} / {rival}", values, unit, rival, [line["rival_value"] for line in lines], scene=scene, label=label,
+                     aim="<= 1.3" if label.endswith("p50") else "")
+
+
+def measure(_, given, find_programs):
+    programs = Programs(find_programs(), 300)
+    measured = Measured(rounds=f"{given.repeat}, each of {given.seconds:g} s")
+    options = ["--far-cpu", str(programs.cpus[-1]), "--seconds", str(given.seconds), "--only", given.only or ""]
+    found = measure_lines(programs, PROGRAM, given.repeat, measured, lambda _: options)
+    measured.results = [result(name, unit, rival, lines) for (name, unit, rival), lines in found.items()]
+    return measured
