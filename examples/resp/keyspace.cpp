@@ -75,7 +75,7 @@ void keyspace::changed_elsewhere(const replication::stored_object& object) noexc
 }
 
 void keyspace::erasing(const replication::stored_object& object) noexcept {
-    // The counts may still include this object, since observers are not always notified when a repair deletes a key.
+    // The counts may still include this object, if updating them failed after its last change.
     if (object.place() < noted_.size()) {
         changed_elsewhere(object);
     }

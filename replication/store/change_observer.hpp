@@ -5,7 +5,7 @@
 
 namespace phoenix::replication {
 
-/// An observer that is called after each change, unless object_store::restore() made it. Must not change the store.
+/// An observer that is called after each change. Must not change the store.
 class change_observer {
 public:
     virtual ~change_observer() = default;

@@ -149,12 +149,10 @@ std::size_t object_store::restore(std::uint64_t id, std::string_view key, std::s
                     "restoring an object: no type with id " + type_text(id) + " is registered here");
     }
     const latest_version latest(*type, id, state);
-    return change_from_bytes(*type, key,
-                             [&](stored_object& object) {
-                                 object.restore(latest.bytes, self_);
-                                 return true;
-                             })
-        ->place();
+    return *notify_elsewhere(change_from_bytes(*type, key, [&](stored_object& object) {
+        object.restore(latest.bytes, self_);
+        return true;
+    }));
 }
 
 void object_store::add_watch(object_watch& added) {

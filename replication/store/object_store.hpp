@@ -107,7 +107,7 @@ public:
                                           std::span<const std::byte> state);
 
     /// Replaces an object's state with one from a snapshot or a peer. Creates the object if needed. This counts as a
-    /// change, but nothing is sent, and no observer is called. Pending changes are kept. Returns the object's place.
+    /// change made elsewhere, but subscribers get no delta. Pending changes are kept. Returns the object's place.
     /// Throws errc::unknown_type or crdt::decode_error without changing anything. Precondition: `state` contains all
     /// that this node has written to the object in its current incarnation, except for pending changes.
     std::size_t restore(std::uint64_t type, std::string_view key, std::span<const std::byte> state);

@@ -90,7 +90,24 @@ net::task<> stop_while_loading(node_lab& here, node_log& /*log*/) {
                           [](const auto& e) { return e.code() == errc::stopping; });
 }
 
+net::task<> fill_a_batch(node_lab& here, node_log& /*log*/) {
+    node_options how = options_of_node(1);
+    how.delta.batch_objects_max = 3;
+    test_node& alone = here.start(how);
+    for (const std::size_t pending : {1U, 2U, 0U, 1U}) {
+        const std::string key = "set " + std::to_string(alone->objects().size());
+        alone->open<names>(key).edit([](auto set) { set.add("ann"); });
+        alone->close_full_batch();
+        BOOST_TEST(alone->objects().pending() == pending);
+    }
+    co_await here.stop(alone);
+}
+
 } // namespace
+
+BOOST_AUTO_TEST_CASE(a_batch_is_closed_early_only_if_it_is_full) {
+    on_each_driver(fill_a_batch);
+}
 
 BOOST_AUTO_TEST_CASE(a_mark_covers_writes_of_an_earlier_incarnation) {
     on_each_driver(begin_another_incarnation);

@@ -248,7 +248,7 @@ BOOST_AUTO_TEST_CASE(observers_are_notified_in_the_order_in_which_they_were_adde
     BOOST_TEST(second.told == expected, boost::test_tools::per_element());
 }
 
-BOOST_AUTO_TEST_CASE(restoring_an_object_replaces_its_state_without_sending_it_or_notifying_observers) {
+BOOST_AUTO_TEST_CASE(restoring_an_object_replaces_its_state_and_notifies_observers_but_sends_nothing) {
     object_store objects(types(), self);
     listener hears(objects);
     objects.join(sets().id(), "basket", set_of({"damaged"}));
@@ -264,7 +264,8 @@ BOOST_AUTO_TEST_CASE(restoring_an_object_replaces_its_state_without_sending_it_o
     BOOST_TEST(basket.contains("mine"));
     BOOST_TEST(objects.pending() == 1U);
     BOOST_TEST(crdt::decode<text_set>(pending_of(objects, "basket")).size() == 1U);
-    BOOST_TEST(hears.told.empty());
+    const std::vector<std::string> expected{"elsewhere basket 2", "elsewhere shelf 1"};
+    BOOST_TEST(hears.told == expected, boost::test_tools::per_element());
     // Restored states count as changes, so they are included when a peer later asks for the changes that it missed.
     BOOST_TEST(objects.table().find_changed(0, before) == 0U);
     BOOST_TEST(objects.table().find_changed(1, before) == 1U);
