@@ -15,6 +15,7 @@
 // see the sources in lattice.hpp.
 #pragma once
 
+#include <phoenix/crdt/core/assign_in_place.hpp>
 #include <phoenix/crdt/core/causal_digest.hpp>
 #include <phoenix/crdt/core/causal_edit.hpp>
 #include <phoenix/crdt/core/dot_store.hpp>
@@ -379,9 +380,9 @@ void causal<Derived, Store>::write(byte_writer& out) const {
 template <class Derived, detail::dot_store Store>
 Derived causal<Derived, Store>::read(byte_reader& in) {
     Derived made;
-    made.context_ = causal_context::read(in);
+    detail::assign_in_place(made.context_, [&] { return causal_context::read(in); });
     const std::size_t at = in.position();
-    made.store_ = Store::read(in, made.context_);
+    detail::assign_in_place(made.store_, [&] { return Store::read(in, made.context_); });
     detail::short_vector<detail::compact_dot, 8> dots;
     made.store_.for_each_dot([&](detail::compact_dot each) { dots.push_back(each); });
     if (detail::has_duplicates({dots.begin(), dots.end()})) {

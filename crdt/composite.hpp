@@ -22,6 +22,7 @@
 #pragma once
 
 #include <phoenix/crdt/causal.hpp>
+#include <phoenix/crdt/core/assign_in_place.hpp>
 #include <phoenix/crdt/core/counter_operations.hpp>
 #include <phoenix/crdt/core/field.hpp>
 #include <phoenix/crdt/core/store_members.hpp>
@@ -109,7 +110,7 @@ private:
             return;
         }
         const std::size_t at = in.position();
-        store = Store::read(in, context);
+        detail::assign_in_place(store, [&] { return Store::read(in, context); });
         if (store.empty()) {
             byte_reader::fail_at(at, "a field that is not empty");
         }

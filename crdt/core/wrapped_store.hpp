@@ -1,6 +1,7 @@
 // Base class for a dot store that wraps another one and adds queries and mutators of its own.
 #pragma once
 
+#include <phoenix/crdt/core/assign_in_place.hpp>
 #include <phoenix/crdt/core/dot_store.hpp>
 
 #include <utility>
@@ -43,7 +44,7 @@ public:
 
     [[nodiscard]] static Derived read(byte_reader& in, const causal_context& context) {
         Derived made;
-        made.inner_ = Inner::read(in, context);
+        assign_in_place(made.inner_, [&] { return Inner::read(in, context); });
         return made;
     }
 

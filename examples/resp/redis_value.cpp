@@ -1,5 +1,7 @@
 #include "redis_value.hpp"
 
+#include <phoenix/crdt/core/assign_in_place.hpp>
+
 #include "protocol.hpp"
 
 #include <algorithm>
@@ -18,13 +20,12 @@ constexpr std::uint64_t field_counters_part = 8;
 constexpr std::uint64_t all_parts = 15;
 
 template <class Part>
-[[nodiscard]] Part read_part(crdt::byte_reader& in) {
+void read_part(crdt::byte_reader& in, Part& part) {
     const std::size_t at = in.position();
-    Part made = Part::read(in);
-    if (made.is_bottom()) {
+    crdt::detail::assign_in_place(part, [&] { return Part::read(in); });
+    if (part.is_bottom()) {
         crdt::byte_reader::fail_at(at, "a part that is not empty");
     }
-    return made;
 }
 
 } // namespace
@@ -319,16 +320,16 @@ redis_value redis_value::read(crdt::byte_reader& in) {
     }
     redis_value made;
     if ((parts & content_part) != 0) {
-        made.content_ = read_part<content>(in);
+        read_part(in, made.content_);
     }
     if ((parts & counter_part) != 0) {
-        made.counted_ = read_part<counter_totals>(in);
+        read_part(in, made.counted_);
     }
     if ((parts & deadlines_part) != 0) {
-        made.deadlines_ = read_part<deadlines>(in);
+        read_part(in, made.deadlines_);
     }
     if ((parts & field_counters_part) != 0) {
-        made.fields_counted_ = read_part<field_counters>(in);
+        read_part(in, made.fields_counted_);
     }
     return made;
 }

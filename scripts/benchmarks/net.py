@@ -19,15 +19,15 @@ from benchmarks.result import Measured, of_ratios, of_values
 
 # The target of each result. It applies to the ratio, or to the value if there is no rival.
 AIMS = {
-    "ping-pong, one core: uring driver / C uring loop": ">= 0.95",
+    "ping-pong, one core: uring driver / C uring loop": ">= 0.98",
     "ping-pong, one core: uring driver / C uring loop, CPU": "<= 1.05",
     "ping-pong, one core: uring driver / C uring loop, plain send": ">= 1.1",
     "ping-pong, one core: Asio driver / bare Asio": ">= 1.0",
     "ping-pong, two cores: Asio driver / bare Asio": ">= 0.95",
     "50 x 1, one core: uring driver / best C loop": ">= 0.9",
-    "50 x 32, one core: uring driver / best C loop": ">= 0.9",
+    "50 x 32, one core: uring driver / best C loop": ">= 0.95",
     "50 x 1, two cores: uring driver / best C loop": ">= 0.9",
-    "50 x 32, two cores: uring driver / best C loop": ">= 0.9",
+    "50 x 32, two cores: uring driver / best C loop": ">= 0.95",
     "50 x 1, one core: uring driver / bare Asio": ">= 1.2",
     "50 x 32, one core: uring driver / bare Asio": ">= 1.2",
     "50 x 1, two cores: uring driver / bare Asio": ">= 0.95",
@@ -40,7 +40,8 @@ AIMS = {
     "5,000 connections, 100 busy: uring driver, memory per connection": "< 4096",
     "5,000 connections, 100 busy: Asio driver, memory per connection": "< 4096",
     "stream, one core: uring driver / blocking socket": ">= 0.9",
-    "stream, two cores: uring driver / blocking socket": ">= 0.9",
+    "stream, two cores: uring driver / blocking socket": ">= 0.95",
+    "stream, two cores: uring driver, polls for 100 us / blocking socket": ">= 1.3",
     "spawn and complete": "<= 25",
     "await a child": "<= 15",
     "post, same thread": "<= 15",

@@ -15,6 +15,7 @@ OURS_URING = Contestant("uring driver", "phoenix_bench_net", ("--driver", "uring
 OURS_ASIO = Contestant("Asio driver", "phoenix_bench_net", ("--driver", "asio"))
 OURS_URING_BLOCKS = Contestant("uring driver, 64 KiB writes", "phoenix_bench_net",
                                ("--driver", "uring", "--write-bytes", "65536"))
+OURS_URING_POLLING = Contestant("uring driver, polls for 100 us", "phoenix_bench_net", ("--driver", "uring", "--busy-poll", "100"))
 C_URING = Contestant("C uring loop", "rival_uring")
 C_URING_PLAIN = Contestant("C uring loop, plain send", "rival_uring", ("--send", "plain"))
 C_EPOLL = Contestant("C epoll loop", "rival_epoll")
@@ -67,10 +68,10 @@ def net_scenes():
         "5,000 connections, 100 busy", ("idle",), "one core, two processes", ALL_LOOPS,
         (Comparison(OURS_URING, BEST_C, "best C loop"), against(OURS_ASIO, ASIO)), memory=True))
     for cores in ("one core", "two cores"):
-        scenes.append(Scene(
-            f"stream, {cores}", ("stream",), cores, (OURS_URING, OURS_URING_BLOCKS, OURS_ASIO, C_BLOCKING, ASIO),
-            (against(OURS_URING, C_BLOCKING), against(OURS_URING_BLOCKS, C_BLOCKING), against(OURS_ASIO, C_BLOCKING),
-             against(OURS_ASIO, ASIO))))
+        # Polling is useless if both ends share a core.
+        ours = (OURS_URING, OURS_URING_BLOCKS, *([OURS_URING_POLLING] if cores == "two cores" else []), OURS_ASIO)
+        scenes.append(Scene(f"stream, {cores}", ("stream",), cores, (*ours, C_BLOCKING, ASIO),
+                            (*(against(each, C_BLOCKING) for each in ours), against(OURS_ASIO, ASIO))))
     return scenes
 
 

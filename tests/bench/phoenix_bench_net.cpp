@@ -1,6 +1,7 @@
 // Runs Phoenix in the same scenarios as its rivals. The code is written as users of Phoenix would write it.
 //
 //   --driver uring|asio   the loop's driver
+//   --busy-poll N         microseconds for which an idle loop polls before it sleeps (default: 0)
 //   --write-bytes N       bytes of each write in the stream scenario, a multiple of 64 (default: 64, one message)
 #include <phoenix/net/event.hpp>
 #include <phoenix/net/loop.hpp>
@@ -12,6 +13,7 @@
 
 #include <array>
 #include <cerrno>
+#include <chrono>
 #include <cstddef>
 #include <cstdlib>
 #include <exception>
@@ -29,6 +31,7 @@ using namespace phoenix::net;
 struct settings {
     driver_kind driver = driver_kind::uring;
     std::size_t write_bytes = bench_message_bytes;
+    std::chrono::microseconds busy_poll{0};
 };
 
 const char* chars(std::span<const std::byte> data) {
@@ -146,6 +149,7 @@ void run_contest(bench_run* run, const void* context) {
     const auto& use = *static_cast<const settings*>(context);
     loop_options options;
     options.driver = use.driver;
+    options.busy_poll = use.busy_poll;
     loop here(options);
     std::vector<int> descriptors(static_cast<std::size_t>(run->options.connections));
     bench_connect(run, descriptors.data(), false);
@@ -181,6 +185,10 @@ bool option(void* context, const char* name, const char* value) {
     if (name == std::string_view("--driver")) {
         use.driver = wanted == "uring" ? driver_kind::uring : driver_kind::asio;
         return wanted == "uring" || wanted == "asio";
+    }
+    if (name == std::string_view("--busy-poll")) {
+        use.busy_poll = std::chrono::microseconds(std::atol(value));
+        return use.busy_poll.count() >= 0;
     }
     if (name == std::string_view("--write-bytes")) {
         use.write_bytes = static_cast<std::size_t>(std::atol(value));
