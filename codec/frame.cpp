@@ -88,6 +88,8 @@ std::string_view to_text(frame_kind kind) noexcept {
         return "packed_objects";
     case frame_kind::report_request:
         return "report_request";
+    case frame_kind::batch_trace:
+        return "batch_trace";
     case frame_kind::barrier:
         return "barrier";
     case frame_kind::watermark:

@@ -66,6 +66,7 @@ enum class frame_kind : std::uint8_t {
     watermark = 145,
     short_batch = 146,
     short_report = 147,
+    batch_trace = 148,
 };
 
 inline constexpr frame_kind first_optional_kind{128};
@@ -99,6 +100,7 @@ enum class compression : std::uint8_t { none = 0, zlib = 1, lz4 = 2, snappy = 3,
     case frame_kind::object_request:
     case frame_kind::object_copies:
     case frame_kind::object_offer:
+    case frame_kind::batch_trace:
     case frame_kind::raft_snapshot:
     case frame_kind::packed:
     case frame_kind::packed_batch:

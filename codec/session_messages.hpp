@@ -69,6 +69,8 @@ inline constexpr std::uint64_t delayed_reports = 16;
 inline constexpr std::uint64_t forgetting = 32;
 /// Frames of the kinds `short_batch` and `short_report` (short_frames.hpp).
 inline constexpr std::uint64_t short_frames = 64;
+/// Frames of kind `batch_trace`.
+inline constexpr std::uint64_t tracing = 128;
 
 } // namespace feature
 

@@ -62,6 +62,7 @@ BOOST_AUTO_TEST_CASE(every_message_survives_encoding_and_decoding) {
     expect_same_after_decoding<report_request>(from);
     expect_same_after_decoding<barrier>(from);
     expect_same_after_decoding<watermark>(from);
+    expect_same_after_decoding<batch_trace>(from);
     expect_same_after_decoding<members>(from);
     expect_same_after_decoding<state_digest>(from);
     expect_same_after_decoding<range_sketches>(from);
@@ -96,6 +97,20 @@ BOOST_AUTO_TEST_CASE(a_hello_must_support_at_least_one_version) {
     BOOST_TEST(says(encoding_refusal(errc::malformed_message, hello{.wire_min = 0}), "hello.wire_min"));
     BOOST_TEST(says(encoding_refusal(errc::malformed_message, hello{.wire_min = 3, .wire_max = 2}),
                     "hello.wire_max: expected wire_min (3) or more, found 2"));
+}
+
+BOOST_AUTO_TEST_CASE(a_trace_context_needs_a_batch_and_ids_and_fits_into_the_smallest_frame) {
+    const batch_trace longest{{1, 1}, 1, {std::byte{1}}, {std::byte{1}}, 1, std::string(512, 'x')};
+    BOOST_TEST((decode<batch_trace>(encode(longest, {.frame_bytes_max = 1024}).payload(), {}) == longest));
+    batch_trace wrong = longest;
+    wrong.state += 'x';
+    BOOST_TEST(says(encoding_refusal(errc::limit_exceeded, wrong), "batch_trace.state"));
+    wrong.parent_id = {};
+    BOOST_TEST(says(encoding_refusal(errc::malformed_message, wrong), "batch_trace.parent_id"));
+    wrong.trace_id = {};
+    BOOST_TEST(says(encoding_refusal(errc::malformed_message, wrong), "batch_trace.trace_id"));
+    wrong.number = 0;
+    BOOST_TEST(says(encoding_refusal(errc::malformed_message, wrong), "batch_trace.number"));
 }
 
 BOOST_AUTO_TEST_CASE(a_request_for_objects_must_name_at_least_one) {
@@ -237,7 +252,8 @@ BOOST_AUTO_TEST_CASE(kinds_have_the_numbers_of_the_specification) {
     BOOST_TEST(static_cast<int>(frame_kind::report_request) == 143);
     BOOST_TEST(static_cast<int>(frame_kind::barrier) == 144);
     BOOST_TEST(static_cast<int>(frame_kind::watermark) == 145);
-    BOOST_TEST(named == 36);
+    BOOST_TEST(static_cast<int>(frame_kind::batch_trace) == 148);
+    BOOST_TEST(named == 37);
 }
 
 BOOST_AUTO_TEST_CASE(an_error_names_the_invalid_limit) {

@@ -222,6 +222,16 @@ inline watermark some(random_frames& from) {
 }
 
 template <>
+inline batch_trace some(random_frames& from) {
+    batch_trace made{from.some_identity(), from.number() | 1, from.array<16>(), from.array<8>()};
+    made.trace_id.back() |= std::byte{1};
+    made.parent_id.back() |= std::byte{1};
+    made.flags = static_cast<std::uint8_t>(from.number());
+    made.state = from.coin() ? "" : from.text(1 + from.below(8)) + "=" + from.text(from.below(300));
+    return made;
+}
+
+template <>
 inline transfer_request some(random_frames& from) {
     return {from.number(), from.some_identity(), from.number()};
 }
@@ -417,7 +427,7 @@ inline raft_snapshot_ack some(random_frames& from) {
 }
 
 [[nodiscard]] inline frame some_frame(random_frames& from) {
-    switch (from.below(31)) {
+    switch (from.below(32)) {
     case 0:
         return encode(some<hello>(from));
     case 1:
@@ -478,6 +488,8 @@ inline raft_snapshot_ack some(random_frames& from) {
         return encode(some<barrier>(from));
     case 29:
         return encode(some<watermark>(from));
+    case 30:
+        return encode(some<batch_trace>(from));
     default:
         return some_batch(from, 20);
     }

@@ -47,6 +47,8 @@ inline void copy_entries(entries_writer& to, const entries_view& from) {
         return encode(decode<barrier>(payload, reading), writing);
     case frame_kind::watermark:
         return encode(decode<watermark>(payload, reading), writing);
+    case frame_kind::batch_trace:
+        return encode(decode<batch_trace>(payload, reading), writing);
     case frame_kind::behind:
         return encode(decode<behind>(payload, reading), writing);
     case frame_kind::transfer_request:
