@@ -23,7 +23,7 @@ std::unique_ptr<driver> make_default_driver(const loop_options& options, logger&
         if (options.driver == driver_kind::uring) {
             throw;
         }
-        log.log(log_level::warning, "net.loop", "driver-fallback", monotonic_time(),
+        log.log(log_level::warning, "net.loop", "driver_fallback", monotonic_time(),
                 std::string("using Asio (epoll) instead of io_uring: ") + refused.what());
     }
 #else

@@ -11,6 +11,7 @@
 #include <cstdio>
 #include <ctime>
 #include <exception>
+#include <new>
 #include <string>
 #include <utility>
 
@@ -53,11 +54,8 @@ bool stderr_has_room() noexcept {
     return ready != 0;
 }
 
-/// Writes to standard error, unless that would block. If the write raises SIGPIPE, the signal is discarded.
-void write_to_stderr(const char* data, std::size_t size) noexcept {
-    if (!stderr_has_room()) {
-        return;
-    }
+/// Writes to standard error, and returns true on success. If the write raises SIGPIPE, the signal is discarded.
+bool write_without_sigpipe(std::string_view line) noexcept {
     sigset_t pipe_signal;
     sigset_t pending;
     sigset_t old_mask;
@@ -67,11 +65,11 @@ void write_to_stderr(const char* data, std::size_t size) noexcept {
     ::sigpending(&pending);
     const bool was_pending = ::sigismember(&pending, SIGPIPE) == 1;
     if (::pthread_sigmask(SIG_BLOCK, &pipe_signal, &old_mask) != 0) {
-        return;
+        return false;
     }
     ssize_t written = 0;
     do {
-        written = ::write(STDERR_FILENO, data, size);
+        written = ::write(STDERR_FILENO, line.data(), line.size());
     } while (written < 0 && errno == EINTR);
     if (written < 0 && errno == EPIPE && !was_pending) {
         const timespec at_once{};
@@ -79,26 +77,32 @@ void write_to_stderr(const char* data, std::size_t size) noexcept {
         }
     }
     ::pthread_sigmask(SIG_SETMASK, &old_mask, nullptr);
+    return written == static_cast<ssize_t>(line.size());
 }
 
-/// Appends the time in the format of RFC 3339, in UTC.
-void append_time(std::string& line, wall_time time) {
-    if (time == wall_time()) {
-        return;
-    }
+} // namespace
+
+static_assert(log_line_bytes_max <= PIPE_BUF);
+
+bool write_log_line(std::string_view line) noexcept {
+    const int saved_errno = errno;
+    const bool is_written = stderr_has_room() && write_without_sigpipe(line);
+    errno = saved_errno;
+    return is_written;
+}
+
+std::string to_rfc3339(wall_time time) {
     const auto day = std::chrono::floor<std::chrono::days>(time);
     const std::chrono::year_month_day date(day);
     const std::chrono::hh_mm_ss since(std::chrono::floor<std::chrono::microseconds>(time - day));
     std::array<char, 40> text;
     const int size = std::snprintf(
-        text.data(), text.size(), "%04d-%02u-%02uT%02d:%02d:%02d.%06dZ ", static_cast<int>(date.year()),
+        text.data(), text.size(), "%04d-%02u-%02uT%02d:%02d:%02d.%06dZ", static_cast<int>(date.year()),
         static_cast<unsigned>(date.month()), static_cast<unsigned>(date.day()),
         static_cast<int>(since.hours().count()), static_cast<int>(since.minutes().count()),
         static_cast<int>(since.seconds().count()), static_cast<int>(since.subseconds().count()));
-    line.append(text.data(), static_cast<std::size_t>(size));
+    return {text.data(), static_cast<std::size_t>(size)};
 }
-
-} // namespace
 
 std::string_view to_string(log_level level) noexcept {
     switch (level) {
@@ -121,8 +125,7 @@ std::string_view to_string(log_level level) noexcept {
 void log_to_stderr(const log_record& record) noexcept {
     const int saved_errno = errno;
     try {
-        std::string line;
-        append_time(line, record.time);
+        std::string line = record.time != wall_time() ? to_rfc3339(record.time) + ' ' : std::string();
         line.append("phoenix ")
             .append(to_string(record.level))
             .append(" ")
@@ -132,13 +135,11 @@ void log_to_stderr(const log_record& record) noexcept {
         std::replace_if(
             line.begin(), line.end(),
             [](char c) { return static_cast<unsigned char>(c) < 0x20 || c == 0x7f; }, '?');
-        line.resize(std::min<std::size_t>(line.size(), PIPE_BUF - 1));
+        line.resize(std::min<std::size_t>(line.size(), log_line_bytes_max - 1));
         line += '\n';
-        write_to_stderr(line.data(), line.size());
+        write_log_line(line);
     } catch (...) {
-        static constexpr std::string_view lost =
-            "phoenix error net.log: out of memory while writing a message\n";
-        write_to_stderr(lost.data(), lost.size());
+        write_log_line("phoenix error net.log: out of memory while writing a message\n");
     }
     errno = saved_errno;
 }
@@ -187,7 +188,7 @@ logger::key_state& logger::state_of(std::uint64_t hash, monotonic_time now) noex
 }
 
 void logger::log(log_level level, std::string_view component, std::string_view key, monotonic_time now,
-                 std::string_view message, wall_time told) noexcept {
+                 std::string_view message, wall_time told, std::span<const log_field> fields) noexcept {
     if (!enabled(level) || in_sink_) {
         return;
     }
@@ -206,17 +207,17 @@ void logger::log(log_level level, std::string_view component, std::string_view k
         return;
     }
     ++state.passed;
-    if (unsaid == 0) {
-        emit({level, component, message, told});
-        return;
+    log_record record{level, component, message, told, key.substr(0, key.find(':')), fields, unsaid};
+    std::string longer;
+    if (unsaid > 0) {
+        try {
+            longer.append(message).append(" (").append(std::to_string(unsaid)).append(" similar suppressed)");
+            record.message = longer;
+        } catch (const std::bad_alloc&) {
+            record.message = message;
+        }
     }
-    try {
-        std::string longer(message);
-        longer.append(" (").append(std::to_string(unsaid)).append(" similar suppressed)");
-        emit({level, component, longer, told});
-    } catch (...) { // no memory for the longer message
-        emit({level, component, message, told});
-    }
+    emit(record);
 }
 
 void logger::emit(const log_record& record) noexcept {

@@ -5,11 +5,13 @@
 //   options.sink = [](const net::log_record& r) { spdlog::warn("{}: {}", r.component, r.message); };
 //   net::logger log(options);
 //   if (log.enabled(net::log_level::warning))
-//       log.log(net::log_level::warning, "net.uring", "recv-enobufs", loop.now(), "out of buffers");
+//       log.log(net::log_level::warning, "net.uring", "out_of_buffers", loop.now(), "out of buffers");
+//   loop.log(net::log_level::info, "shop", "sold_out", "no tea is left", {{"item", "tea"}, {"orders", 12}});
 //
-// Each message has a key, usually one per call site. In each `window` of time, the limiter passes at most
-// `messages_per_window` messages with the same key. Further messages are dropped and counted; the next one to pass gets
-// the suffix "(N similar suppressed)". Use a logger only on the thread of its loop. The sink runs on the same thread.
+// Each message has a key: the name of its event, optionally followed by a colon and a subject, as in "sold_out:tea".
+// In each `window` of time, the limiter passes at most `messages_per_window` messages with the same key. Further
+// messages are dropped and counted; the next one to pass gets the suffix "(N similar suppressed)". Use a logger only on
+// the thread of its loop. The sink runs on the same thread.
 #pragma once
 
 #include <phoenix/net/time.hpp>
@@ -18,7 +20,10 @@
 #include <cstddef>
 #include <cstdint>
 #include <functional>
+#include <span>
+#include <string>
 #include <string_view>
+#include <variant>
 #include <vector>
 
 namespace phoenix::net {
@@ -27,12 +32,24 @@ enum class log_level : std::uint8_t { trace, debug, info, warning, error, off };
 
 [[nodiscard]] std::string_view to_string(log_level level) noexcept;
 
+/// A fact about an event, for programs that read the log. Making a field copies no text and allocates nothing.
+struct log_field {
+    std::string_view name;
+    /// A text may contain any bytes that a peer has sent.
+    std::variant<bool, std::int64_t, std::uint64_t, std::string_view> value;
+};
+
 /// One message. The views are valid only during the call of the sink.
 struct log_record {
     log_level level;
     std::string_view component; ///< such as "net.uring" or "replication.session"
     std::string_view message;   ///< may contain data from a peer, including control characters
     wall_time time{};           ///< the loop's wall clock; the epoch if unknown
+    /// A name such as "link_down". Unlike the message, it stays the same from release to release.
+    std::string_view event = {};
+    std::span<const log_field> fields = {};
+    /// Number of messages with the same key that the rate limiter has dropped since it last passed one.
+    std::uint64_t suppressed = 0;
 };
 
 /// Receives a message. The loop waits until the sink returns. If the sink throws, the exception and the message go to
@@ -43,6 +60,16 @@ using log_sink = std::function<void(const log_record&)>;
 /// bytes to standard error. Omits an unknown time, and replaces control characters by '?'. Raises no SIGPIPE and
 /// ignores failures. Drops the line if writing it would block. Thread-safe.
 void log_to_stderr(const log_record& record) noexcept;
+
+/// The longest line that a pipe never mixes with the output of other writers, including the line feed.
+inline constexpr std::size_t log_line_bytes_max = 4096;
+
+/// Writes a line of at most log_line_bytes_max bytes to standard error, for sinks with a format of their own. Returns
+/// false if the write failed or would have blocked. Raises no SIGPIPE, and preserves errno. Thread-safe.
+bool write_log_line(std::string_view line) noexcept;
+
+/// Returns a time such as "2026-11-23T07:55:01.123456Z".
+[[nodiscard]] std::string to_rfc3339(wall_time time);
 
 struct log_options {
     log_level level = log_level::info;                          ///< the lowest level that is logged
@@ -72,7 +99,7 @@ public:
     /// Passes the message to the sink, unless `level` is too low or this `component` and `key` are over the rate limit.
     /// `now` is the loop's monotonic time, which the limiter uses. `told` is the wall-clock time for the record.
     void log(log_level level, std::string_view component, std::string_view key, monotonic_time now,
-             std::string_view message, wall_time told = {}) noexcept;
+             std::string_view message, wall_time told = {}, std::span<const log_field> fields = {}) noexcept;
 
     [[nodiscard]] std::uint64_t suppressed() const noexcept { return suppressed_; }
 

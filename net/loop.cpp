@@ -337,19 +337,19 @@ void loop::guarded(void (*call)(void*), void* argument) noexcept {
         call(argument);
     } catch (...) {
         const std::string what = message_of(std::current_exception());
-        log(log_level::error, "net.loop", "post-threw", "a posted call threw an exception: " + what);
+        log(log_level::error, "net.loop", "post_threw", "a posted call threw an exception: " + what);
     }
 }
 
 void loop::root_failed(const std::exception_ptr& error) noexcept {
-    log(log_level::error, "net.loop", "task-threw", "a spawned task failed: " + message_of(error));
+    log(log_level::error, "net.loop", "task_threw", "a spawned task failed: " + message_of(error));
     if (!options_.on_task_failure) {
         return;
     }
     try {
         options_.on_task_failure(error);
     } catch (...) {
-        log(log_level::error, "net.loop", "callback-threw",
+        log(log_level::error, "net.loop", "callback_threw",
             "on_task_failure threw an exception: " + message_of(std::current_exception()));
     }
 }
@@ -361,9 +361,10 @@ void loop::roots_emptied() noexcept {
     driver_->hold(false);
 }
 
-void loop::log(log_level level, std::string_view component, std::string_view key, std::string_view message) {
+void loop::log(log_level level, std::string_view component, std::string_view key, std::string_view message,
+               std::span<const log_field> fields) {
     if (logger_.enabled(level)) {
-        logger_.log(level, component, key, now(), message, driver_->wall_now());
+        logger_.log(level, component, key, now(), message, driver_->wall_now(), fields);
     }
 }
 

@@ -36,6 +36,7 @@
 #include <concepts>
 #include <cstddef>
 #include <cstdint>
+#include <initializer_list>
 #include <memory>
 #include <type_traits>
 #include <utility>
@@ -157,7 +158,14 @@ public:
     /// a small buffer or a late flush. `site` names the place in the code.
     [[nodiscard]] bool buggify(std::string_view site) { return driver_->buggify(site); }
 
-    void log(log_level level, std::string_view component, std::string_view key, std::string_view message);
+    /// Logs a message with this loop's time (log.hpp).
+    void log(log_level level, std::string_view component, std::string_view key, std::string_view message,
+             std::span<const log_field> fields);
+
+    void log(log_level level, std::string_view component, std::string_view key, std::string_view message,
+             std::initializer_list<log_field> fields = {}) {
+        log(level, component, key, message, std::span(fields.begin(), fields.size()));
+    }
 
     [[nodiscard]] logger& log_messages() noexcept { return logger_; }
 

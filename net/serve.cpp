@@ -85,7 +85,7 @@ nanoseconds server::pause_after(const std::error_code& refusal) {
                    options_.longest_pause);
     const nanoseconds pause = pause_;
     pause_ = std::min(2 * pause, options_.longest_pause);
-    loop_.log(log_level::warning, "net.serve", "accept-failed",
+    loop_.log(log_level::warning, "net.serve", "accept_failed",
               "accept failed, next attempt in " + std::to_string(pause / 1us) + " us: " + refusal.message());
     return pause;
 }
@@ -100,7 +100,7 @@ void server::handler_failed(const std::exception_ptr& error) {
     } catch (const std::system_error& e) {
         if (is_departure(e.code())) {
             // Not a warning: clients may disconnect at any time, and health checks connect without sending anything.
-            loop_.log(log_level::debug, "net.serve", "client-left",
+            loop_.log(log_level::debug, "net.serve", "client_left",
                       std::string("a client has disconnected: ") + e.what());
             return;
         }
@@ -110,7 +110,7 @@ void server::handler_failed(const std::exception_ptr& error) {
     } catch (...) {
         what += "not a std::exception";
     }
-    loop_.log(log_level::warning, "net.serve", "handler-failed", what);
+    loop_.log(log_level::warning, "net.serve", "handler_failed", what);
 }
 
 } // namespace detail

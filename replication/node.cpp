@@ -34,6 +34,7 @@ handshake_options handshake_of(const node_options& how, const type_registry& typ
     made.window_bytes = how.delta.window_bytes;
     made.frames = how.delta.frames;
     made.software = how.software;
+    made.accepts_traces = how.tracing.writes_max > 0;
     return made;
 }
 
@@ -54,6 +55,7 @@ void node_options::validate() const {
     durability.validate();
     forgetting.validate();
     life.validate();
+    tracing.validate();
 }
 
 node::node(net::loop& owner, type_registry types, const node_options& how)
@@ -96,6 +98,14 @@ std::uint64_t node::settled_until() const noexcept {
 
 subscription node::on_peer(peer_feed::callback told) {
     return impl_->peer_events().subscribe(std::move(told));
+}
+
+subscription node::on_trace(std::function<void(const trace_event&)> hook) {
+    return impl_->tracing().subscribe(std::move(hook));
+}
+
+void node::trace(const trace_context& context, const std::function<void()>& change) {
+    impl_->tracing().trace(context, change);
 }
 
 std::optional<net::endpoint> node::local_endpoint() const {

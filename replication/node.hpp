@@ -41,10 +41,12 @@
 #include <phoenix/replication/session/session_options.hpp>
 #include <phoenix/replication/store/object_store.hpp>
 #include <phoenix/replication/store/type_registry.hpp>
+#include <phoenix/replication/telemetry/trace_options.hpp>
 
 #include <chrono>
 #include <cstddef>
 #include <cstdint>
+#include <functional>
 #include <memory>
 #include <optional>
 #include <string>
@@ -59,7 +61,9 @@ class loop;
 namespace phoenix::replication {
 
 class protocol;
+class trace_context;
 struct node_status;
+struct trace_event;
 
 namespace detail {
 class node_impl;
@@ -116,6 +120,7 @@ struct node_options {
     durability_options durability = {};
     forgetting_options forgetting = {};
     life_cycle_options life = {};
+    trace_options tracing = {};
 
     /// Throws errc::invalid_options with the name of the invalid field. Does not check addresses and types.
     void validate() const;
@@ -217,6 +222,18 @@ public:
         std::forward<Change>(change)();
     }
 
+    /// Calls change(), and traces its changes as one write: `self.traced(context, [&] { hits.edit(...); })`. The trace
+    /// hooks of all nodes are told the steps of this write (telemetry/TRACING.md). Nothing is traced if the context is
+    /// not sampled, or if change() changes no object. Propagates the exceptions of change().
+    template <class Change>
+    void traced(const trace_context& context, Change&& change) {
+        trace(context, [&change] { std::forward<Change>(change)(); });
+    }
+
+    /// Calls `hook` for each step that a traced write takes on this node (telemetry/trace_event.hpp): from traced(), at
+    /// the end of a turn of the loop, and when the node stops. The hook may use the node. Its exceptions are logged.
+    [[nodiscard]] subscription on_trace(std::function<void(const trace_event&)> hook);
+
     /// Calls `told` for every object that changes, here or on another node.
     [[nodiscard]] subscription on_change(change_feed::callback told) {
         return changes_.subscribe(std::move(told));
@@ -292,6 +309,8 @@ public:
     [[nodiscard]] node_status status() const;
 
 private:
+    void trace(const trace_context& context, const std::function<void()>& change);
+
     std::unique_ptr<detail::node_impl> impl_;
     object_store& objects_;
     change_feed& changes_;

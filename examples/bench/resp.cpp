@@ -87,7 +87,7 @@ net::task<> clean_up(redis_run* run) {
         co_await run_for_all_keys(test, "UNLINK __key__");
     } catch (const std::exception& e) {
         if (test->seen.messages() > 0) {
-            test->here.log(net::log_level::error, "bench.resp", "keys-left",
+            test->here.log(net::log_level::error, "bench.resp", "keys_left",
                            "could not delete the keys '" + std::string(redis_key_prefix) + "*': " + e.what());
         }
     }

@@ -2,6 +2,7 @@
 
 #include <phoenix/config.hpp>
 #include <phoenix/net/connect.hpp>
+#include <phoenix/replication/telemetry/json_log.hpp>
 
 #include "secret_file.hpp"
 
@@ -84,6 +85,15 @@ phoenix::replication::node_options peer_options::to_node_options() const {
     return how;
 }
 
+void peer_options::announce(net::log_level level, std::string_view event, std::string_view message) const {
+    if (logs_json) {
+        phoenix::replication::json_log_sink sink({{"node", id}});
+        sink({level, "resp.server", message, std::chrono::system_clock::now(), event});
+    } else {
+        std::cerr << "phoenix-peer: " << message << '\n';
+    }
+}
+
 parsed_options parse_options(int argc, char** argv) {
     static const std::map<std::string, net::driver_kind> drivers{{"auto", net::driver_kind::automatic},
                                                                  {"uring", net::driver_kind::uring},
@@ -145,6 +155,10 @@ parsed_options parse_options(int argc, char** argv) {
                    "The lowest level that is logged: trace, debug, info, warning, error or off")
         ->check(CLI::IsMember(levels))
         ->capture_default_str();
+    std::string format = "text";
+    app.add_option("--log-format", format, "text, or json for one JSON object per line")
+        ->check(CLI::IsMember({"text", "json"}))
+        ->capture_default_str();
     app.add_option("--compression", compression,
                    "How changes are compressed on the way to peers: auto (only if that speeds up the "
                    "transfer), none, "
@@ -204,6 +218,7 @@ parsed_options parse_options(int argc, char** argv) {
 
     try {
         app.parse(argc, argv);
+        made.logs_json = format == "json";
         made.id = read_id(id);
         made.client_keepalive = std::chrono::seconds(keepalive);
         made.clients.refused_silence_max = made.client_keepalive;
@@ -238,8 +253,8 @@ parsed_options parse_options(int argc, char** argv) {
         made.compression = phoenix::replication::link_compression_of(compression).value();
         made.secrets = read_secrets(secret_file);
         if (is_open_to_all(secret_file)) {
-            std::cerr << "phoenix-peer: every user of this machine can read or change " << secret_file
-                      << ": chmod 600 it\n";
+            made.announce(net::log_level::warning, "secret_exposed",
+                          "every user of this machine can read or change " + secret_file + ": chmod 600 it");
         }
         made.to_node_options().validate();
     } catch (const CLI::ConfigError& e) {
@@ -249,7 +264,7 @@ parsed_options parse_options(int argc, char** argv) {
     } catch (const CLI::ParseError& e) {
         return {{}, app.exit(e) == 0 ? 0 : 2};
     } catch (const std::exception& e) {
-        std::cerr << "phoenix-peer: " << e.what() << '\n';
+        made.announce(net::log_level::error, "failed", e.what());
         return {{}, 2};
     }
     if (only_checks) {

@@ -12,6 +12,7 @@
 #include <cstdint>
 #include <optional>
 #include <string>
+#include <string_view>
 #include <vector>
 
 namespace resp {
@@ -30,6 +31,7 @@ struct peer_options {
     /// Peers may use any of these secrets. This node tries the first one, and then the others if a peer rejects it.
     std::vector<std::string> secrets;
     phoenix::net::log_level log = phoenix::net::log_level::info;
+    bool logs_json = false;
     phoenix::replication::link_compression compression = phoenix::replication::link_compression::automatic;
     std::size_t delta_buffer_bytes = 0; ///< 0: the library's default
     std::size_t memory_max = 0;         ///< 0: no limit
@@ -41,6 +43,9 @@ struct peer_options {
     server_options clients;
 
     [[nodiscard]] phoenix::replication::node_options to_node_options() const;
+
+    /// Writes a message to standard error in the format of the log, whatever the level of the log is. Needs no loop.
+    void announce(phoenix::net::log_level level, std::string_view event, std::string_view message) const;
 };
 
 struct parsed_options {

@@ -10,6 +10,7 @@
 #include <phoenix/net/with_scope.hpp>
 #include <phoenix/replication/node.hpp>
 #include <phoenix/replication/raft/group/raft_service.hpp>
+#include <phoenix/replication/telemetry/json_log.hpp>
 
 #include "command.hpp"
 #include "descriptor_limit.hpp"
@@ -135,8 +136,9 @@ net::task<> agree(net::loop* here, raft::raft_service* service) {
         failure = e.what();
     }
     if (!failure.empty()) {
-        here->log(net::log_level::error, "resp.server", "raft",
-                  "keys that begin with raft: cannot be used at this peer until it is restarted: " + failure);
+        here->log(net::log_level::error, "resp.server", "raft_failed",
+                  "keys that begin with raft: cannot be used at this peer until it is restarted: " + failure,
+                  {{"reason", failure}});
     }
 }
 
@@ -187,14 +189,15 @@ net::task<> peer(net::loop& here, peer_options options) {
     for (const net::listener& each : doors) {
         clients_at.push_back(each.local_endpoint());
     }
-    std::cerr << "phoenix-peer: node " << self.self().node << ", incarnation " << self.self().incarnation
-              << ", driver " << here.driver_name()
-              << "; listens for peers: " << to_text(self.status().listens)
-              << ", for clients: " << to_text(clients_at) << std::endl;
+    options.announce(net::log_level::info, "started",
+                     "node " + std::to_string(options.id) + ", incarnation " +
+                         std::to_string(self.self().incarnation) + ", driver " +
+                         std::string(here.driver_name()) + "; listens for peers: " +
+                         to_text(self.status().listens) + ", for clients: " + to_text(clients_at));
     const std::size_t clients_wanted =
         std::exchange(options.clients.clients_max, make_room_for_clients(options.clients.clients_max));
     if (options.clients.clients_max < clients_wanted) {
-        here.log(net::log_level::warning, "resp.server", "few-descriptors",
+        here.log(net::log_level::warning, "resp.server", "few_descriptors",
                  "serving at most " + std::to_string(options.clients.clients_max) + " clients instead of " +
                      std::to_string(clients_wanted) + ": raise RLIMIT_NOFILE (ulimit -n)");
     }
@@ -226,6 +229,9 @@ int run_program(peer_options options) {
     how.busy_poll = options.busy_poll;
     how.cpu = options.cpu;
     how.log.level = options.log;
+    if (options.logs_json) {
+        how.log.sink = replication::json_log_sink({{"node", options.id}});
+    }
     net::loop here(how);
     // Clients choose the keys, so the hash function needs a secret seed.
     std::uint64_t seed = 0;
@@ -246,7 +252,12 @@ int main(int argc, char** argv) try {
     if (parsed.exit_code) {
         return *parsed.exit_code;
     }
-    return run_program(std::move(parsed.options));
+    try {
+        return run_program(parsed.options);
+    } catch (const std::exception& error) {
+        parsed.options.announce(net::log_level::error, "failed", error.what());
+        return 1;
+    }
 } catch (const std::exception& error) {
 
     std::cerr << "phoenix-peer: " << error.what() << '\n';

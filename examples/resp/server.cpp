@@ -445,7 +445,7 @@ bool connection::let_replies_wait() {
         all_.backlogs.is_full() ? &static_cast<connection&>(all_.backlogs.largest()) : nullptr;
     if (is_full() || largest == this) {
         const std::string why = std::to_string(bytes()) + " bytes of replies are unread";
-        warn("too-many-replies", "disconnecting client " + state_.address + ": " + why);
+        warn("too_many_replies", "disconnecting client " + state_.address + ": " + why);
         reply_.error("ERR closing the connection: " + why);
         return false;
     }
@@ -456,11 +456,11 @@ bool connection::let_replies_wait() {
 }
 
 void connection::warn(std::string_view key, const std::string& text) const {
-    loop_.log(net::log_level::warning, "resp.server", key, text);
+    loop_.log(net::log_level::warning, "resp.server", key, text, {{"address", state_.address}});
 }
 
 void connection::drop() {
-    warn("too-many-replies-together",
+    warn("too_many_replies_together",
          "disconnecting client " + state_.address + ": all clients together have " +
              std::to_string(all_.backlogs.bytes()) +
              " bytes of unread replies, and this client has the most: " + std::to_string(bytes()));
@@ -513,7 +513,7 @@ net::task<> serve_client(net::stream peer, service* all) {
     net::loop& here = co_await net::this_loop();
     try {
         if (all->run.clients().size() >= all->options.clients_max) {
-            here.log(net::log_level::warning, "resp.server", "too-many-clients",
+            here.log(net::log_level::warning, "resp.server", "too_many_clients",
                      "refused a client: there are " + std::to_string(all->options.clients_max) + " already");
             co_await turn_away(peer, "-ERR max number of clients reached\r\n");
             co_return;
@@ -524,7 +524,7 @@ net::task<> serve_client(net::stream peer, service* all) {
         if (lost.code() == net::errc::canceled) {
             throw;
         }
-        here.log(net::log_level::debug, "resp.server", "client-lost",
+        here.log(net::log_level::debug, "resp.server", "client_lost",
                  std::string("a client's connection ended: ") + lost.what());
     }
 }

@@ -476,7 +476,7 @@ void asio_driver::turn(monotonic_time deadline) {
     }
     const auto report = [this](std::string_view what) {
         // An exception from one of the host's handlers must not end the loop's tasks.
-        loop_->log(log_level::error, "net.asio", "handler-threw",
+        loop_->log(log_level::error, "net.asio", "handler_threw",
                    std::string("a handler in the io_context threw an exception: ").append(what));
     };
     try {

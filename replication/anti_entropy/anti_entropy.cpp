@@ -284,7 +284,7 @@ void anti_entropy::replace_damaged_copies(protocol_output& out) {
         const std::optional<field_element> correct =
             PHOENIX_PLANTED(corrupt_copy_spreads) ? std::optional(ours) : vote.majority();
         if (!correct || *correct != ours) {
-            out.log(net::log_level::warning, "contradictory copies",
+            out.log(net::log_level::warning, "copies_contradict",
                     "this node's copy of an object contradicts those of peers" + describe(name) +
                         (correct ? ": it is replaced, since most nodes have a different copy"
                                  : ": it is kept, since no copy has a majority"));
@@ -311,10 +311,11 @@ void anti_entropy::tick(net::monotonic_time now, protocol_output& out) {
     wake_at(scrub(now));
     for (const std::size_t place : std::exchange(corrupt_, {})) {
         const stored_object* const object = objects_.table().find_at(place);
-        out.log(net::log_level::error, "corrupt object",
+        out.log(net::log_level::error, "object_corrupt",
                 "the memory of an object has changed by itself: '" +
                     std::string(object ? object->key() : "") +
-                    "'. It is replaced with a peer's copy. Check the memory of this machine");
+                    "'. It is replaced with a peer's copy. Check the memory of this machine",
+                {{"key", std::string(object ? object->key() : "")}});
         if (!is_hashing_) {
             schedule_round(now, {});
         }
@@ -342,7 +343,8 @@ void anti_entropy::follow_up(net::monotonic_time now, protocol_output& out) {
     if (repaired() > verified_) {
         out.log(net::log_level::info, "repaired",
                 "repaired " + std::to_string(repaired() - verified_) +
-                    " objects that differed from those of peers");
+                    " objects that differed from those of peers",
+                {{"objects", repaired() - verified_}});
         verified_ = repaired();
     } else if (differs && follow_ups_ > 0 && extra_due_ == net::no_deadline) {
         --follow_ups_;

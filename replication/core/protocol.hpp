@@ -30,6 +30,7 @@
 #include <string>
 #include <string_view>
 #include <utility>
+#include <variant>
 #include <vector>
 
 namespace phoenix::replication {
@@ -66,11 +67,19 @@ public:
         bool is_violation;
     };
 
+    /// Like net::log_field, but owns its text.
+    struct log_field {
+        std::string_view name;
+        std::variant<std::uint64_t, std::string> value;
+    };
+
+    /// The key and the names of the fields are not copied: use string literals.
     struct log_record {
         net::log_level level;
-        /// Records with the same key share one rate limit.
+        /// The name of the event. Records with the same key share one rate limit.
         std::string_view key;
         std::string text;
+        std::vector<log_field> fields = {};
     };
 
     /// Queues a frame behind all earlier frames of its lane. Frames wait in memory until the peer reads them, so a
@@ -85,8 +94,9 @@ public:
         failed.push_back({link, std::move(why), is_violation});
     }
 
-    void log(net::log_level level, std::string_view key, std::string text) {
-        records.push_back({level, key, std::move(text)});
+    void log(net::log_level level, std::string_view key, std::string text,
+             std::vector<log_field> fields = {}) {
+        records.push_back({level, key, std::move(text), std::move(fields)});
     }
 
     [[nodiscard]] bool empty() const noexcept { return frames.empty() && failed.empty() && records.empty(); }

@@ -90,6 +90,9 @@ bool batch_sender::send_batches_of(net::monotonic_time now, const crdt::replica_
             return true;
         }
         PHOENIX_ASSERT(batch->last <= last, "a batch is sent after it was joined", batch->last, last);
+        if (with_.listener != nullptr) [[unlikely]] {
+            with_.listener->sending_batch(to_.id, origin, batch->first, batch->last, with_.out);
+        }
         send(now, origin, *batch);
         next = batch->last + 1;
     }
@@ -156,9 +159,10 @@ bool batch_sender::is_damaged(net::monotonic_time now, const logged_batch& batch
     if (now - batch.arrived <= unchecked_max || are_intact(batch.frames, batch.bytes)) {
         return false;
     }
-    with_.out.log(net::log_level::error, "damaged batch",
+    with_.out.log(net::log_level::error, "batch_damaged",
                   "the memory of a batch has changed by itself, so node " + std::to_string(to_.peer.node) +
-                      " gets a state transfer instead. Check the memory of this machine");
+                      " gets a state transfer instead. Check the memory of this machine",
+                  {{"peer", to_.peer.node}});
     return true;
 }
 

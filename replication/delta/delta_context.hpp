@@ -8,6 +8,7 @@
 #include <phoenix/replication/membership/report_exchange.hpp>
 #include <phoenix/replication/membership/watermarks.hpp>
 #include <phoenix/replication/store/object_store.hpp>
+#include <phoenix/replication/telemetry/batch_progress.hpp>
 
 #include <functional>
 
@@ -27,6 +28,8 @@ struct delta_context {
     delta_counters& counters;
     /// Returns true if the memory of an object is damaged. This function may be unset.
     std::function<bool(const stored_object&)> is_corrupt = {};
+    /// Null unless writes are being traced.
+    batch_listener* listener = nullptr;
 };
 
 } // namespace phoenix::replication

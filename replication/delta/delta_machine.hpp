@@ -158,6 +158,9 @@ public:
         return std::exchange(joined_.observer, added);
     }
 
+    /// Replaces the listener for the tracing of writes. Null removes it.
+    void set_listener(batch_listener* listener) noexcept { context_.listener = listener; }
+
     // --- Status.
 
     /// The lowest limits of all members.

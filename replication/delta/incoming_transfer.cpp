@@ -69,10 +69,11 @@ net::monotonic_time incoming_transfer::request(net::monotonic_time now) {
     } else if (incomplete_due_ == net::no_deadline || (incomplete_due_ <= now && is_fed())) {
         incomplete_due_ = net::later(now, with_.options.stall_max);
     } else if (incomplete_due_ <= now) {
-        with_.out.log(net::log_level::warning, "incomplete",
+        with_.out.log(net::log_level::warning, "transfer_incomplete",
                       "no peer with all data offers a state transfer: taking one from node " +
                           std::to_string(incomplete->peer.node) +
-                          ", which has skipped some objects or changes");
+                          ", which has skipped some objects or changes",
+                      {{"peer", incomplete->peer.node}});
         return request_from(now, *incomplete);
     }
     return incomplete_due_;
@@ -90,6 +91,9 @@ net::monotonic_time incoming_transfer::request_from(net::monotonic_time now, con
     with_.joined.sources.add_transfer(with_.marks.with_marks_of(from.id, from.has),
                                       with_.joined.vector.entries());
     target_.emplace(++requests_, from.id, now);
+    with_.out.log(net::log_level::info, "transfer_requested",
+                  "requesting a state transfer from node " + std::to_string(from.peer.node),
+                  {{"peer", from.peer.node}});
     const bool wants_all = lacks_objects_ && with_.reports.is_complete(from);
     const std::uint64_t since = wants_all ? codec::since_ever : is_same ? earlier->second.until : 0;
     with_.out.send(
@@ -184,6 +188,9 @@ void incoming_transfer::receive_end(net::monotonic_time now, const peer_link& fr
         completed_[from.peer.node] = {from.peer, message.since};
         end(now, from);
         ++with_.counters.transfers_joined;
+        with_.out.log(net::log_level::info, "transfer_received",
+                      "received a state transfer from node " + std::to_string(from.peer.node),
+                      {{"peer", from.peer.node}});
         with_.reports.schedule(now);
     }
 }
@@ -201,6 +208,9 @@ void incoming_transfer::cancel(net::monotonic_time now, const peer_link& from) {
     // The peer is asked again only after it has repeated its announcement. Until then, only other peers are asked.
     announced_.erase(from.id);
     end(now, from);
+    with_.out.log(net::log_level::info, "transfer_cancelled",
+                  "cancelled the state transfer from node " + std::to_string(from.peer.node),
+                  {{"peer", from.peer.node}});
 }
 
 void incoming_transfer::end(net::monotonic_time now, const peer_link& from) {

@@ -59,12 +59,16 @@ void outgoing_transfer::receive(net::monotonic_time now, const codec::transfer_r
     if (auto writers = with_.marks.writers_to_hand_over(to_.id)) {
         source_->keep_only(*std::move(writers));
         ++with_.counters.stale_handovers;
-        with_.out.log(net::log_level::warning, "stale transfer",
+        with_.out.log(net::log_level::warning, "transfer_stale",
                       "this node no longer has all batches that node " + std::to_string(to_.peer.node) +
-                          " lacks, and hands over whole objects: removed data may return in these objects");
+                          " lacks, and hands over whole objects: removed data may return in these objects",
+                      {{"peer", to_.peer.node}});
     }
     sender_.set_progress(now);
     ++with_.counters.transfers_sent;
+    with_.out.log(net::log_level::info, "transfer_sending",
+                  "sending a state transfer to node " + std::to_string(to_.peer.node),
+                  {{"peer", to_.peer.node}});
     const crdt::timestamp& latest = objects.timestamps().last();
     // The vector is captured before the first object is encoded, so the objects contain every batch in the vector.
     const codec::transfer_begin begin{
@@ -117,6 +121,9 @@ bool outgoing_transfer::serve() {
     }
     source_.reset();
     interrupted_.erase(to_.peer.node);
+    with_.out.log(net::log_level::info, "transfer_sent",
+                  "node " + std::to_string(to_.peer.node) + " has received its state transfer",
+                  {{"peer", to_.peer.node}});
     // Batches that are newer than the transfer may have been evicted already, so the peer may need another transfer.
     next_announcement_ = {};
     sender_.recheck();

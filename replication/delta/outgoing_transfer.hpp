@@ -60,6 +60,11 @@ public:
 
     [[nodiscard]] bool is_active() const noexcept { return source_.has_value(); }
 
+    /// Returns the number up to which the active transfer covers the batches of `origin`; 0 if none is active.
+    [[nodiscard]] std::uint64_t covered(const crdt::replica_id& origin) const noexcept {
+        return source_ ? brings_.at(origin) : 0;
+    }
+
     /// Periodically tells the peer to request a transfer, unless one is active. Returns the time for the next call.
     net::monotonic_time announce(net::monotonic_time now);
 

@@ -84,7 +84,11 @@ std::uint64_t own_batches::close(net::monotonic_time now) {
     }
     open_since_ = net::no_deadline;
     check();
-    return with_.joined.vector.at(with_.objects.self());
+    const std::uint64_t last = with_.joined.vector.at(with_.objects.self());
+    if (with_.listener != nullptr) [[unlikely]] {
+        with_.listener->batch_closed(with_.objects.self(), last, set_aside_);
+    }
+    return last;
 }
 
 void own_batches::add(net::monotonic_time now, closing& run, std::size_t place) {
@@ -94,8 +98,9 @@ void own_batches::add(net::monotonic_time now, closing& run, std::size_t place) 
     const std::uint64_t type = with_.objects.write_pending(object, delta_);
     if (!is_accepted(key.size(), delta_.size(), writer_.bounds())) {
         // Another node would refuse the change. The change is held back, so that it does not block other changes.
-        with_.out.log(net::log_level::error, "too large",
-                      "a change is not sent: " + describe_too_large(object, delta_.size(), with_.lowest));
+        with_.out.log(net::log_level::error, "too_large",
+                      "a change is not sent: " + describe_too_large(object, delta_.size(), with_.lowest),
+                      {{"key", std::string(key)}, {"bytes", delta_.size()}});
         run.too_large.push_back(place);
         return;
     }

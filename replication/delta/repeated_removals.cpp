@@ -64,9 +64,10 @@ std::size_t repeated_removals::repeat(std::size_t place) {
     if (is_accepted(removals->key().size(), state.size(), accepted)) {
         with_.objects.publish(place, *removals);
     } else {
-        with_.out.log(net::log_level::error, "too large",
+        with_.out.log(net::log_level::error, "too_large",
                       "the removals of an object are not sent again: " +
-                          describe_too_large(*removals, state.size(), accepted));
+                          describe_too_large(*removals, state.size(), accepted),
+                      {{"key", std::string(removals->key())}, {"bytes", state.size()}});
     }
     return state.size();
 }

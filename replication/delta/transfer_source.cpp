@@ -56,9 +56,10 @@ codec::frame transfer_source::next(const object_store& objects, const codec::lim
             left_out_.insert(object.type().id());
         }
         if (!is_accepted(object.key().size(), states.size() - begin, limits)) {
-            out.log(net::log_level::error, "too large",
+            out.log(net::log_level::error, "too_large",
                     "an object is left out of a state transfer, since the receiver does not accept it: " +
-                        describe_too_large(object, states.size() - begin, limits));
+                        describe_too_large(object, states.size() - begin, limits),
+                    {{"key", std::string(object.key())}, {"bytes", states.size() - begin}});
             states.truncate(begin);
             left_out_.insert(type);
             ++place_;

@@ -154,9 +154,10 @@ std::size_t uncovered_objects::publish(std::size_t place) {
     const codec::limits accepted = with_.options.filled(with_.lowest);
     if (!is_accepted(object.key().size(), state.size(), accepted)) {
         // If published, the state would be an unsendable pending delta, and block later small changes joined into it.
-        with_.out.log(net::log_level::error, "too large",
+        with_.out.log(net::log_level::error, "too_large",
                       "the state of an object is not sent: " +
-                          describe_too_large(object, state.size(), accepted));
+                          describe_too_large(object, state.size(), accepted),
+                      {{"key", std::string(object.key())}, {"bytes", state.size()}});
         refused_at_ = refused_.empty() ? with_.objects.changes() : refused_at_;
         refused_.push_back(place);
         return 0;

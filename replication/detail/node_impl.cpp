@@ -78,13 +78,14 @@ node_impl::node_impl(net::loop& owner, type_registry types, const node_options& 
                   [this] {
                       return loop_.backend().now();
                   }}),
-      protocols_(owner), subscribers_(owner, objects_, protocols_), next_tick_(owner, work_),
-      memory_(memory_shares_of(how)) {
+      tracing_(owner, objects_, delta_, how.tracing), protocols_(owner, how.id),
+      subscribers_(owner, objects_, protocols_), next_tick_(owner, work_), memory_(memory_shares_of(how)) {
     objects_.set_wall_clock([this] { return cluster_time(); });
     delta_.set_corruption_check(
         [this](const stored_object& object) { return repair_.is_corrupt(object.place()); });
     add(members_);
     add(delta_.marks());
+    add(tracing_.tracer());
     add(delta_);
     add(timed_repair_);
     add(durable_);
@@ -110,6 +111,7 @@ node_impl::~node_impl() {
     PHOENIX_ASSERT(
         !is_running_,
         "a node was destroyed before its run() ended: stop the loop, and wait until loop::run() returns");
+    tracing_.stop();
     objects_.remove_observer(*this);
 }
 
@@ -160,6 +162,8 @@ net::task<> node_impl::run() {
         co_await recover();
     }
     life_.begin(loop_.now());
+    loop_.log(net::log_level::debug, node_component, "loading", "catching up with the peers",
+              {{"node", objects_.self().node}, {"incarnation", objects_.self().incarnation}});
     // Triggers the first tick(), which starts the loading timeout. Without peers, nothing else would trigger a tick.
     work_.set();
     // If run() is cancelled, the node first lets its peers take over its data.
@@ -177,7 +181,8 @@ net::task<> node_impl::recover() {
     const auto took = std::chrono::duration_cast<std::chrono::milliseconds>(loop_.now() - began);
     loop_.log(net::log_level::info, node_component, "restored",
               "restored " + std::to_string(objects_.size()) + " objects from disk in " +
-                  std::to_string(took.count()) + " ms");
+                  std::to_string(took.count()) + " ms",
+              {{"node", objects_.self().node}, {"objects", objects_.size()}, {"milliseconds", took.count()}});
 }
 
 net::task<> node_impl::until_durable() {
@@ -231,7 +236,7 @@ void node_impl::begin_stop() {
     has_loaded_.set();
     work_.set();
     loop_.log(net::log_level::info, node_component, "stopping",
-              "stopping once a peer has everything that this node has");
+              "stopping once a peer has everything that this node has", {{"node", objects_.self().node}});
 }
 
 net::task<> node_impl::synchronize() {
@@ -251,6 +256,7 @@ void node_impl::tick() {
         disk_->tick();
     }
     const bool has_sent = protocols_.tick(loop_.now(), close);
+    tracing_.notify();
     subscribers_.notify(has_sent);
     advance_reload();
     advance_life();
@@ -277,21 +283,24 @@ void node_impl::advance_life() {
         has_loaded_.set();
         const std::string missing = describe_missing(targets);
         const bool is_complete = missing.empty();
-        loop_.log(is_complete ? net::log_level::info : net::log_level::warning, node_component, "caught-up",
+        loop_.log(is_complete ? net::log_level::info : net::log_level::warning, node_component, "caught_up",
                   is_complete
                       ? "this node has caught up with its peers"
-                      : "this node has opened without these peers, which may have more data: " + missing);
+                      : "this node has opened without these peers, which may have more data: " + missing,
+                  {{"node", objects_.self().node}, {"complete", is_complete}, {"missing", missing}});
         return;
     }
     if (const std::uint64_t left = life_.undelivered()) {
         loop_.log(disk_ ? net::log_level::info : net::log_level::warning, node_component, "undelivered",
                   "stopping with " + std::to_string(left) + " batches of changes that no linked peer has: " +
-                      (disk_ ? "peers get them when this node returns" : "they may be lost with this node"));
+                      (disk_ ? "peers get them when this node returns" : "they may be lost with this node"),
+                  {{"node", objects_.self().node}, {"batches", left}});
     }
     if (delta_.has_unsendable_changes() || delta_.has_unpublished_state()) {
         loop_.log(
-            net::log_level::warning, node_component, "undelivered",
-            "stopping with changes that are larger than a member accepts: they may be lost with this node");
+            net::log_level::warning, node_component, "undelivered_too_large",
+            "stopping with changes that are larger than a member accepts: they may be lost with this node",
+            {{"node", objects_.self().node}});
     }
     is_over_.set();
 }

@@ -8,6 +8,7 @@
 #include <phoenix/net/task.hpp>
 #include <phoenix/replication/anti_entropy/anti_entropy.hpp>
 #include <phoenix/replication/delta/delta_machine.hpp>
+#include <phoenix/replication/detail/node_tracing.hpp>
 #include <phoenix/replication/detail/notifier.hpp>
 #include <phoenix/replication/detail/protocol_host.hpp>
 #include <phoenix/replication/detail/timed_protocol.hpp>
@@ -61,6 +62,8 @@ public:
 
     [[nodiscard]] peer_feed& peer_events() noexcept { return subscribers_.peers(); }
 
+    [[nodiscard]] node_tracing& tracing() noexcept { return tracing_; }
+
     [[nodiscard]] mesh& sessions() noexcept { return mesh_; }
 
     [[nodiscard]] const membership& others() const noexcept { return delta_.reports(); }
@@ -105,6 +108,7 @@ private:
 
         ~ending_mark() {
             self.has_loaded_.set();
+            self.tracing_.stop();
             if (self.disk_) {
                 self.disk_->close();
             }
@@ -166,6 +170,7 @@ private:
     std::optional<persistence> disk_;
     barriers barriers_;
     forgetter forgetter_;
+    node_tracing tracing_;
     protocol_host protocols_;
     notifier subscribers_;
     /// Set when tick() is to be called.

@@ -61,11 +61,11 @@ void node_impl::trace(const session& from, const codec::received_frame& frame) {
     if (frame.kind() == codec::frame_kind::batch) {
         const codec::batch_head head =
             codec::batch_view::read(frame.payload(), delta_.options().frames).head();
-        loop_.log(net::log_level::trace, node_component, "batch",
+        loop_.log(net::log_level::trace, node_component, "batch_received",
                   "batch " + to_text(from_wire(head.origin)) + ":" + std::to_string(head.first) + ".." +
                       std::to_string(head.last) + sender);
     } else if (frame.kind() != codec::frame_kind::batch_ack && !is_report(frame.kind())) {
-        loop_.log(net::log_level::trace, node_component, "frame",
+        loop_.log(net::log_level::trace, node_component, "frame_received",
                   std::string(codec::to_text(frame.kind())) + sender);
     }
 }
@@ -116,7 +116,7 @@ void node_impl::record_peer(const crdt::replica_id& peer, bool is_up, const std:
     try {
         subscribers_.peers().add({peer, is_up, reason});
     } catch (const std::bad_alloc&) {
-        loop_.log(net::log_level::error, node_component, "feed",
+        loop_.log(net::log_level::error, node_component, "out_of_memory",
                   "out of memory: subscribers were not told that a peer joined or left");
     }
 }
@@ -152,11 +152,12 @@ void node_impl::overtake(std::uint64_t highest) {
     const std::uint64_t luck = PHOENIX_PLANTED(life_taken_twice) ? 0 : loop_.random() % spread_us;
     const std::uint64_t next = std::max(highest, wall_us(loop_)) + 1 + luck;
     begin_incarnation(PHOENIX_PLANTED(old_incarnation_continued) ? highest : next);
-    loop_.log(net::log_level::warning, node_component, "new-incarnation",
+    loop_.log(net::log_level::warning, node_component, "new_incarnation",
               "node " + std::to_string(objects_.self().node) + " already ran in incarnation " +
                   std::to_string(highest) +
                   ": the clock may have been set back; the node continues in incarnation " +
-                  std::to_string(objects_.self().incarnation));
+                  std::to_string(objects_.self().incarnation),
+              {{"node", objects_.self().node}, {"incarnation", objects_.self().incarnation}});
 }
 
 void node_impl::begin_incarnation(std::uint64_t incarnation) {
@@ -181,7 +182,8 @@ void node_impl::stop_writing(std::uint64_t later) {
                   std::to_string(later) +
                   ": this process accepts no more writes, but its peers still get the earlier ones; give "
                   "each process an id of its own. If there is no other process, the clock was behind when "
-                  "this process started: restart the process");
+                  "this process started: restart the process",
+              {{"node", objects_.self().node}, {"incarnation", later}});
 }
 
 } // namespace phoenix::replication::detail

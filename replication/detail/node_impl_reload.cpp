@@ -39,7 +39,8 @@ void node_impl::begin_handover(std::uint64_t to) {
         net::log_level::warning, node_component, "stale",
         "node " + std::to_string(to) +
             " has forgotten removals that this node has missed: this node hands over its changes, and then " +
-            (is_overtaken_ ? "must be restarted with an id of its own" : "loads again"));
+            (is_overtaken_ ? "must be restarted with an id of its own" : "loads again"),
+        {{"node", objects_.self().node}, {"peer", to}});
 }
 
 void node_impl::reload() {
@@ -51,9 +52,10 @@ void node_impl::reload() {
     objects_.set_reloading(false);
     ++reloads_;
     work_.set();
-    loop_.log(net::log_level::info, node_component, "reload",
+    loop_.log(net::log_level::info, node_component, "reloading",
               "a peer has all changes of this node: loading again in incarnation " +
-                  std::to_string(objects_.self().incarnation));
+                  std::to_string(objects_.self().incarnation),
+              {{"node", objects_.self().node}, {"incarnation", objects_.self().incarnation}});
 }
 
 } // namespace phoenix::replication::detail

@@ -45,7 +45,7 @@ net::task<> notifier::run() {
 
 void notifier::deliver() {
     const auto log_failed = [this](const std::exception_ptr& thrown) {
-        loop_.log(net::log_level::error, node_component, "callback",
+        loop_.log(net::log_level::error, node_component, "callback_failed",
                   "a subscriber's callback failed: " + net::message_of(thrown));
     };
     const net::monotonic_time begun = loop_.backend().now();

@@ -6,6 +6,7 @@
 #include <chrono>
 #include <exception>
 #include <utility>
+#include <variant>
 
 namespace phoenix::replication::detail {
 
@@ -108,8 +109,9 @@ bool protocol_host::tick(net::monotonic_time now, const closer& close) {
             each.self->tick(now, out_);
         } catch (const std::exception& e) {
             each.retry = net::later(now, retry_pause);
-            loop_.log(net::log_level::error, node_component, "protocol",
-                      std::string("a protocol failed, and is called again within a second: ") + e.what());
+            loop_.log(net::log_level::error, node_component, "protocol_failed",
+                      std::string("a protocol failed, and is called again within a second: ") + e.what(),
+                      {{"node", node_}, {"reason", e.what()}});
         }
         if (out_.empty()) {
             continue;
@@ -133,23 +135,35 @@ void protocol_host::flush(const closer& close) {
         const std::uint32_t bytes_max = to->peer().abilities.frame_bytes_max;
         if (bytes_max != 0 && bytes > bytes_max) {
             // The peer would answer this frame by closing the session, which all protocols share.
-            loop_.log(net::log_level::error, node_component, "too large",
+            loop_.log(net::log_level::error, node_component, "frame_too_large",
                       "a frame of kind " + std::to_string(static_cast<int>(each.frame.kind())) +
                           " is not sent: node " + std::to_string(to->peer().replica.node) +
                           " accepts at most " + std::to_string(bytes_max) + " bytes, found " +
-                          std::to_string(bytes));
+                          std::to_string(bytes),
+                      {{"node", node_}, {"peer", to->peer().replica.node}, {"bytes", std::uint64_t{bytes}}});
             continue;
         }
         to->send(std::move(each.frame));
     }
     for (const protocol_output::log_record& each : out_.records) {
-        loop_.log(each.level, node_component, each.key, each.text);
+        log(each);
     }
     for (const protocol_output::failed_link& each : out_.failed) {
         if (session* const broken = find(each.link)) {
             close(*broken, each);
         }
     }
+}
+
+void protocol_host::log(const protocol_output::log_record& record) {
+    if (!loop_.log_messages().enabled(record.level)) {
+        return;
+    }
+    std::vector<net::log_field> fields{{"node", node_}};
+    for (const protocol_output::log_field& each : record.fields) {
+        std::visit([&](const auto& value) { fields.push_back({each.name, value}); }, each.value);
+    }
+    loop_.log(record.level, node_component, record.key, record.text, fields);
 }
 
 net::monotonic_time protocol_host::next_tick() const noexcept {

@@ -16,6 +16,7 @@
 #include <phoenix/replication/session/session.hpp>
 
 #include <array>
+#include <cstdint>
 #include <functional>
 #include <map>
 #include <string>
@@ -32,7 +33,8 @@ public:
     /// Closes a session for which a protocol has called protocol_output::fail().
     using closer = std::function<void(session& which, const protocol_output::failed_link& why)>;
 
-    explicit protocol_host(net::loop& owner) noexcept : loop_(owner) {}
+    /// `node` is the id of this node, for the log.
+    explicit protocol_host(net::loop& owner, std::uint64_t node = 0) noexcept : loop_(owner), node_(node) {}
 
     protocol_host(const protocol_host&) = delete;
     protocol_host& operator=(const protocol_host&) = delete;
@@ -80,8 +82,10 @@ private:
     };
 
     void flush(const closer& close);
+    void log(const protocol_output::log_record& record);
 
     net::loop& loop_;
+    const std::uint64_t node_;
     std::vector<hosted> protocols_;
     std::array<protocol*, 256> by_kind_{};
     std::map<link_id, session*> links_;

@@ -161,9 +161,10 @@ void persistence::tick() {
                delta_.reports().phase() == codec::node_phase::open &&
                !std::exchange(has_logged_stranded_, true)) {
         loop_.log(
-            net::log_level::error, disk_component, "stranded",
+            net::log_level::error, disk_component, "snapshots_suspended",
             "after loading again, this node lacks changes that are on its disk, so it writes no snapshots: "
-            "restart it, unless the peer that received these changes comes back");
+            "restart it, unless the peer that received these changes comes back",
+            {{"directory", directory_}});
     }
     objects_.set_disk_full(!accepts_changes());
 }
@@ -265,8 +266,9 @@ net::task<> persistence::finish() {
         failure = e.what();
     }
     if (!failure.empty()) {
-        loop_.log(net::log_level::error, disk_component, "finish",
-                  "stopping, although the latest changes may not be on disk: " + failure);
+        loop_.log(net::log_level::error, disk_component, "final_sync_failed",
+                  "stopping, although the latest changes may not be on disk: " + failure,
+                  {{"directory", directory_}, {"reason", failure}});
     }
 }
 

@@ -66,8 +66,9 @@ net::task<> persistence::write_snapshots() {
             pause = snapshot_pause_min;
             co_await reserve_snapshot();
         } else {
-            loop_.log(net::log_level::error, disk_component, "snapshot",
-                      "no snapshot was written: " + failure);
+            loop_.log(net::log_level::error, disk_component, "snapshot_failed",
+                      "no snapshot was written: " + failure,
+                      {{"directory", directory_}, {"reason", failure}});
             co_await net::sleep_for(pause);
             pause = std::min(2 * pause, snapshot_pause_max);
         }
@@ -145,8 +146,9 @@ net::task<> persistence::reserve_snapshot() {
     const std::string failure = co_await replication::reserve_snapshot(
         snapshot_path(directory_, snapshot_id_ + 1), snapshot_bytes_, growth);
     if (!failure.empty()) {
-        loop_.log(net::log_level::warning, disk_component, "reserve",
-                  "there is not enough space in reserve for the next snapshot: " + failure);
+        loop_.log(net::log_level::warning, disk_component, "snapshot_reserve_failed",
+                  "there is not enough space in reserve for the next snapshot: " + failure,
+                  {{"directory", directory_}, {"reason", failure}});
     }
 }
 

@@ -116,7 +116,8 @@ void recovery::report_damage(const std::string& what) {
                            "phoenix-journal --repair to continue without the damaged part");
     }
     found_.is_damaged = true;
-    loop_.log(net::log_level::error, "replication.durability", "damaged", text + "; peers will repair it");
+    loop_.log(net::log_level::error, "replication.durability", "data_damaged",
+              text + "; peers will repair it", {{"directory", directory_}, {"reason", text}});
 }
 
 net::task<> recovery::mark_damage() {

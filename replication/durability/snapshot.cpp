@@ -356,7 +356,7 @@ net::task<snapshot_content> read_snapshot(std::string path, snapshot_head head, 
         reader.take(frame);
         if (here.now() >= next_report) {
             next_report = net::later(here.now(), between_reports);
-            here.log(net::log_level::info, "replication.durability", "progress",
+            here.log(net::log_level::info, "replication.durability", "restoring",
                      "restored " + reader.progress());
         }
     };

@@ -245,9 +245,9 @@ void journal::note_durable() {
 }
 
 void journal::interrupt(const std::string& why) {
-    loop_.log(net::log_level::error, journal_component, "interrupted",
-              "the journal in " + folder_ +
-                  " was interrupted, and continues after the next snapshot: " + why);
+    loop_.log(net::log_level::error, journal_component, "journal_interrupted",
+              "the journal in " + folder_ + " was interrupted, and continues after the next snapshot: " + why,
+              {{"directory", folder_}, {"reason", why}});
     queue_.clear();
     queued_bytes_ = 0;
     room_ = 0;

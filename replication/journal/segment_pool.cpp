@@ -78,7 +78,8 @@ net::task<> segment_pool::run() {
         co_await delete_unwanted();
         co_await keep_spares();
         if (std::exchange(is_full_, false)) {
-            loop_.log(net::log_level::info, segments_component, "room", "the journal can grow again");
+            loop_.log(net::log_level::info, segments_component, "journal_has_room",
+                      "the journal can grow again", {{"directory", folder_}});
             changed_();
         }
         has_spare_.set();
@@ -119,7 +120,8 @@ net::task<> segment_pool::free_duplicates() {
         failure = e.what();
     }
     if (!failure.empty()) {
-        loop_.log(net::log_level::warning, segments_component, "rewrite", failure);
+        loop_.log(net::log_level::warning, segments_component, "journal_rewrite_failed", failure,
+                  {{"directory", folder_}, {"reason", failure}});
         co_return;
     }
     if (repeated_.empty()) {
@@ -212,8 +214,9 @@ net::task<> segment_pool::keep_spares() {
         }
         if (!failure.empty()) {
             if (!std::exchange(is_full_, true)) {
-                loop_.log(net::log_level::error, segments_component, "no-segment",
-                          "changes that must be durable are refused until the journal can grow: " + failure);
+                loop_.log(net::log_level::error, segments_component, "journal_full",
+                          "changes that must be durable are refused until the journal can grow: " + failure,
+                          {{"directory", folder_}, {"reason", failure}});
             }
             changed_();
             co_await net::sleep_for(until_next_attempt);
@@ -230,7 +233,8 @@ net::task<> segment_pool::delete_unwanted() {
             if (net::is_canceled(e.code())) {
                 throw;
             }
-            loop_.log(net::log_level::warning, segments_component, "remove", e.what());
+            loop_.log(net::log_level::warning, segments_component, "journal_remove_failed", e.what(),
+                      {{"directory", folder_}, {"reason", e.what()}});
         }
     }
 }

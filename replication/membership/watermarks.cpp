@@ -130,9 +130,10 @@ bool watermarks::serve(peer_link& peer, link_state& link, protocol_output& out) 
         link.has_told_stale = true;
         out.send(peer.id, codec::encode(codec::watermark{.is_stale = true}, frames_));
         if (!reports_.is_complete(peer)) {
-            out.log(net::log_level::warning, "incomplete",
+            out.log(net::log_level::warning, "reload_waiting",
                     "this node must load again, but node " + std::to_string(peer.peer.node) +
-                        " has skipped some objects: waiting for a peer with all data");
+                        " has skipped some objects: waiting for a peer with all data",
+                    {{"peer", peer.peer.node}});
         }
     }
     return peer.lacks_watermark || peer.has_further_watermark;

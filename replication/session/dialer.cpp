@@ -58,8 +58,9 @@ void dialer::log(const dial_result& result) {
     const std::string address = address_.to_string();
     const std::string where = name_ == address ? address : name_ + " (" + address + ")";
     if (result.is_self) {
-        loop_.log(last_.is_self ? net::log_level::debug : net::log_level::info, session_component, "self",
-                  where + " is this node itself");
+        loop_.log(last_.is_self ? net::log_level::debug : net::log_level::info, session_component,
+                  "dialled_self", where + " is this node itself",
+                  {{"node", sessions_.self()}, {"address", address}});
         return;
     }
     if (result.failure.empty() || result.refusal == close_reason::replaced) {
@@ -69,8 +70,12 @@ void dialer::log(const dial_result& result) {
     const bool is_news =
         result.refusal ? result.refusal != last_.refusal : last_.refusal || result.failure != last_.failure;
     const net::log_level level = result.refusal ? net::log_level::warning : net::log_level::info;
-    loop_.log(is_news ? level : net::log_level::debug, session_component, "dial",
-              "no link to " + where + ", retrying: " + result.failure);
+    loop_.log(is_news ? level : net::log_level::debug, session_component, "dial_failed",
+              "no link to " + where + ", retrying: " + result.failure,
+              {{"node", sessions_.self()},
+               {"address", address},
+               {"reason", result.failure},
+               {"refused", result.refusal.has_value()}});
 }
 
 bool dialer::is_linked() const noexcept {

@@ -142,8 +142,9 @@ net::task<> directory::resolve(net::scope& dialers, entry& which) {
     // Addresses from earlier resolutions are still dialled.
     std::string why = net::message_of(failure);
     const bool is_news = why != which.failure;
-    loop_.log(is_news ? net::log_level::info : net::log_level::debug, session_component, "resolve",
-              "no address for " + which.name + ", retrying: " + why);
+    loop_.log(is_news ? net::log_level::info : net::log_level::debug, session_component, "resolve_failed",
+              "no address for " + which.name + ", retrying: " + why,
+              {{"address", which.name}, {"reason", why}});
     if (is_news) {
         which.failure = std::move(why);
         connector_.targets_changed();
@@ -159,9 +160,10 @@ void directory::update(net::scope& dialers, entry& which, const std::vector<net:
             continue;
         }
         if (which.dialers.size() >= addresses_max) {
-            loop_.log(net::log_level::warning, session_component, "addresses",
+            loop_.log(net::log_level::warning, session_component, "too_many_addresses",
                       which.name + " has too many addresses: only " + std::to_string(addresses_max) +
-                          " of them are dialled");
+                          " of them are dialled",
+                      {{"address", which.name}});
             break;
         }
         which.dialers.emplace_back(loop_, which.name, each, sessions_, connector_, options_);

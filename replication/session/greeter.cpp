@@ -137,7 +137,7 @@ void greeter::stranger::evict() noexcept {
 
 void greeter::evict_oldest_stranger() {
     ++counters_.evicted;
-    loop_.log(net::log_level::warning, session_component, "evicted",
+    loop_.log(net::log_level::warning, session_component, "handshake_evicted",
               "more than " + std::to_string(options_.strangers_max) +
                   " accepted connections have not finished their handshake: the oldest is closed");
     stranger& oldest = *strangers_.front();

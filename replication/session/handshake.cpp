@@ -299,6 +299,7 @@ codec::frame handshake::welcome(const std::vector<codec::type_entry>& types) con
                                     : codec::feature::members | codec::feature::repair |
                                           codec::feature::durability | codec::feature::delayed_reports |
                                           codec::feature::forgetting | codec::feature::short_frames;
+    mine.features |= how_.accepts_traces ? codec::feature::tracing : 0;
     for (const auto* const all : {&how_.types, &how_.previous_types}) {
         for (const codec::type_entry& each : *all) {
             mine.type_ids.push_back(type_id_of(each.name, each.fingerprint));

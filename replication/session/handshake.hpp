@@ -66,6 +66,8 @@ struct handshake_options {
     std::string software = "phoenix";
     /// True if this process is not a node, and only asks nodes about their objects (visitor.hpp).
     bool is_visitor = false;
+    /// True if peers may send trace contexts (codec::feature::tracing).
+    bool accepts_traces = false;
 
     /// Throws errc::invalid_options with the name of the invalid field.
     void validate() const;

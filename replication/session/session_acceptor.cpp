@@ -48,17 +48,20 @@ net::task<> session_acceptor::accept(std::unique_ptr<transport> connection) {
 
 void session_acceptor::log_failure(const greeting& met, const transport& connection,
                                    const std::string& address) {
-    const std::string text = "no session with " + address + ": " + net::message_of(met.failure);
+    const std::string why = net::message_of(met.failure);
+    const std::string text = "no session with " + address + ": " + why;
     const auto error = failure_as<std::system_error>(met.failure);
     const bool is_timeout = error && error->code() == net::errc::timed_out;
     if (connection.received_bytes() == 0 && !is_timeout) {
         // Health checks open a connection and close it without sending anything.
-        state_.loop.log(net::log_level::debug, session_component, "silent", text);
+        state_.loop.log(net::log_level::debug, session_component, "connection_silent", text,
+                        {{"node", state_.who.self.node}, {"address", address}});
         return;
     }
     ++state_.counters.refused;
     if (connection.is_open()) {
-        state_.loop.log(net::log_level::warning, session_component, "broken", text);
+        state_.loop.log(net::log_level::warning, session_component, "handshake_failed", text,
+                        {{"node", state_.who.self.node}, {"address", address}, {"reason", why}});
     }
 }
 
@@ -66,7 +69,8 @@ void session_acceptor::record_refusal(const handshake_refused& refusal, const gr
                                       const std::string& address) {
     const std::string text = "no session with " + address + ": " + refusal.what();
     if (met.is_self || refusal.reason() == close_reason::replaced) {
-        state_.loop.log(net::log_level::debug, session_component, "second", text);
+        state_.loop.log(net::log_level::debug, session_component, "link_duplicate", text,
+                        {{"node", state_.who.self.node}, {"address", address}, {"reason", refusal.what()}});
         return;
     }
     ++state_.counters.refused;
@@ -75,9 +79,12 @@ void session_acceptor::record_refusal(const handshake_refused& refusal, const gr
         is_news = state_.refusals.add({met.peer.node, address, refusal.what(), state_.loop.wall_now()},
                                       refusal.reason(), met.is_proven);
     }
+    const std::string reason = to_text(refusal.reason());
     // The log limits the messages per key. Each reason has its own key, so one reason cannot crowd out the others.
-    state_.loop.log(is_news ? net::log_level::warning : net::log_level::debug, session_component,
-                    to_text(refusal.reason()), text);
+    state_.loop.log(
+        is_news ? net::log_level::warning : net::log_level::debug, session_component,
+        "link_refused:" + reason, text,
+        {{"node", state_.who.self.node}, {"peer", met.peer.node}, {"address", address}, {"reason", reason}});
     state_.check_overtaken(refusal);
 }
 

@@ -71,9 +71,14 @@ std::optional<handshake_refused> session_host::admit(session& added) {
     state_.refusals.erase(peer.node);
     ++state_.counters.sessions;
     state_.loop.log(added.peer().is_visitor() ? net::log_level::debug : net::log_level::info,
-                    session_component, "up",
+                    session_component, "link_up",
                     "session with node " + to_text(peer) + " at " + added.address() +
-                        (added.side() == handshake::side::dialer ? ", dialled" : ", accepted"));
+                        (added.side() == handshake::side::dialer ? ", dialled" : ", accepted"),
+                    {{"node", state_.who.self.node},
+                     {"peer", peer.node},
+                     {"incarnation", peer.incarnation},
+                     {"address", added.address()},
+                     {"dialled", added.side() == handshake::side::dialer}});
     return std::nullopt;
 }
 
@@ -108,14 +113,19 @@ void session_host::log_end(const session& gone, const std::exception_ptr& end, b
     const std::string who = "session with node " + to_text(gone.peer().replica) + " at " + gone.address();
     const std::string why = net::message_of(end);
     if (!was_admitted) {
-        state_.loop.log(net::log_level::debug, session_component, "second", "no " + who + ": " + why);
+        state_.loop.log(net::log_level::debug, session_component, "link_duplicate", "no " + who + ": " + why,
+                        {{"node", state_.who.self.node}, {"address", gone.address()}, {"reason", why}});
         return;
     }
     // A replacement is normal if two nodes dial each other.
     const auto closed = failure_as<session_closed>(end);
     const bool is_usual = gone.peer().is_visitor() || (closed && closed->reason() == close_reason::replaced);
-    state_.loop.log(is_usual ? net::log_level::debug : net::log_level::info, session_component, "down",
-                    who + " ended: " + why);
+    state_.loop.log(is_usual ? net::log_level::debug : net::log_level::info, session_component, "link_down",
+                    who + " ended: " + why,
+                    {{"node", state_.who.self.node},
+                     {"peer", gone.peer().replica.node},
+                     {"address", gone.address()},
+                     {"reason", why}});
 }
 
 void session_host::retire(session& gone, const std::string& why) {

@@ -29,6 +29,9 @@ class session_table {
 public:
     explicit session_table(std::uint64_t self) noexcept : self_(self) {}
 
+    /// The id of this node.
+    [[nodiscard]] std::uint64_t self() const noexcept { return self_; }
+
     session_table(const session_table&) = delete;
     session_table& operator=(const session_table&) = delete;
 

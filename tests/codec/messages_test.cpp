@@ -253,7 +253,7 @@ BOOST_AUTO_TEST_CASE(kinds_have_the_numbers_of_the_specification) {
     BOOST_TEST(static_cast<int>(frame_kind::barrier) == 144);
     BOOST_TEST(static_cast<int>(frame_kind::watermark) == 145);
     BOOST_TEST(static_cast<int>(frame_kind::batch_trace) == 148);
-    BOOST_TEST(named == 37);
+    BOOST_TEST(named == 39);
 }
 
 BOOST_AUTO_TEST_CASE(an_error_names_the_invalid_limit) {

@@ -119,6 +119,29 @@ BOOST_AUTO_TEST_CASE(a_record_reaches_the_sink_with_its_level_component_and_mess
     BOOST_TEST(f.lines[0] == "warning net.uring out of buffers");
 }
 
+BOOST_AUTO_TEST_CASE(a_record_has_its_event_its_fields_and_the_number_of_suppressed_messages) {
+    std::vector<std::string> seen;
+    log_options options;
+    options.messages_per_window = 1;
+    options.sink = [&](const log_record& r) {
+        seen.push_back(std::string(r.event) + " " + std::string(r.fields[0].name) + " " +
+                       std::string(std::get<std::string_view>(r.fields[0].value)) + " " +
+                       std::to_string(r.suppressed));
+    };
+    logger log(options);
+    const auto refuse = [&](const char* reason, monotonic_time now) {
+        const log_field field{"reason", reason};
+        log.log(log_level::info, "net", std::string("refused:") + reason, now, "m", {}, {&field, 1});
+    };
+    for (const char* const reason : {"secret", "secret", "secret", "clock"}) {
+        refuse(reason, monotonic_time(1h));
+    }
+    refuse("secret", monotonic_time(2h));
+    const std::vector<std::string> expected{"refused reason secret 0", "refused reason clock 0",
+                                            "refused reason secret 2"};
+    BOOST_TEST(seen == expected, boost::test_tools::per_element());
+}
+
 BOOST_AUTO_TEST_CASE(records_below_the_level_are_dropped) {
     fixture f;
     f.log.set_level(log_level::warning);

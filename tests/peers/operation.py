@@ -8,6 +8,7 @@ with each I/O driver.
 """
 
 import fcntl
+import json
 import os
 import signal
 import socket
@@ -175,8 +176,36 @@ def suspended(cluster, driver):
     read_everywhere(cluster.peers, ("GET", "key"), "3")
 
 
+
+def json_log(cluster, driver):
+    """A collector parses each line of the log as JSON: the first and the last line, too, whatever bytes they quote."""
+    def records(peer):
+        lines = peer.log.read_bytes().split(b"\n")[:-1]
+        try:
+            return [json.loads(line.decode()) for line in lines]
+        except ValueError:
+            raise judge.Failed(f"expected only JSON in UTF-8, found {lines}") from None
+
+    def fields_of(peer, event):
+        return within(10, lambda: [each["fields"] for each in records(peer) if each["event"] == event], f"the event {event}")[0]
+
+    cluster.secret_file.chmod(0o644)
+    as_json = ("--log-format", "json")
+    first, second = cluster.mesh([driver] * 2, options=as_json, level="info")
+    expect(fields_of(first, "started") == fields_of(first, "secret_exposed") == {"node": 1}, "expected the id of the node")
+    expect(fields_of(first, "link_up")["peer"] == 2, "expected the id of the peer")
+    hostile = b'"\\\n\xff\xc0\x80\x1b[2J'.decode(errors="surrogateescape")
+    stranger = cluster.add(3, *free_ports(1), [first.listen], driver, cluster=hostile, options=as_json, level="info").start()
+    expect(fields_of(first, "link_refused")["reason"] == "another cluster", "expected the reason of the refusal")
+    expect(fields_of(stranger, "dial_failed")["refused"] is True, "expected a refusal")
+    second.kill()
+    expect(fields_of(first, "link_down")["peer"] == 2, "expected the id of the peer")
+    failing = cluster.add(4, *free_ports(1), [], driver, options=(*as_json, "--data", f"/dev/null/{hostile}")).start()
+    expect(failing.process.wait(10) == 1 and records(failing)[-1]["event"] == "failed", "expected a last line with the error")
+
+
 SCENES = (hangup, log_without_reader, stalled_log, half_closed_client, load_balancer, secret_with_line_end, stop_before_it_is_open,
-          handover_without_a_peer)
+          handover_without_a_peer, json_log)
 
 
 def judge_operation(given, random):

@@ -38,6 +38,8 @@ struct group_event {
     std::optional<election_cause> cause;
     /// A sentence such as "node 2 leads term 7, because the previous leader stopped answering".
     std::string text;
+    /// The id of the new leader; 0 for other events.
+    std::uint64_t leader = 0;
 };
 
 struct group_status {

@@ -46,9 +46,10 @@ namespace {
     }
     if (!doubt.empty()) {
         with->loop.log(
-            net::log_level::error, raft_component, "damaged",
+            net::log_level::error, raft_component, "raft_data_damaged",
             "the Raft groups of this node get their data from the other members, and the files in " + folder +
-                " are renamed to damaged-*. The reason: " + doubt);
+                " are renamed to damaged-*. The reason: " + doubt,
+            {{"reason", doubt}});
         co_await set_aside(folder, *disk % 1'000'000);
         content = co_await read_directory(folder);
     }
@@ -110,8 +111,9 @@ net::task<std::string> raft_service::run_as_member(std::string doubt) {
         context_->self.disk = new_disk_id(context_->loop);
         if (!doubt.empty()) {
             context_->loop.log(
-                net::log_level::error, raft_component, "damaged",
-                "the Raft groups of this node get their data from the other members. The reason: " + doubt);
+                net::log_level::error, raft_component, "raft_data_damaged",
+                "the Raft groups of this node get their data from the other members. The reason: " + doubt,
+                {{"reason", doubt}});
         }
     }
     group_runner runner(*context_, groups_, std::move(content));
@@ -131,11 +133,12 @@ std::span<const codec::frame_kind> raft_service::kinds() const noexcept {
 void raft_service::link_up(net::monotonic_time /*now*/, link_id link, const link_peer& peer) {
     const std::uint64_t node = peer.replica.node;
     if (const codec::limits needed; peer.abilities.frame_bytes_max < needed.frame_bytes_max) {
-        context_->loop.log(net::log_level::error, raft_component, "frames",
+        context_->loop.log(net::log_level::error, raft_component, "raft_frames_too_small",
                            "node " + std::to_string(node) +
                                " cannot take part in Raft groups: expected it to accept frames of " +
                                std::to_string(needed.frame_bytes_max) + " bytes, found " +
-                               std::to_string(peer.abilities.frame_bytes_max));
+                               std::to_string(peer.abilities.frame_bytes_max),
+                           {{"peer", node}});
         return;
     }
     context_->links.add(link, peer);

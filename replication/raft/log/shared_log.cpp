@@ -109,8 +109,9 @@ net::task<> shared_log::run_both(net::scope& children, shared_log* self) {
             failure = e.what();
         }
         if (!failure.empty()) {
-            self->loop_.log(net::log_level::error, raft_component, "checkpoint",
-                            "the log of the Raft groups cannot be shortened: " + failure);
+            self->loop_.log(net::log_level::error, raft_component, "raft_checkpoint_failed",
+                            "the log of the Raft groups cannot be shortened: " + failure,
+                            {{"reason", failure}});
             co_await net::sleep_for(std::chrono::seconds(1));
         }
     }

@@ -117,7 +117,9 @@ void lab::tick(std::size_t node) {
     protocol_output output;
     machine(node).tick(now_, output);
     for (const protocol_output::log_record& each : output.records) {
-        logged_.push_back(each.text);
+        if (each.level >= net::log_level::warning) {
+            logged_.push_back(each.text);
+        }
     }
     for (const auto& [link, frame] : output.frames) {
         for (auto& [between, on] : lines_) {

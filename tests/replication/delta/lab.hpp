@@ -99,6 +99,7 @@ public:
     /// Delivers the frame. Returns the error code with which the machine refuses it, or an empty code.
     [[nodiscard]] std::error_code refusal(std::size_t from, std::size_t to, const codec::frame& frame);
 
+    /// The warnings and errors of all machines.
     [[nodiscard]] const std::vector<std::string>& logged() const noexcept { return logged_; }
 
     /// The reasons that machines gave for closing links. The lab has disconnected these links.

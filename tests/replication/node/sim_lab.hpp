@@ -13,6 +13,7 @@
 #include <phoenix/net/task.hpp>
 #include <phoenix/replication/node.hpp>
 #include <phoenix/replication/node_status.hpp>
+#include <phoenix/replication/telemetry/json_log.hpp>
 
 #include <algorithm>
 #include <chrono>
@@ -37,6 +38,8 @@ public:
     protocol* own_protocol = nullptr;
     /// The log lines of this machine's processes, from level info on.
     std::vector<std::string> said;
+    /// The same lines as JSON.
+    std::vector<std::string> events;
     /// Number of these lines that were warnings or worse.
     std::size_t warnings = 0;
 
@@ -61,6 +64,11 @@ public:
     [[nodiscard]] bool has_said(std::string_view text) const {
         return std::ranges::any_of(
             said, [text](const std::string& each) { return each.find(text) != std::string::npos; });
+    }
+
+    [[nodiscard]] bool has_event(std::string_view json) const {
+        return std::ranges::any_of(
+            events, [json](const std::string& each) { return each.find(json) != std::string::npos; });
     }
 
 private:
@@ -117,6 +125,7 @@ public:
         net::loop_options logged;
         logged.log.sink = [&added](const net::log_record& each) {
             added.said.emplace_back(each.message);
+            added.events.push_back(to_json_line(each));
             added.warnings += each.level >= net::log_level::warning ? 1 : 0;
         };
         added.machine_ = &all.add_node(

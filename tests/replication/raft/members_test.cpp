@@ -155,6 +155,9 @@ BOOST_AUTO_TEST_CASE(all_members_learn_the_reason_for_a_change_of_leader) {
     here.kill(1);
     BOOST_TEST(last_cause(here) == to_text(election_cause::connection_lost));
     BOOST_TEST(here.at(2).has_said("because the connection to the previous leader was lost"));
+    BOOST_TEST(here.at(2).has_said(R"("event":"raft_leader_elected","fields":{"node":2,"group":)"));
+    BOOST_TEST(
+        here.at(2).has_said(R"("leader":1,"reason":"it has a higher priority than the previous leader")"));
 }
 
 BOOST_AUTO_TEST_CASE(a_leader_that_is_stopped_hands_over_without_a_pause) {

@@ -5,6 +5,7 @@
 #include <phoenix/net/file_system.hpp>
 #include <phoenix/net/with_scope.hpp>
 #include <phoenix/replication/core/scope_exit.hpp>
+#include <phoenix/replication/telemetry/json_log.hpp>
 
 #include "../node/sim_lab.hpp"
 
@@ -170,7 +171,7 @@ service_lab::service_lab(const lab_options& how) : all(how.seed, plan_of(how)) {
         }
         net::loop_options logged;
         logged.log.sink = [&added](const net::log_record& each) {
-            added.said.emplace_back(each.message);
+            added.said.push_back(to_json_line(each));
         };
         added.machine = &all.add_node(
             [&added](net::sim::node& machine) { return run_process(&machine, &added); }, logged);

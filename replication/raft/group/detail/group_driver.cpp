@@ -26,11 +26,12 @@ group_driver::group_driver(hosted_group& group, shared_log* log, net::scope& wor
 void group_driver::receive(const message& received, std::uint64_t founding) {
     const std::uint64_t own = group_.core().log().members().founding;
     if (own != 0 && founding != 0 && own != founding) {
-        group_.context().loop.log(net::log_level::error, raft_component, "founded",
+        group_.context().loop.log(net::log_level::error, raft_component, "raft_founded_twice",
                                   "group " + group_.name() + " was founded twice, or recovered: node " +
                                       std::to_string(received.from.node) +
                                       " belongs to a different group of the same name. Keep one group, and "
-                                      "empty the Raft directories of the other group's nodes");
+                                      "empty the Raft directories of the other group's nodes",
+                                  {{"group", group_.name()}, {"peer", received.from.node}});
     } else if (foundings_ == 0 || own != 0) {
         group_.step(received);
     }
@@ -80,10 +81,11 @@ void group_driver::perform(output& work) {
     send(work.messages);
     for (const member_id& each : work.unreliable) {
         with.loop.log(
-            net::log_level::error, raft_component, "unreliable",
+            net::log_level::error, raft_component, "raft_member_unreliable",
             "group " + group_.name() + ": node " + std::to_string(each.node) +
                 " has lost entries that it had reported as durable. It is no longer counted and must "
-                "join again as a new member");
+                "join again as a new member",
+            {{"group", group_.name()}, {"peer", each.node}});
         with.links.send_doubt(each);
     }
     for (const snapshot_task& each : work.snapshots) {

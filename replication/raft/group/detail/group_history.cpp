@@ -50,9 +50,11 @@ std::span<const group_event> group_history::add(const entry_log& log, log_index 
     if (next.kind == entry_kind::no_op) {
         crdt::byte_reader in(next.data.bytes());
         const auto cause = static_cast<election_cause>(in.read_byte());
+        const std::uint64_t leader = in.read_varint();
         added.push_back({index, next.term, cause,
-                         "node " + std::to_string(in.read_varint()) + " leads term " +
-                             std::to_string(next.term.value) + ", because " + std::string(to_text(cause))});
+                         "node " + std::to_string(leader) + " leads term " + std::to_string(next.term.value) +
+                             ", because " + std::string(to_text(cause)),
+                         leader});
     } else if (next.kind == entry_kind::configuration) {
         for (std::string& each : describe_change(log.members_at(index.previous()), log.members_at(index))) {
             added.push_back({index, next.term, std::nullopt, std::move(each)});

@@ -116,9 +116,10 @@ void hosted_group::notice_leader() {
     }
     if (leader_seen_ == core_->self() && core_->vote().term == led_term_ && !leader &&
         core_->log().members().is_voter(core_->self())) {
-        with_.loop.log(net::log_level::warning, raft_component, "quorum",
+        with_.loop.log(net::log_level::warning, raft_component, "raft_quorum_lost",
                        "group " + name_ +
-                           ": this node is no longer the leader, since the majority does not answer");
+                           ": this node is no longer the leader, since the majority does not answer",
+                       {{"node", with_.self.node}, {"group", name_}, {"term", led_term_.value}});
     }
     leader_seen_ = leader;
     leader_seen_at_ = with_.loop.now();
@@ -215,8 +216,7 @@ void hosted_group::apply(log_index index) {
     } else if (next.kind < first_group_kind) {
         for (const group_event& each : history_.add(core_->log(), index)) {
             if (index > logged_until_ && next.term == core_->vote().term) {
-                with_.loop.log(net::log_level::info, raft_component, each.cause ? "leader" : "members",
-                               "group " + name_ + ": " + each.text);
+                log_event(each);
             }
         }
     }
@@ -226,12 +226,28 @@ bool hosted_group::has_executed(log_index index) const {
     return core_->log().at(index).kind == command_entry && !skipped_.contains(index);
 }
 
+void hosted_group::log_event(const group_event& event) const {
+    const std::string text = "group " + name_ + ": " + event.text;
+    if (event.cause) {
+        with_.loop.log(net::log_level::info, raft_component, "raft_leader_elected", text,
+                       {{"node", with_.self.node},
+                        {"group", name_},
+                        {"term", event.term.value},
+                        {"leader", event.leader},
+                        {"reason", to_text(*event.cause)}});
+    } else {
+        with_.loop.log(net::log_level::info, raft_component, "raft_members_changed", text,
+                       {{"node", with_.self.node}, {"group", name_}, {"term", event.term.value}});
+    }
+}
+
 void hosted_group::compare(const state_report& next) {
     for (const member_id& each : comparison_.add(next, core_->log().members())) {
-        with_.loop.log(net::log_level::error, raft_component, "state",
+        with_.loop.log(net::log_level::error, raft_component, "raft_state_differs",
                        "group " + name_ + ": the state of node " + std::to_string(each.node) +
                            " after entry " + std::to_string(next.at.value) +
-                           " differs from that of the majority");
+                           " differs from that of the majority",
+                       {{"node", with_.self.node}, {"group", name_}, {"peer", each.node}});
         if (each == core_->self()) {
             doubt = "its state of group " + name_ + " differs from that of the majority";
         }
@@ -255,8 +271,9 @@ void hosted_group::set_restoring(bool is_restoring) {
 void hosted_group::stop_applying(const std::string& why) {
     if (failure_.empty()) {
         failure_ = why;
-        with_.loop.log(net::log_level::error, raft_component, "stopped",
-                       "group " + name_ + " applies no further entries here: " + why);
+        with_.loop.log(net::log_level::error, raft_component, "raft_apply_stopped",
+                       "group " + name_ + " applies no further entries here: " + why,
+                       {{"node", with_.self.node}, {"group", name_}, {"reason", why}});
         end_requests(why);
         core_->set_unfit(true);
         wake();

@@ -171,6 +171,7 @@ private:
     void take_answers();
     void apply();
     void apply(log_index index);
+    void log_event(const group_event& event) const;
     void compare(const state_report& next);
     /// The time at which the leader must propose the next `time_entry`; `no_deadline` if nothing can expire.
     [[nodiscard]] net::monotonic_time time_due() const;

@@ -184,9 +184,10 @@ void recover_alone(hosted_group& group) {
         refuse_request(group, action, "node " + std::to_string(leader.node) + " still leads the group");
     }
     with.loop.log(
-        net::log_level::warning, raft_component, "recovered",
+        net::log_level::warning, raft_component, "raft_recovered",
         "group " + group.name() +
-            ": this node continues as the only member, at an operator's request: " + group.diagnose());
+            ": this node continues as the only member, at an operator's request: " + group.diagnose(),
+        {{"group", group.name()}});
     group.core().recover(with.loop.now(), with.loop.random() | 1);
     group.wake();
 }

@@ -48,8 +48,9 @@ net::task<> snapshot_receiver::run() {
             if (net::is_canceled(e.code())) {
                 throw;
             }
-            group_.context().loop.log(net::log_level::error, raft_component, "snapshot",
-                                      "receiving a snapshot of group " + group_.name() + ": " + e.what());
+            group_.context().loop.log(net::log_level::error, raft_component, "raft_snapshot_failed",
+                                      "receiving a snapshot of group " + group_.name() + ": " + e.what(),
+                                      {{"group", group_.name()}, {"reason", e.what()}});
         }
         if (!offset) {
             co_await discard();

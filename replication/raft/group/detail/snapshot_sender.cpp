@@ -55,8 +55,9 @@ net::task<> snapshot_sender::run(std::list<transfer>::iterator own) {
         if (net::is_canceled(e.code())) {
             throw;
         }
-        with.loop.log(net::log_level::error, raft_component, "snapshot",
-                      "sending a snapshot of group " + group_.name() + ": " + e.what());
+        with.loop.log(net::log_level::error, raft_component, "raft_snapshot_failed",
+                      "sending a snapshot of group " + group_.name() + ": " + e.what(),
+                      {{"group", group_.name()}, {"reason", e.what()}});
     }
     store_.save(false); // save a new snapshot, since the file may be damaged or missing
     co_await net::sleep_for(std::chrono::seconds(1));

@@ -53,8 +53,9 @@ namespace {
             if (e.code() == std::errc::no_such_file_or_directory) {
                 throw_error(errc::unreadable_data, path + " is missing");
             }
-            with->loop.log(net::log_level::error, raft_component, "snapshot",
-                           std::string("a snapshot cannot be restored at the moment: ") + e.what());
+            with->loop.log(net::log_level::error, raft_component, "raft_snapshot_failed",
+                           std::string("a snapshot cannot be restored at the moment: ") + e.what(),
+                           {{"reason", e.what()}});
         }
         co_await net::sleep_for(with->options.group.heartbeat_interval);
     }
@@ -147,8 +148,9 @@ net::task<> snapshot_store::run_save(net::semaphore::permit, snapshot_encoder re
         failure = e.what();
     }
     if (!failure.empty()) {
-        with.loop.log(net::log_level::error, raft_component, "snapshot",
-                      "saving a snapshot of group " + group_.name() + ": " + failure);
+        with.loop.log(net::log_level::error, raft_component, "raft_snapshot_failed",
+                      "saving a snapshot of group " + group_.name() + ": " + failure,
+                      {{"group", group_.name()}, {"reason", failure}});
         co_await net::sleep_for(std::chrono::seconds(1)); // the disk may be full
         co_return;
     }

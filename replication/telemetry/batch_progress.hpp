@@ -1,0 +1,56 @@
+// The view that the tracing of writes (write_tracer.hpp) has of delta synchronization. Not thread-safe.
+#pragma once
+
+#include <phoenix/crdt/replica.hpp>
+#include <phoenix/net/time.hpp>
+#include <phoenix/replication/core/protocol.hpp>
+
+#include <cstddef>
+#include <cstdint>
+#include <set>
+
+namespace phoenix::replication {
+
+/// Receives the two steps of a batch that leave no mark in a version vector.
+class batch_listener {
+public:
+    virtual ~batch_listener() = default;
+
+    /// All local changes are now in the batches of `self` up to `last`, except those of the objects at the places
+    /// `too_large`.
+    virtual void batch_closed(const crdt::replica_id& self, std::uint64_t last,
+                              const std::set<std::size_t>& too_large) = 0;
+
+    /// The batches of `origin` from `first` to `last` are the next frames that `out` gets for this link.
+    virtual void sending_batch(link_id link, const crdt::replica_id& origin, std::uint64_t first,
+                               std::uint64_t last, protocol_output& out) = 0;
+};
+
+class batch_progress {
+public:
+    virtual ~batch_progress() = default;
+
+    /// Replaces the listener. Null removes it.
+    virtual void set_listener(batch_listener* listener) noexcept = 0;
+
+    /// Returns the number up to which this node has joined the batches of `origin`.
+    [[nodiscard]] virtual std::uint64_t joined(const crdt::replica_id& origin) const noexcept = 0;
+
+    /// Returns the number up to which `peer` has acknowledged the batches of `origin`. Its link may be down already.
+    [[nodiscard]] virtual std::uint64_t acknowledged(link_id link, const crdt::replica_id& peer,
+                                                     const crdt::replica_id& origin) const noexcept = 0;
+
+    /// Returns the number up to which a state transfer on this link covers the batches of `origin`; 0 if there is none.
+    [[nodiscard]] virtual std::uint64_t in_transfer(link_id link,
+                                                    const crdt::replica_id& origin) const noexcept = 0;
+
+    /// True if all members have joined this batch.
+    [[nodiscard]] virtual bool is_held_by_all(const crdt::replica_id& origin,
+                                              std::uint64_t number) const noexcept = 0;
+
+    /// The clocks for the times of events. Unlike the time of a tick, they advance during a turn of the loop.
+    [[nodiscard]] virtual net::monotonic_time now() const noexcept = 0;
+    [[nodiscard]] virtual net::wall_time wall_now() const noexcept = 0;
+};
+
+} // namespace phoenix::replication

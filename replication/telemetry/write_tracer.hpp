@@ -1,0 +1,158 @@
+// The protocol that follows traced writes through one node, and passes their contexts on to its peers.
+//
+//   write_tracer tracer(progress, options, frame_limits);
+//   tracer.add_write(context, began, places);       // after a local write
+//   tracer.tick(now, output);                       // before each tick of delta synchronization
+//   tracer.deliver(hook);                           // after that tick
+//
+// A context travels in a `batch_trace` frame just before its batch. So a relay knows the context by the time it
+// forwards the batch, and no context is sent on a link that does not carry its batch. Acknowledgements need no frames
+// of their own: the tracer reads them from the reports of peers.
+//
+// Events are queued, because they arise in the middle of delta synchronization, where a hook must not change objects.
+// The tracer listens to batches only while it holds a write. Not thread-safe.
+#pragma once
+
+#include <phoenix/codec/limits.hpp>
+#include <phoenix/replication/core/protocol.hpp>
+#include <phoenix/replication/telemetry/batch_progress.hpp>
+#include <phoenix/replication/telemetry/trace_context.hpp>
+#include <phoenix/replication/telemetry/trace_event.hpp>
+#include <phoenix/replication/telemetry/trace_options.hpp>
+
+#include <compare>
+#include <cstddef>
+#include <cstdint>
+#include <functional>
+#include <map>
+#include <memory>
+#include <set>
+#include <span>
+#include <vector>
+
+namespace phoenix::replication {
+
+class write_tracer final : public protocol, private batch_listener {
+public:
+    /// `progress` must outlive the tracer. `frames` are the limits for decoding. Throws errc::invalid_options.
+    write_tracer(batch_progress& progress, const trace_options& how, const codec::limits& frames);
+
+    ~write_tracer() override;
+
+    /// Begins the span of a local write, which began at `began` and has changed the objects at these places.
+    void add_write(const trace_context& context, net::monotonic_time began, std::set<std::size_t> places);
+
+    /// Ends all spans, and ignores all later writes.
+    void stop();
+
+    [[nodiscard]] bool has_events() const noexcept { return !events_.empty(); }
+
+    /// Passes the queued events to `hook`, which must not throw. Events that the hook causes wait for the next call.
+    void deliver(const std::function<void(const trace_event&)>& hook);
+
+    // --- protocol
+
+    [[nodiscard]] std::span<const codec::frame_kind> kinds() const noexcept override;
+    void link_up(net::monotonic_time now, link_id link, const link_peer& peer) override;
+    void link_down(net::monotonic_time now, link_id link) noexcept override;
+    void receive(net::monotonic_time now, link_id link, const codec::received_frame& frame) override;
+
+    void tick(net::monotonic_time now, protocol_output& out) override {
+        if (is_active_) [[unlikely]] {
+            advance(now, out);
+        }
+    }
+
+    [[nodiscard]] net::monotonic_time next_tick() const noexcept override { return next_tick_; }
+
+private:
+    /// Sorts the writes of each origin by batch. All progress of an origin therefore concerns its first writes.
+    struct write_key {
+        crdt::replica_id origin{};
+        std::uint64_t batch = 0;
+        std::uint64_t span = 0;
+
+        friend auto operator<=>(const write_key&, const write_key&) = default;
+    };
+
+    struct traced_write {
+        /// Shared with queued events, which may outlive the write.
+        std::shared_ptr<const trace_context> context;
+        net::monotonic_time began{};
+        net::wall_time wall_began{};
+        /// Number of links that have this write in link_state::awaited.
+        std::size_t awaited = 0;
+        trace_outcome outcome = trace_outcome::ok;
+    };
+
+    using write_map = std::map<write_key, traced_write>;
+
+    struct unbatched_write {
+        write_key key;
+        traced_write write;
+        std::set<std::size_t> places;
+    };
+
+    struct link_state {
+        crdt::replica_id peer;
+        bool accepts_contexts = false;
+        /// A link that is down stays until the next tick, which settles its writes.
+        bool is_down = false;
+        /// Writes whose contexts came on this link, and whose batches are not joined yet. They have no events so far.
+        write_map announced = {};
+        /// The writes of `open_` that the peer has yet to acknowledge; true for those that were sent on this link.
+        std::map<write_key, bool> awaited = {};
+    };
+
+    struct queued_event {
+        std::shared_ptr<const trace_context> owner;
+        trace_event event;
+    };
+
+    // --- batch_listener
+    void batch_closed(const crdt::replica_id& self, std::uint64_t last,
+                      const std::set<std::size_t>& too_large) override;
+    void sending_batch(link_id link, const crdt::replica_id& origin, std::uint64_t first, std::uint64_t last,
+                       protocol_output& out) override;
+
+    void advance(net::monotonic_time now, protocol_output& out);
+    /// Begins the spans of the announced writes whose batches are joined now.
+    void join_announced(net::monotonic_time now, link_state& from);
+    /// Makes a span wait for all linked peers except the node `source` and the origin. Ends it if there are none.
+    void await_peers(const write_key& key, traced_write write, std::uint64_t source,
+                     trace_outcome without_peers);
+    void settle_awaited(net::monotonic_time now, link_id id, link_state& link);
+    /// Reports that a span no longer waits for a peer, and ends the span if that peer was the last one.
+    void stop_awaiting(const write_key& key, std::uint64_t peer, trace_outcome outcome);
+    /// Drops the ended writes that no member needs any more, and sets the time of the next tick.
+    void expire(net::monotonic_time now);
+    /// Returns true if another write can be held. Drops an ended write if that is necessary.
+    [[nodiscard]] bool make_room() noexcept;
+    [[nodiscard]] std::size_t held() const noexcept;
+    [[nodiscard]] net::monotonic_time deadline_of(const traced_write& write) const noexcept;
+    void report(const write_key& key, const traced_write& write, trace_step step, std::uint64_t peer = 0,
+                trace_outcome outcome = trace_outcome::ok);
+    void set_active(bool is_active) noexcept;
+    void check() const noexcept;
+
+    batch_progress& progress_;
+    const trace_options options_;
+    const codec::limits frames_;
+    /// Each write is in one of these three places, or in link_state::announced. Together, they hold at most
+    /// trace_options::writes_max writes.
+    std::vector<unbatched_write> unbatched_;
+    write_map open_;
+    /// Writes whose spans have ended. Their contexts are kept for members that still lack their batches.
+    write_map ended_;
+    std::map<link_id, link_state> links_;
+    std::vector<queued_event> events_;
+    std::uint64_t spans_ = 0;
+    /// Number of contexts from peers that were dropped at the limit since the last tick.
+    std::uint64_t refused_ = 0;
+    net::monotonic_time next_tick_ = net::no_deadline;
+    /// False if no write is held and tick() has nothing to do.
+    bool is_active_ = false;
+    bool is_stopped_ = false;
+};
+
+} // namespace phoenix::replication
