@@ -110,6 +110,19 @@ void sort_strings(std::vector<const Entry*>& all, KeyOf key) {
     std::ranges::transform(ranked, all.begin(), &string_rank<Entry>::of);
 }
 
+/// Sorts copies of the keys, so that comparisons need not follow pointers.
+template <class Entry, class KeyOf>
+void sort_integers(std::vector<const Entry*>& all, KeyOf key) {
+    using ranked_entry = std::pair<std::remove_cvref_t<decltype(key(*all.front()))>, const Entry*>;
+    std::vector<ranked_entry> ranked;
+    ranked.reserve(all.size());
+    for (const Entry* each : all) {
+        ranked.emplace_back(key(*each), each);
+    }
+    std::ranges::sort(ranked, [](const ranked_entry& a, const ranked_entry& b) { return a.first < b.first; });
+    std::ranges::transform(ranked, all.begin(), &ranked_entry::second);
+}
+
 /// Pointers to the entries of a table, sorted by key(entry). Valid until the table changes.
 template <class Table, class KeyOf>
 [[nodiscard]] auto sorted_entries(const Table& table, KeyOf key) {
@@ -122,12 +135,15 @@ template <class Table, class KeyOf>
     if (PHOENIX_PLANTED(map_order_on_wire)) {
         return sorted;
     }
-    constexpr bool is_text = std::convertible_to<decltype(key(*sorted.front())), std::string_view>;
-    // For fewer strings than this, sort_strings() is not worth its extra memory.
+    using key_type = decltype(key(*sorted.front()));
+    // For fewer keys than this, the special sorts are not worth their extra memory.
     constexpr std::size_t many = 16;
-    if constexpr (is_text) {
-        if (sorted.size() >= many) {
+    if (sorted.size() >= many) {
+        if constexpr (std::convertible_to<key_type, std::string_view>) {
             sort_strings(sorted, key);
+            return sorted;
+        } else if constexpr (std::integral<std::remove_cvref_t<key_type>>) {
+            sort_integers(sorted, key);
             return sorted;
         }
     }

@@ -62,6 +62,18 @@ BOOST_AUTO_TEST_CASE(strings_are_sorted_lexicographically) {
     }
 }
 
+BOOST_AUTO_TEST_CASE(negative_integers_come_before_positive_ones) {
+    std::vector<int> table;
+    for (int i = 0; i < 41; ++i) {
+        table.push_back(i * 17 % 41 - 20);
+    }
+    int expected = -20;
+    for (const int* each : detail::sorted_keys(table)) {
+        BOOST_TEST(*each == expected++);
+    }
+    BOOST_TEST(expected == 21);
+}
+
 BOOST_AUTO_TEST_SUITE_END()
 
 } // namespace phoenix::crdt
