@@ -148,6 +148,20 @@ protected:
         return delta;
     }
 
+    /// A faster mutate() for the most common change, which gives `key` a new dot in place of its old ones. The store
+    /// must have the members put_first() and replace(), as or_set_store does.
+    template <class Key>
+    [[nodiscard]] Derived put_new_dot(const replica_id& here, const Key& key) {
+        const detail::compact_dot minted = context_.mint(context_.slot_of(here));
+        Derived delta;
+        const detail::compact_dot in_delta(delta.context_.slot_of(here), minted.counter());
+        delta.context_.insert(in_delta);
+        delta.store_.put_first(key, in_delta);
+        store_.replace(key, minted,
+                       [&](detail::compact_dot gone) { delta.context_.insert(context_.expand(gone)); });
+        return delta;
+    }
+
 private:
     void write_live(byte_writer& out) const {
         const causal_context standing = live();
@@ -200,21 +214,27 @@ private:
 
     /// Joins the most common kind of delta: a single unseen dot. Such a delta removes nothing, so it needs no
     /// `join_scope`. Returns false, and adds no dot, if `theirs` is any other state.
-    [[nodiscard]] bool take_new_dot(const causal& theirs) {
-        if (theirs.context_.slot_count() != 1 || theirs.context_.known(0).count() != 1) {
+    [[nodiscard, gnu::always_inline]] bool take_new_dot(const causal& theirs) {
+        if (!theirs.context_.is_one_dot()) {
             return false;
         }
         const detail::dot_intervals& known = theirs.context_.known(0);
+        const std::uint64_t counter = known.max();
         const detail::replica_slot slot = context_.slot_of(theirs.context_.replica(0));
-        const detail::compact_dot added(slot, known.max());
-        if (context_.contains(added)) {
-            return false;
+        const detail::compact_dot added(slot, counter);
+        if (!context_.known(slot).is_next(counter)) [[unlikely]] {
+            if (context_.contains(added)) {
+                return false;
+            }
+            context_.make_room(slot, known);
         }
-        context_.make_room(slot, known);
         store_.join_new_dot(theirs.store_, added);
         context_.insert(added);
         return true;
     }
+
+    /// The general case of join().
+    void join_any(const Derived& theirs);
 
     void take(const causal& theirs, const detail::join_scope& scope, detail::dot_changes& changes) {
         const std::size_t slots = theirs.context_.slot_count();
@@ -393,13 +413,18 @@ Derived causal<Derived, Store>::read(byte_reader& in) {
 
 template <class Derived, detail::dot_store Store>
 void causal<Derived, Store>::join(const Derived& theirs) {
-    if (same_object(theirs)) {
-        return;
-    }
     if constexpr (detail::joins_new_dots<Store>) {
-        if (take_new_dot(theirs)) {
+        if (take_new_dot(theirs)) [[likely]] {
             return;
         }
+    }
+    join_any(theirs);
+}
+
+template <class Derived, detail::dot_store Store>
+void causal<Derived, Store>::join_any(const Derived& theirs) {
+    if (same_object(theirs)) {
+        return;
     }
     const detail::join_scope scope(context_, theirs.context_);
     detail::dot_changes changes;

@@ -98,6 +98,12 @@ public:
 
     [[nodiscard]] std::size_t slot_count() const noexcept { return entries_.size(); }
 
+    /// True if the context has one slot, with one dot. May be false for such a context if it once had more.
+    [[nodiscard]] bool is_one_dot() const noexcept {
+        const entry* const only = entries_.only();
+        return only != nullptr && only->known.is_one_dot();
+    }
+
     [[nodiscard]] const replica_id& replica(detail::replica_slot slot) const noexcept {
         return entries_[slot].replica;
     }

@@ -4,6 +4,7 @@ namespace phoenix::crdt {
 
 template detail::entry_table<std::string, detail::dot_set>::entry_table(const entry_table&);
 template detail::entry_table<std::string, detail::dot_set>::tables::~tables();
+template or_set<std::string> or_set<std::string>::add(const replica_id&, const std::string&);
 template void or_set_store<std::string>::editor::add(std::string_view);
 template void or_set_store<std::string>::editor::remove(std::string_view);
 template void or_set_store<std::string>::editor::clear();

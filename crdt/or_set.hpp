@@ -60,7 +60,7 @@ public:
         std::variant<typename operations::add, typename operations::remove, typename operations::clear>;
 
     [[nodiscard]] bool contains(detail::sought<Element> element) const {
-        return this->inner_.find(element) != nullptr;
+        return this->inner_.contains(element);
     }
 
     /// Prefetches the entries of the first 16 elements, to speed up the lookups and changes that follow.
@@ -82,6 +82,17 @@ public:
         if (!theirs.empty()) {
             this->inner_.insert(theirs.inner_.front().key, d);
         }
+    }
+
+    /// For causal::put_new_dot(). Precondition: the set was just constructed.
+    void put_first(detail::sought<Element> element, detail::compact_dot d) {
+        this->inner_.put_first(element, d);
+    }
+
+    /// For causal::put_new_dot(). Calls gone(dot) for each dot of the element, then replaces these dots by `d`.
+    template <class Gone>
+    void replace(detail::sought<Element> element, detail::compact_dot d, Gone&& gone) {
+        this->inner_.replace(element, d, [&](const detail::dot_set& old) { old.for_each_dot(gone); });
     }
 
     void explain(explanation& facts, const causal_context& context) const {
@@ -156,12 +167,23 @@ void or_set_store<Element>::editor::clear() {
 }
 
 template <map_key Element>
-class or_set : public detail::causal_set<or_set<Element>, or_set_store<Element>, Element> {};
+class or_set : public detail::causal_set<or_set<Element>, or_set_store<Element>, Element> {
+public:
+    /// Adds the element, and returns the change as a delta. Has the effect of editor::add(), but is faster.
+    or_set add(const replica_id& here, const Element& element);
+};
+
+template <map_key Element>
+or_set<Element> or_set<Element>::add(const replica_id& here, const Element& element) {
+    detail::expect_ordered("add", element);
+    return this->put_new_dot(here, element);
+}
 
 // The functions that most programs need for sets of strings are compiled once, in or_set.cpp. They are listed one by
 // one, because g++ inlines less if a whole class is explicitly instantiated.
 extern template detail::entry_table<std::string, detail::dot_set>::entry_table(const entry_table&);
 extern template detail::entry_table<std::string, detail::dot_set>::tables::~tables();
+extern template or_set<std::string> or_set<std::string>::add(const replica_id&, const std::string&);
 extern template void or_set_store<std::string>::editor::add(std::string_view);
 extern template void or_set_store<std::string>::editor::remove(std::string_view);
 extern template void or_set_store<std::string>::editor::clear();

@@ -1,6 +1,7 @@
 #include <phoenix/crdt/core/dot_index.hpp>
 
 #include <phoenix/crdt/core/key_hash.hpp>
+#include <phoenix/crdt/core/prefetch.hpp>
 
 #include <algorithm>
 
@@ -23,6 +24,20 @@ std::uint32_t dot_index::find(compact_dot d) const noexcept {
     }
     const std::uint32_t where = chapters_[*found].pages[place_in_chapter(page_of(d))];
     return where == no_position ? no_position : pages_[where][place_of(d)];
+}
+
+void dot_index::prefetch(compact_dot d) const noexcept {
+    // The chapter's number is not compared, so that no branch waits for a cache miss. A wrong chapter does no harm.
+    const std::uint32_t* const found =
+        directory_.find(mix(chapter_of(page_of(d))), [](std::uint32_t) { return true; });
+    if (found != nullptr) {
+        const chapter& in = chapters_[*found];
+        detail::prefetch(&in.number);
+        detail::prefetch(&in.pages_used);
+        if (const std::uint32_t where = in.pages[place_in_chapter(page_of(d))]; where != no_position) {
+            detail::prefetch(&pages_[where][place_of(d)]);
+        }
+    }
 }
 
 void dot_index::open_page(std::uint64_t number) {

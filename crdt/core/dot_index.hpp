@@ -7,6 +7,7 @@
 #include <phoenix/crdt/core/blocks.hpp>
 #include <phoenix/crdt/core/compact_dot.hpp>
 #include <phoenix/crdt/core/hash_index.hpp>
+#include <phoenix/crdt/core/place_index.hpp>
 #include <phoenix/crdt/core/short_vector.hpp>
 
 #include <array>
@@ -15,8 +16,6 @@
 #include <vector>
 
 namespace phoenix::crdt::detail {
-
-inline constexpr std::uint32_t no_position = 0xffff'ffff;
 
 /// Positions of entries. Most deltas affect so few entries that the list needs no heap memory.
 using place_list = short_vector<std::uint32_t, 4>;
@@ -38,6 +37,9 @@ public:
     ~dot_index() = default;
 
     [[nodiscard]] std::uint32_t find(compact_dot d) const noexcept;
+
+    /// Prefetches the cache lines that find() and erase() will read.
+    void prefetch(compact_dot d) const noexcept;
 
     /// Does nothing if the dot is present.
     void insert(compact_dot d, std::uint32_t position) {

@@ -12,6 +12,18 @@ std::uint64_t dot_intervals::sum() const noexcept {
     return all;
 }
 
+dot_intervals::storage::const_iterator dot_intervals::upper_bound(std::uint64_t counter) const noexcept {
+    if (parts_.empty() || parts_.back().first <= counter) {
+        return parts_.end();
+    }
+    // A binary search without branches, which would be mispredicted half of the time for scattered dots.
+    const interval* from = parts_.begin();
+    for (std::size_t count = parts_.size(); count > 1; count -= count / 2) {
+        from = from[count / 2].first <= counter ? from + count / 2 : from;
+    }
+    return from + (from->first <= counter ? 1 : 0);
+}
+
 void dot_intervals::insert(interval added) {
     // The common case: a replica's next dot is higher than all known ones.
     if (!parts_.empty() && parts_.back().last < added.first) {
@@ -23,9 +35,10 @@ void dot_intervals::insert(interval added) {
         return;
     }
     // Merge all intervals that overlap or touch `added`: those in [from, to).
-    const auto from =
-        std::lower_bound(parts_.begin(), parts_.end(), added.first,
-                         [](const interval& each, std::uint64_t first) { return each.last + 1 < first; });
+    auto from = parts_.begin() + (upper_bound(added.first) - parts_.begin());
+    if (from != parts_.begin() && added.first <= (from - 1)->last + 1) {
+        --from;
+    }
     auto to = from;
     while (to != parts_.end() && to->first <= added.last + 1) {
         added.first = std::min(added.first, to->first);
@@ -40,11 +53,22 @@ void dot_intervals::insert(interval added) {
     parts_.erase(from + 1, to);
 }
 
-void dot_intervals::reserve(std::size_t parts) {
-    parts_.reserve(parts);
+bool dot_intervals::only_extends(const dot_intervals& other) const noexcept {
+    return !parts_.empty() && parts_.back().first <= other.parts_.front().first &&
+           other.parts_.back().first <= parts_.back().last + 1;
+}
+
+void dot_intervals::reserve_for(const dot_intervals& other) {
+    if (!only_extends(other)) {
+        parts_.reserve(parts_.size() + other.parts_.size());
+    }
 }
 
 void dot_intervals::join_parts(const dot_intervals& other) {
+    if (only_extends(other)) {
+        parts_.back().last = std::max(parts_.back().last, other.parts_.back().last);
+        return;
+    }
     // Insert the intervals one by one if they are few; else merge in place. After make_room(), this never throws.
     if (other.parts_.size() <= parts_.size() / 8 || other.parts_.size() == 1) {
         for (const interval& each : other.parts_) {

@@ -52,6 +52,18 @@ public:
         return only != nullptr ? only->size() : sum();
     }
 
+    /// True if there is exactly one counter, and it is stored inline.
+    [[nodiscard]] bool is_one_dot() const noexcept {
+        const interval* const only = parts_.only();
+        return only != nullptr && only->first == only->last;
+    }
+
+    /// True if `counter` follows the only interval, which is stored inline. Inserting it then needs no memory.
+    [[nodiscard]] bool is_next(std::uint64_t counter) const noexcept {
+        const interval* const only = parts_.only();
+        return only != nullptr && counter == only->last + 1;
+    }
+
     [[gnu::always_inline]] void insert(std::uint64_t counter) {
         interval* const only = parts_.only();
         if (only != nullptr && counter == only->last + 1) [[likely]] {
@@ -81,7 +93,7 @@ public:
         const bool touch = mine != nullptr && theirs != nullptr && theirs->first <= mine->last + 1 &&
                            mine->first <= theirs->last + 1;
         if (!touch && !other.empty()) [[unlikely]] {
-            reserve(parts_.size() + other.parts_.size());
+            reserve_for(other);
         }
     }
 
@@ -113,15 +125,17 @@ public:
     }
 
 private:
-    void reserve(std::size_t parts);
+    /// True if joining `other` changes at most the end of the last interval. This is the case for a delta that replaces
+    /// earlier writes of the same replica, and arrives in order. Precondition: `other` is not empty.
+    [[nodiscard]] bool only_extends(const dot_intervals& other) const noexcept;
+
+    void reserve_for(const dot_intervals& other);
     void join_parts(const dot_intervals& other);
     [[nodiscard]] bool any_meet(const dot_intervals& other) const noexcept;
     [[nodiscard]] std::uint64_t sum() const noexcept;
 
-    [[nodiscard]] storage::const_iterator upper_bound(std::uint64_t counter) const noexcept {
-        return std::upper_bound(parts_.begin(), parts_.end(), counter,
-                                [](std::uint64_t value, const interval& each) { return value < each.first; });
-    }
+    /// Returns the first interval that starts after `counter`.
+    [[nodiscard]] storage::const_iterator upper_bound(std::uint64_t counter) const noexcept;
 
     storage parts_;
 };

@@ -71,6 +71,8 @@ public:
         return place == no_position ? nullptr : &entries_.at(place).store;
     }
 
+    [[nodiscard]] bool contains(sought<Key> key) const { return entries_.find(key) != no_position; }
+
     /// Prefetches the entries of the first 16 keys, to speed up the lookups that follow.
     void prefetch(std::span<const std::string_view> keys) const
         requires std::same_as<sought<Key>, std::string_view>
@@ -100,22 +102,34 @@ public:
     /// Precondition: `changes.added` has room for one more dot.
     template <class Gone>
     void put(sought<Key> key, compact_dot only, dot_changes& changes, Gone&& gone) {
+        replace(key, only, [&](const Store& old) {
+            changes.removed.make_room_for(old);
+            old.for_each_dot(gone);
+            old.for_each_dot([&](compact_dot each) { changes.removed.push_back(each); });
+        });
+        changes.added.push_back(only);
+    }
+
+    /// Like put(), but records no changes. If the key is present, first calls before(store), which may throw.
+    template <class Before>
+    void replace(sought<Key> key, compact_dot only, Before&& before) {
         expect_idle();
         const auto found = entries_.find_or_add(key);
         Store& mine = found.here.store;
         if (!found.is_new) {
-            changes.removed.make_room_for(mine);
-            mine.for_each_dot(gone);
+            before(std::as_const(mine));
             present_ -= is_present(mine);
-            mine.for_each_dot([&](compact_dot each) {
-                changes.removed.push_back(each);
-                entries_.unindex_dot(each);
-            });
+            mine.for_each_dot([&](compact_dot each) { entries_.unindex_dot(each); });
         }
         mine = Store(only);
         ++present_;
-        changes.added.push_back(only);
         entries_.index_dot(only, found.place);
+    }
+
+    /// Like replace(), for a map that was just constructed.
+    void put_first(sought<Key> key, compact_dot only) {
+        entries_.append_to_few(Key(key)).here.store = Store(only);
+        ++present_;
     }
 
     /// Adds a new dot to the key's store. If the call throws, nothing changes. This map must not be nested in another
@@ -175,6 +189,8 @@ public:
         const bool drops_later = drops && entries_.prepare_index(scope.their_count());
         if (drops && !drops_later) {
             drop_removed(theirs, scope, changes);
+        } else if (drops && theirs.size() > 1) {
+            entries_.prefetch_dots(scope);
         }
         if (!scope.overlap()) {
             // Each entry of `theirs` adds at least one dot.

@@ -14,9 +14,9 @@
 #include <phoenix/crdt/core/blocks.hpp>
 #include <phoenix/crdt/core/dot_index.hpp>
 #include <phoenix/crdt/core/dot_store.hpp>
-#include <phoenix/crdt/core/hash_index.hpp>
 #include <phoenix/crdt/core/key_hash.hpp>
 #include <phoenix/crdt/core/one_or_many.hpp>
+#include <phoenix/crdt/core/place_index.hpp>
 #include <phoenix/crdt/core/prefetch.hpp>
 
 #include <algorithm>
@@ -136,8 +136,7 @@ public:
     /// Prepares the table for this many keys. Precondition: the table is empty.
     void reserve(std::size_t keys) {
         if (keys > most_scanned) {
-            tables_ = std::make_unique<tables>();
-            tables_->by_key.make_room(keys);
+            tables_ = std::make_unique<tables>(keys);
         }
     }
 
@@ -163,16 +162,8 @@ public:
         return tables_ != nullptr ? tables_->entries[place] : few_[place];
     }
 
-    [[nodiscard]] std::uint32_t find(sought<Key> key) const {
-        if (tables_ == nullptr) {
-            for (std::uint32_t place = 0; place < few_.size(); ++place) {
-                if (few_[place].key == key) {
-                    return place;
-                }
-            }
-            return no_position;
-        }
-        return tables_->find(key, hash_of(key));
+    [[nodiscard, gnu::always_inline]] std::uint32_t find(sought<Key> key) const {
+        return tables_ != nullptr ? tables_->find(key, hash_of(key)) : scan(key);
     }
 
     /// Prefetches the entries of the next few keys, starting with `key_of(*next)`, so that their cache misses overlap.
@@ -199,15 +190,20 @@ public:
 
     [[nodiscard]] added find_or_add(sought<Key> key) {
         if (tables_ != nullptr) {
-            tables& in = *tables_;
-            const std::size_t size_before = size_;
-            const std::uint32_t place = in.by_key.find_or_insert(
-                hash_of(key), [&](std::uint32_t each) { return in.entries[each].key == key; },
-                [&] { return occupy_place(Key(key)); });
-            return {in.entries[place], place, size_ != size_before};
+            const std::uint64_t hash = hash_of(key);
+            const std::uint32_t place = tables_->find(key, hash);
+            return place != no_position ? added{tables_->entries[place], place, false}
+                                        : add_to_tables(Key(key), hash);
         }
         const std::uint32_t found = find(key);
         return found != no_position ? added{at(found), found, false} : insert(Key(key));
+    }
+
+    /// Preconditions: the key is absent, and the table is a plain array with room for it.
+    [[nodiscard]] added append_to_few(Key key) {
+        entry& here = few_.grow();
+        here.key = std::move(key);
+        return {here, static_cast<std::uint32_t>(size_++), true};
     }
 
     /// Preconditions: the key is absent, and `store` is not empty.
@@ -268,25 +264,28 @@ public:
     [[nodiscard]] place_list places_of(const causal_context& dots, const slot_map& to_mine,
                                        Wanted&& wanted) const {
         place_list found;
-        for (std::size_t slot = 0; slot < dots.slot_count(); ++slot) {
-            const replica_slot mine = to_mine[static_cast<replica_slot>(slot)];
-            if (mine == no_slot) {
-                continue;
+        for_each_translated(dots, to_mine, [&](compact_dot each) {
+            const std::uint32_t place = wanted(each) ? tables_->by_dot.find(each) : no_position;
+            if (place != no_position) {
+                found.push_back(place);
             }
-            for (const interval& part : dots.known(static_cast<replica_slot>(slot))) {
-                for (std::uint64_t counter = part.first; counter <= part.last; ++counter) {
-                    const compact_dot each(mine, counter);
-                    const std::uint32_t place = wanted(each) ? tables_->by_dot.find(each) : no_position;
-                    if (place != no_position) {
-                        found.push_back(place);
-                    }
-                }
-            }
-        }
+        });
         if (found.size() > 1) {
             sort_places(found);
         }
         return found;
+    }
+
+    /// Prefetches the part of the index by dot that a join will read when it removes dots. Precondition:
+    /// prefers_index() returned true.
+    void prefetch_dots(const join_scope& scope) const noexcept {
+        if (size_ >= least_prefetched) {
+            for_each_translated(scope.theirs(), scope.to_mine(), [&](compact_dot each) {
+                if (scope.we_saw(each)) {
+                    tables_->by_dot.prefetch(each);
+                }
+            });
+        }
     }
 
     /// Rebuilds the table if it has too many holes. This invalidates all places.
@@ -302,15 +301,14 @@ public:
 
 private:
     struct tables {
-        tables() = default;
+        explicit tables(std::size_t keys) : by_key(keys) {}
+
         tables(const tables&) = delete;
         tables& operator=(const tables&) = delete;
         ~tables();
 
-        [[nodiscard]] std::uint32_t find(sought<Key> key, std::uint64_t hash) const {
-            const std::uint32_t* const found =
-                by_key.find(hash, [&](std::uint32_t place) { return entries[place].key == key; });
-            return found != nullptr ? *found : no_position;
+        [[nodiscard, gnu::always_inline]] std::uint32_t find(sought<Key> key, std::uint64_t hash) const {
+            return by_key.find(hash, [&](std::uint32_t place) { return entries[place].key == key; });
         }
 
         void insert_dot(compact_dot d, std::uint32_t place) noexcept {
@@ -331,7 +329,7 @@ private:
         }
 
         blocks<entry> entries;
-        hash_index<std::uint32_t> by_key;
+        place_index by_key;
         dot_index by_dot;
         std::vector<std::uint32_t> holes;
         bool has_dots = false;
@@ -345,10 +343,30 @@ private:
 
     [[nodiscard]] static std::uint64_t hash_of(sought<Key> key) { return key_hash<Key>()(key); }
 
-    [[nodiscard]] added append_to_few(Key key) {
-        entry& here = few_.grow();
-        here.key = std::move(key);
-        return {here, static_cast<std::uint32_t>(size_++), true};
+    /// Visits the dots in `dots`, translated with `to_mine`. Skips those of replicas that have no slot here.
+    template <class Visitor>
+    static void for_each_translated(const causal_context& dots, const slot_map& to_mine, Visitor&& visit) {
+        for (std::size_t slot = 0; slot < dots.slot_count(); ++slot) {
+            const replica_slot mine = to_mine[static_cast<replica_slot>(slot)];
+            if (mine == no_slot) {
+                continue;
+            }
+            for (const interval& part : dots.known(static_cast<replica_slot>(slot))) {
+                for (std::uint64_t counter = part.first; counter <= part.last; ++counter) {
+                    visit(compact_dot(mine, counter));
+                }
+            }
+        }
+    }
+
+    [[nodiscard]] std::uint32_t scan(sought<Key> key) const {
+        const std::span<const entry> all = few_;
+        for (std::uint32_t place = 0; place < all.size(); ++place) {
+            if (all[place].key == key) {
+                return place;
+            }
+        }
+        return no_position;
     }
 
     [[nodiscard]] added insert(Key key) {
@@ -359,23 +377,23 @@ private:
             rebuild();
         }
         const std::uint64_t hash = hash_of(key);
-        tables_->by_key.make_room();
-        const std::uint32_t place = occupy_place(std::move(key));
-        tables_->by_key.insert(hash, place);
-        return {tables_->entries[place], place, true};
+        return add_to_tables(std::move(key), hash);
     }
 
-    /// Stores a new key in a hole or at the end of `tables_`, and returns its place. The caller updates `by_key`.
-    [[nodiscard, gnu::always_inline]] std::uint32_t occupy_place(Key&& key) {
-        const bool appends = tables_->holes.empty();
-        const std::uint32_t place = appends ? next_place() : tables_->holes.back();
-        entry& here = appends ? tables_->entries.grow() : tables_->entries[place];
+    /// Stores a new key in a hole or at the end of `tables_`.
+    [[nodiscard, gnu::always_inline]] added add_to_tables(Key&& key, std::uint64_t hash) {
+        tables& in = *tables_;
+        const bool appends = in.holes.empty();
+        const std::uint32_t place = appends ? next_place() : in.holes.back();
+        in.by_key.make_room(std::size_t{place} + 1);
+        entry& here = appends ? in.entries.grow() : in.entries[place];
         here.key = std::move(key);
         if (!appends) {
-            tables_->holes.pop_back();
+            in.holes.pop_back();
         }
+        in.by_key.insert(hash, place);
         ++size_;
-        return place;
+        return {here, place, true};
     }
 
     [[nodiscard]] std::uint32_t next_place() const {
@@ -418,8 +436,7 @@ private:
             tables_.reset();
             return;
         }
-        auto made = std::make_unique<tables>();
-        made->by_key.make_room(size_ + 1);
+        auto made = std::make_unique<tables>(size_ + 1);
         while (made->entries.size() < size_) {
             made->entries.grow();
         }

@@ -112,6 +112,44 @@ BOOST_AUTO_TEST_CASE(a_large_set_of_texts_agrees_with_a_std_set) {
     agrees_with_a_plain_set<std::string>();
 }
 
+BOOST_AUTO_TEST_CASE(add_makes_the_same_state_and_delta_as_an_editor) {
+    or_set<std::uint64_t> direct;
+    or_set<std::uint64_t> concurrent;
+    for (std::uint64_t number = 0; number < 20; ++number) {
+        (void)direct.add(bob, number);
+        (void)concurrent.add(alice, number + 10);
+    }
+    direct.join(concurrent);
+    or_set<std::uint64_t> edited = direct;
+    // The elements have a dot of the other replica, two dots, a dot of the writer, or none.
+    for (std::uint64_t number = 0; number < 40; ++number) {
+        or_set<std::uint64_t> expected;
+        edited.edit(alice, expected, [&](auto&& set) { set.add(number); });
+        BOOST_TEST((encode(direct.add(alice, number)) == encode(expected)));
+        BOOST_TEST((encode(direct) == encode(edited)));
+    }
+}
+
+BOOST_AUTO_TEST_CASE(a_reader_follows_batches_that_add_existing_elements_again) {
+    const std::uint64_t seed = testing::random_seed();
+    laws::random_source random(seed);
+    constexpr std::uint64_t range = 3000;
+    or_set<std::uint64_t> writer;
+    or_set<std::uint64_t> reader;
+    for (std::uint64_t number = 0; number < range; ++number) {
+        reader.join(writer.add(alice, number));
+    }
+    for (int round = 0; round < 20; ++round) {
+        or_set<std::uint64_t> batch;
+        for (int step = 0; step < 100; ++step) {
+            writer.edit(alice, batch, [&](auto&& set) { set.add(random.below(range)); });
+        }
+        writer.edit(alice, batch, [&](auto&& set) { set.remove(random.below(range)); });
+        reader.join(batch);
+        BOOST_TEST_REQUIRE((reader == writer), "PHOENIX_TEST_SEED=" << seed << ", round " << round);
+    }
+}
+
 BOOST_AUTO_TEST_CASE(accepts_references_to_its_own_elements) {
     or_set<std::string> mine;
     or_set<std::string> batch;

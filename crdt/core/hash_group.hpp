@@ -1,0 +1,94 @@
+// The metadata of 15 slots of a place_index: one byte of each slot's hash. All 15 bytes are compared at once.
+#pragma once
+
+#include <array>
+#include <bit>
+#include <cstddef>
+#include <cstdint>
+#include <limits>
+
+#if defined(__SSE2__)
+#include <emmintrin.h>
+#endif
+
+namespace phoenix::crdt::detail {
+
+class alignas(16) hash_group {
+public:
+    static constexpr std::size_t slots = 15;
+
+    /// One byte of a hash. Unlike a store of a plain byte, a store of an enum cannot alias other objects.
+    enum class fingerprint : std::uint8_t { none };
+
+    /// A set of slots: bit i stands for slot i.
+    using slot_mask = unsigned;
+
+    /// Never returns `none`, which marks a free slot.
+    [[nodiscard]] static fingerprint fingerprint_of(std::uint32_t hash) noexcept {
+        const auto low = static_cast<std::uint8_t>(hash);
+        return static_cast<fingerprint>(low + (low == 0 ? 1 : 0));
+    }
+
+    /// Precondition: `mask` is not empty.
+    [[nodiscard]] static std::size_t first_of(slot_mask mask) noexcept {
+        return static_cast<unsigned>(__builtin_ctz(mask));
+    }
+
+    [[nodiscard]] slot_mask matching(fingerprint sought) const noexcept {
+#if defined(__SSE2__)
+        const __m128i copies = _mm_set1_epi32(static_cast<int>(static_cast<unsigned>(sought) * 0x0101'0101U));
+        const __m128i equal = _mm_cmpeq_epi8(std::bit_cast<__m128i>(*this), copies);
+        return static_cast<slot_mask>(_mm_movemask_epi8(equal)) & all_slots;
+#else
+        return matching_without_simd(sought);
+#endif
+    }
+
+    /// Returns the same as matching(), using only 64-bit arithmetic.
+    [[nodiscard]] slot_mask matching_without_simd(fingerprint sought) const noexcept {
+        const auto [low, high] = std::bit_cast<std::array<std::uint64_t, 2>>(*this);
+        const std::uint64_t copies = static_cast<std::uint64_t>(sought) * 0x0101'0101'0101'0101U;
+        return (zero_bytes(low ^ copies) | zero_bytes(high ^ copies) << 8) & all_slots;
+    }
+
+    [[nodiscard]] slot_mask unused() const noexcept { return matching(fingerprint::none); }
+
+    [[nodiscard]] slot_mask used() const noexcept { return unused() ^ all_slots; }
+
+    void set(std::size_t slot, fingerprint value) noexcept { fingerprints_[slot] = value; }
+
+    /// True if a search must go on to the next group, because an insertion found this group full.
+    [[nodiscard]] bool has_overflow() const noexcept { return overflow_ != 0; }
+
+    void add_overflow() noexcept {
+        if (overflow_ != saturated) {
+            ++overflow_;
+        }
+    }
+
+    void remove_overflow() noexcept {
+        if (overflow_ != saturated) {
+            --overflow_;
+        }
+    }
+
+private:
+    static constexpr slot_mask all_slots = (1U << slots) - 1;
+    static constexpr std::uint8_t saturated = std::numeric_limits<std::uint8_t>::max();
+
+    /// Returns a mask in which bit i is set if byte i of `word`, in the order of memory, is zero.
+    [[nodiscard]] static slot_mask zero_bytes(std::uint64_t word) noexcept {
+        constexpr std::uint64_t low_bits = 0x7f7f'7f7f'7f7f'7f7fU;
+        const std::uint64_t bytes =
+            std::endian::native == std::endian::little ? word : __builtin_bswap64(word);
+        const std::uint64_t high_bit_if_zero = ~(((bytes & low_bits) + low_bits) | bytes | low_bits);
+        // The product collects the eight high bits in its top byte.
+        return static_cast<slot_mask>(high_bit_if_zero * 0x0002'0408'1020'4081U >> 56);
+    }
+
+    std::array<fingerprint, slots> fingerprints_{};
+    /// Number of entries that passed this group and are stored in a later one. Once saturated, it stays so.
+    std::uint8_t overflow_ = 0;
+};
+
+} // namespace phoenix::crdt::detail

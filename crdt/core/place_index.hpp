@@ -1,0 +1,148 @@
+// A hash table that maps a key's hash to the key's place in the caller's array. The caller compares the keys.
+//
+//   place_index by_key(entries.size());
+//   by_key.insert(hash, place);
+//   by_key.find(hash, [&](std::uint32_t each) { return entries[each].key == key; });   // the place, or no_position
+//
+// Unlike hash_index, this table needs places that are small numbers, and it is built for fast insertions. Slots form
+// groups of 15, and a separate array holds one byte of each slot's hash (hash_group.hpp). The search for an absent key
+// usually reads only that array, and has no unpredictable branch. A third array holds the upper half of the hash of
+// each place, so the table can grow without reading any keys. That half of each hash must be well distributed.
+//
+// The table uses quadratic probing over groups, and overflow counts instead of tombstones. Source: N. Bronson, X. Shi,
+// Open-sourcing F14 for faster, more memory-efficient hash tables (2019).
+#pragma once
+
+#include <phoenix/crdt/core/hash_group.hpp>
+#include <phoenix/crdt/core/prefetch.hpp>
+
+#include <cstddef>
+#include <cstdint>
+#include <memory>
+
+namespace phoenix::crdt::detail {
+
+inline constexpr std::uint32_t no_position = 0xffff'ffff;
+
+class place_index {
+public:
+    /// Creates an index with room for at least the places below `places`.
+    explicit place_index(std::size_t places);
+
+    /// Searches the places that may have this hash. Returns the first for which `is_sought(place)` is true, or
+    /// `no_position`.
+    template <class IsSought>
+    [[nodiscard, gnu::always_inline]] std::uint32_t find(std::uint64_t hash, IsSought is_sought) const {
+        const std::uint32_t tag = tag_of(hash);
+        const std::size_t home = home_of(tag);
+        prefetch_places(home);
+        // Only the two common outcomes are inline: the shorter this code, the more lookups overlap their cache misses.
+        const hash_group::slot_mask candidates = groups_[home].matching(hash_group::fingerprint_of(tag));
+        if (candidates != 0) {
+            const std::uint32_t place = place_at(home, hash_group::first_of(candidates));
+            if (is_sought(place)) [[likely]] {
+                return place;
+            }
+        } else if (!groups_[home].has_overflow()) [[likely]] {
+            return no_position;
+        }
+        return search(tag, is_sought);
+    }
+
+    /// Prefetches the cache lines that find() will most likely read.
+    void prefetch(std::uint64_t hash) const noexcept {
+        const std::size_t home = home_of(tag_of(hash));
+        detail::prefetch(&groups_[home]);
+        prefetch_places(home);
+    }
+
+    /// Reserves memory for all places below `places`.
+    void make_room(std::size_t places) {
+        if (places > room_) [[unlikely]] {
+            grow(places);
+        }
+    }
+
+    /// Preconditions: there is room for the place, and the place is absent.
+    [[gnu::always_inline]] void insert(std::uint64_t hash, std::uint32_t place) noexcept {
+        const std::uint32_t tag = tag_of(hash);
+        probe at{home_of(tag)};
+        hash_group::slot_mask unused = groups_[at.group].unused();
+        while (unused == 0) [[unlikely]] {
+            groups_[at.group].add_overflow();
+            advance(at);
+            unused = groups_[at.group].unused();
+        }
+        fill(at.group, hash_group::first_of(unused), tag, place);
+        tags_[place] = tag;
+    }
+
+    /// Precondition: the place is present.
+    void erase(std::uint64_t hash, std::uint32_t place) noexcept;
+
+private:
+    /// A position in a probe sequence. The steps 0 to `mask_` visit each group once.
+    struct probe {
+        std::size_t group;
+        std::size_t step = 0;
+    };
+
+    [[nodiscard]] static std::uint32_t tag_of(std::uint64_t hash) noexcept {
+        return static_cast<std::uint32_t>(hash >> 32);
+    }
+
+    /// The group where the search for a tag starts. It increases with the tag, so grow() writes memory in order.
+    [[nodiscard]] std::size_t home_of(std::uint32_t tag) const noexcept {
+        return static_cast<std::size_t>(std::uint64_t{tag} >> shift_);
+    }
+
+    void advance(probe& at) const noexcept { at.group = (at.group + ++at.step) & mask_; }
+
+    [[nodiscard]] const std::uint32_t& place_at(std::size_t group, std::size_t slot) const noexcept {
+        return places_[group * hash_group::slots + slot];
+    }
+
+    /// A group's places may span two cache lines. The last three slots are seldom used.
+    void prefetch_places(std::size_t group) const noexcept {
+        detail::prefetch(&place_at(group, 0));
+        detail::prefetch(&place_at(group, hash_group::slots - 4));
+    }
+
+    /// The general case of find(). Every group may have overflow, so the search also ends after the last step.
+    template <class IsSought>
+    [[nodiscard, gnu::noinline]] std::uint32_t search(std::uint32_t tag, IsSought is_sought) const {
+        for (probe at{home_of(tag)};; advance(at)) {
+            const hash_group& group = groups_[at.group];
+            for (auto left = group.matching(hash_group::fingerprint_of(tag)); left != 0; left &= left - 1) {
+                const std::uint32_t place = place_at(at.group, hash_group::first_of(left));
+                if (is_sought(place)) {
+                    return place;
+                }
+            }
+            if (!group.has_overflow() || at.step == mask_) {
+                return no_position;
+            }
+        }
+    }
+
+    void fill(std::size_t group, std::size_t slot, std::uint32_t tag, std::uint32_t place) noexcept {
+        groups_[group].set(slot, hash_group::fingerprint_of(tag));
+        places_[group * hash_group::slots + slot] = place;
+    }
+
+    void prefetch_tags(std::size_t group) const noexcept;
+    void grow(std::size_t places);
+
+    /// The number of groups minus 1. That number is a power of two.
+    std::size_t mask_;
+    int shift_;
+    /// All places are below this limit, so the load factor is at most 0.853.
+    std::size_t room_;
+    std::unique_ptr<hash_group[]> groups_;
+    /// The place in each slot; uninitialized for a free slot.
+    std::unique_ptr<std::uint32_t[]> places_;
+    /// The upper half of the hash of each place; uninitialized for an absent place.
+    std::unique_ptr<std::uint32_t[]> tags_;
+};
+
+} // namespace phoenix::crdt::detail
