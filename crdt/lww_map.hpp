@@ -357,7 +357,10 @@ private:
         // Make the delta first: if a copy throws, this map must not keep a write that other replicas never get.
         lww_map delta;
         delta.take(write);
-        return take(write) ? delta : lww_map();
+        if (!take(write)) [[unlikely]] {
+            delta = lww_map();
+        }
+        return delta;
     }
 
     table entries_;
