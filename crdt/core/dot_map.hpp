@@ -319,7 +319,7 @@ private:
             "after the other");
     }
 
-    const entry& add(Key key, Store store) {
+    const entry& add(Key key, Store&& store) {
         const entry& made = entries_.add(std::move(key), std::move(store));
         present_ += is_present(made.store);
         return made;

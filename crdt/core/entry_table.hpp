@@ -207,7 +207,7 @@ public:
     }
 
     /// Preconditions: the key is absent, and `store` is not empty.
-    entry& add(Key key, Store store) {
+    entry& add(Key key, Store&& store) {
         const added made = insert(std::move(key));
         made.here.store = std::move(store);
         made.here.store.for_each_dot([&](compact_dot each) { index_dot(each, made.place); });
@@ -463,7 +463,7 @@ template <map_key Key, dot_store Store>
 entry_table<Key, Store>::entry_table(const entry_table& other) {
     reserve(other.size_);
     for (const entry& each : other) {
-        add(each.key, each.store);
+        add(each.key, Store(each.store));
     }
 }
 
