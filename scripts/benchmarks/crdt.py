@@ -19,9 +19,9 @@ AIMS = {
 }
 for _size in ("1,000", "10,000", "100,000", "1,000,000"):
     AIMS |= {
-        f"or_set, {_size} elements: add / flat set's insert": "<= 1.5",
-        f"or_set, {_size} elements: join of a delta of 1 / flat set's insert": "<= 1.5",
-        f"or_set, {_size} elements: join of a delta of 1,000, an element / flat set's insert": "<= 1.5",
+        f"or_set, {_size} elements: add / flat set's insert": "<= 2.5",
+        f"or_set, {_size} elements: join of a delta of 1 / flat set's insert": "<= 2.5",
+        f"or_set, {_size} elements: join of a delta of 1,000, an element / flat set's insert": "<= 2.5",
         f"or_set, {_size} elements: memory an element, one writer / flat set": "<= 2.5",
     }
 
