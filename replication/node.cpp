@@ -163,7 +163,15 @@ bool node::is_overtaken() const noexcept {
 }
 
 node_status node::status() const {
-    return impl_->status();
+    return impl_->status(detail::status_scope::full);
+}
+
+node_status node::brief_status() const {
+    return impl_->status(detail::status_scope::brief);
+}
+
+telemetry::registry& node::metrics() noexcept {
+    return impl_->metrics();
 }
 
 } // namespace phoenix::replication

@@ -65,6 +65,10 @@ class trace_context;
 struct node_status;
 struct trace_event;
 
+namespace telemetry {
+class registry;
+}
+
 namespace detail {
 class node_impl;
 }
@@ -158,7 +162,8 @@ public:
 
     /// Adds a protocol of your own (core/protocol.hpp), which uses the authenticated links of this node. Nodes without
     /// this protocol skip its frames. Call before run(). `added` must outlive the node. Throws errc::invalid_options if
-    /// one of its frame kinds is in use already, or would be refused by peers.
+    /// one of its frame kinds is in use already, or would be refused by peers. If the protocol is also a
+    /// telemetry::metric_source, its metrics become part of metrics().
     void add(protocol& added);
 
     /// Adds a peer to dial, like node_options::peers, at any time. Returns false if it is dialled already.
@@ -307,6 +312,14 @@ public:
 
     /// Include node_status.hpp to use the result.
     [[nodiscard]] node_status status() const;
+
+    /// Like status(), but stays small if the cluster has had thousands of nodes. It leaves out the version vectors and
+    /// peer_status::batches_behind. `peers` has the linked nodes, and a limited number of the other members: first
+    /// those whose links ended last, then those that started last.
+    [[nodiscard]] node_status brief_status() const;
+
+    /// The metrics of this node (telemetry/METRICS.md), to which you can add your own. Include telemetry/registry.hpp.
+    [[nodiscard]] telemetry::registry& metrics() noexcept;
 
 private:
     void trace(const trace_context& context, const std::function<void()>& change);

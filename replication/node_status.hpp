@@ -8,9 +8,12 @@
 #include <phoenix/net/time.hpp>
 #include <phoenix/replication/anti_entropy/convergence.hpp>
 #include <phoenix/replication/delta/delta_counters.hpp>
+#include <phoenix/replication/delta/transfer_status.hpp>
 #include <phoenix/replication/durability/durability_status.hpp>
 #include <phoenix/replication/forgetting/forgetting_status.hpp>
+#include <phoenix/replication/lag_status.hpp>
 #include <phoenix/replication/session/link_compression.hpp>
+#include <phoenix/replication/session/link_totals.hpp>
 #include <phoenix/replication/session/mesh_counters.hpp>
 #include <phoenix/replication/session/refusal_status.hpp>
 #include <phoenix/replication/session/target_status.hpp>
@@ -36,9 +39,16 @@ struct link_status {
     std::size_t queued_bytes = 0;
     /// Compression statistics for the frames that this node has sent.
     packing_figures packing;
-    /// Bytes of batches that the peer has not acknowledged yet.
+    /// Counters of all links to the peer's node id, including those to earlier processes.
+    link_totals totals;
+    /// The send window: the size of the batches that were sent and are not acknowledged yet, and its limit.
     std::size_t unacknowledged_bytes = 0;
+    std::uint64_t window_bytes = 0;
+    lag_status lag;
     bool sends_transfer = false;
+    /// The state transfers to and from the peer; empty if there is none.
+    std::optional<transfer_status> outgoing_transfer;
+    std::optional<transfer_status> incoming_transfer;
 };
 
 struct peer_status {
@@ -50,6 +60,16 @@ struct peer_status {
     /// Number of batches that this node has and the peer may lack.
     std::uint64_t batches_behind = 0;
     crdt::version_vector has;
+    lag_status lag;
+};
+
+/// The number of other nodes that a node knows.
+struct peer_counts {
+    std::size_t linked = 0;
+    /// Members without a link.
+    std::size_t unlinked = 0;
+    /// Nodes without a link that are not members any more.
+    std::size_t former = 0;
 };
 
 struct buffer_status {
@@ -72,6 +92,9 @@ struct memory_status {
 };
 
 struct node_status {
+    /// The maximum number of unlinked members in the result of node::brief_status().
+    static constexpr std::size_t brief_unlinked_max = 32;
+
     crdt::replica_id self;
     std::string cluster;
     /// The name of the event loop's driver, such as "uring".
@@ -90,6 +113,7 @@ struct node_status {
     std::vector<link_status> links;
     /// One row for each known node except this one, sorted by id.
     std::vector<peer_status> peers;
+    replication::peer_counts peer_counts;
     std::vector<target_status> targets;
     /// The latest refused connection of each node, whichever side refused it. Removed once that node is linked.
     std::vector<refusal_status> refusals;

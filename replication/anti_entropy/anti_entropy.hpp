@@ -46,6 +46,8 @@ public:
                  const codec::limits& frames, std::span<const std::byte> key);
 
     // --- protocol
+    [[nodiscard]] std::string_view name() const noexcept override { return "repair"; }
+
     [[nodiscard]] std::span<const codec::frame_kind> kinds() const noexcept override;
     void link_up(net::monotonic_time now, link_id link, const link_peer& peer) override;
     void link_down(net::monotonic_time now, link_id link) noexcept override;

@@ -129,6 +129,9 @@ public:
     /// not change, and no other protocol of the node may have one of these kinds.
     [[nodiscard]] virtual std::span<const codec::frame_kind> kinds() const noexcept = 0;
 
+    /// The label `protocol` of this protocol's metrics. Protocols with the same name are counted together.
+    [[nodiscard]] virtual std::string_view name() const noexcept { return "custom"; }
+
     /// Adds a link to an authenticated peer. If this throws, the node refuses the peer.
     virtual void link_up(net::monotonic_time now, link_id link, const link_peer& peer) = 0;
 

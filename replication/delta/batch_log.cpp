@@ -12,6 +12,7 @@ void batch_log::append(const crdt::replica_id& origin, logged_batch batch) {
     PHOENIX_ASSERT(batch.first <= batch.last && (log.empty() || log.back().last < batch.last),
                    "each batch of an origin has a higher number than the one before it", batch.first,
                    batch.last, log.empty() ? 0 : log.back().last);
+    batch.offset = log.empty() ? 0 : log.back().offset + log.back().bytes;
     const std::size_t before = log.size();
     try {
         log.push_back(std::move(batch));
@@ -42,6 +43,16 @@ const logged_batch* batch_log::find(const crdt::replica_id& origin, std::uint64_
     const auto batch = std::ranges::lower_bound(first, log.end(), number, {}, &logged_batch::last);
     const bool has_number = batch->first <= number || PHOENIX_PLANTED(vector_over_gap);
     return has_number ? &*batch : nullptr;
+}
+
+std::optional<batch_log::tail> batch_log::after(const crdt::replica_id& origin, std::uint64_t number) const {
+    const auto found = by_origin_.find(origin);
+    if (found == by_origin_.end() || found->second.back().last <= number) {
+        return std::nullopt;
+    }
+    const std::deque<logged_batch>& log = found->second;
+    const logged_batch& first = *std::ranges::upper_bound(log, number, {}, &logged_batch::last);
+    return tail{log.back().offset + log.back().bytes - first.offset, first.arrived};
 }
 
 void batch_log::evict_oldest() {

@@ -12,6 +12,7 @@
 #include <cstdint>
 #include <deque>
 #include <map>
+#include <optional>
 #include <vector>
 
 namespace phoenix::replication {
@@ -24,6 +25,8 @@ struct logged_batch {
     net::monotonic_time arrived{};
     /// Id of the peer that delivered the batch; this node's own id if the batch was made here or restored from disk.
     std::uint64_t from_node = 0;
+    /// The total size of the origin's earlier batches, counted from an arbitrary point. Set by batch_log::append().
+    std::uint64_t offset = 0;
 };
 
 class batch_log {
@@ -37,6 +40,16 @@ public:
     /// Returns the entry that contains the batch with this number; null if there is none. An entry is a
     /// batch, or a group of batches (own_batches.hpp). The result is valid until the next append() or trim().
     [[nodiscard]] const logged_batch* find(const crdt::replica_id& origin, std::uint64_t number) const;
+
+    struct tail {
+        std::uint64_t bytes = 0;
+        /// The arrival time of the first batch.
+        net::monotonic_time oldest{};
+    };
+
+    /// Describes the logged batches of `origin` whose numbers are above `number`, in logarithmic time. Returns nothing
+    /// if there are none.
+    [[nodiscard]] std::optional<tail> after(const crdt::replica_id& origin, std::uint64_t number) const;
 
     /// Evicts the oldest batch repeatedly, as long as the log is larger than `bytes_kept` and
     /// `is_unneeded(origin, last number)` returns true for that batch.

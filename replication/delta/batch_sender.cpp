@@ -59,6 +59,7 @@ net::monotonic_time batch_sender::serve(net::monotonic_time now) {
             }
         }
     }
+    is_window_full_ = !has_room;
     request_report_if_due(has_room);
     std::erase_if(unsent_, [&](const crdt::replica_id& origin) {
         return with_.joined.vector.at(origin) <= sent_.at(origin);

@@ -62,6 +62,15 @@ public:
 
     [[nodiscard]] const send_window& window() const noexcept { return window_; }
 
+    /// The limit on window().bytes().
+    [[nodiscard]] std::uint64_t window_bytes_max() const noexcept { return window_bytes_max_; }
+
+    /// True if the last serve() stopped at a batch that did not fit into the window.
+    [[nodiscard]] bool is_window_full() const noexcept { return is_window_full_; }
+
+    /// True if the last serve() has left batches unsent, for any reason.
+    [[nodiscard]] bool has_unsent() const noexcept { return !unsent_.empty(); }
+
     [[nodiscard]] const readable_types& readable() const noexcept { return readable_; }
 
     /// The time of the peer's last acknowledgement, or the time when the window became non-empty, whichever is later.
@@ -108,6 +117,7 @@ private:
     bool is_report_wanted_ = true;
     net::monotonic_time progress_{};
     bool is_peer_behind_ = false;
+    bool is_window_full_ = false;
     /// Number of frames sent for multi-part batches and for groups, and how many of them the peer has acknowledged.
     std::uint64_t parts_sent_ = 0;
     std::uint64_t parts_acknowledged_ = 0;

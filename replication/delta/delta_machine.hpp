@@ -71,6 +71,8 @@ public:
 
     // --- protocol
 
+    [[nodiscard]] std::string_view name() const noexcept override { return "delta"; }
+
     [[nodiscard]] std::span<const codec::frame_kind> kinds() const noexcept override;
 
     /// Until the link goes down, each lane must deliver its frames in order, and a control frame must arrive before
@@ -182,6 +184,11 @@ public:
     [[nodiscard]] delta_counters counters() const noexcept;
 
     [[nodiscard]] const std::map<link_id, link_state>& links() const noexcept { return links_; }
+
+    /// True if there are local changes that are in no batch yet.
+    [[nodiscard]] bool has_open_batch() const noexcept { return own_.is_open(); }
+
+    [[nodiscard]] const incoming_transfer& incoming() const noexcept { return incoming_; }
 
     [[nodiscard]] bool is_receiving_transfer() const noexcept { return incoming_.is_active(); }
 

@@ -138,6 +138,7 @@ void incoming_transfer::receive_objects(net::monotonic_time now, const peer_link
                                         const codec::received_frame& frame) {
     const auto message = codec::transfer_objects_view::read(frame.payload(), with_.options.frames);
     if (transfer_target* const target = find(from, message.transfer())) {
+        target->bytes += codec::frame_bytes(frame.payload().size());
         acknowledge(now, from, target->take(message, with_.objects, uncovered_.changed_by(from)));
     }
 }
@@ -147,6 +148,7 @@ void incoming_transfer::receive_part(net::monotonic_time now, const peer_link& f
     const codec::limits& frames = with_.options.frames;
     const auto message = codec::decode<codec::transfer_part>(frame.payload(), frames);
     if (transfer_target* const target = find(from, message.transfer)) {
+        target->bytes += codec::frame_bytes(frame.payload().size());
         acknowledge(
             now, from,
             target->take(message, with_.objects, frames.object_bytes_max, uncovered_.changed_by(from)));

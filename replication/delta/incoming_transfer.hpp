@@ -33,6 +33,16 @@ public:
 
     [[nodiscard]] bool is_active() const noexcept { return target_.has_value(); }
 
+    [[nodiscard]] bool is_active_from(const peer_link& peer) const noexcept {
+        return target_ && target_->from() == peer.id;
+    }
+
+    /// Returns nothing unless a transfer from `peer` is active.
+    [[nodiscard]] std::optional<transfer_status> status(net::monotonic_time now,
+                                                        const peer_link& peer) const noexcept {
+        return target_ && target_->from() == peer.id ? std::optional(target_->status(now)) : std::nullopt;
+    }
+
     /// True if a transfer from a peer other than `peer` is active.
     [[nodiscard]] bool is_active_beside(const peer_link& peer) const noexcept {
         return target_ && target_->from() != peer.id;

@@ -74,6 +74,8 @@ void outgoing_transfer::receive(net::monotonic_time now, const codec::transfer_r
     const codec::transfer_begin begin{
         message.transfer, missing_at_peer(), {latest.wall_us, latest.logical}, objects.size()};
     brings_ = from_wire(begin.has);
+    began_ = now;
+    objects_expected_ = begin.objects;
     with_.out.send(to_.id, codec::encode(begin, with_.lowest));
     check();
 }
@@ -99,6 +101,13 @@ void outgoing_transfer::interrupt() {
     if (source_) {
         interrupted_.set({to_.peer, since_, source_->reached()});
     }
+}
+
+std::optional<transfer_status> outgoing_transfer::status(net::monotonic_time now) const noexcept {
+    if (!source_) {
+        return std::nullopt;
+    }
+    return transfer_status{source_->objects(), source_->bytes(), objects_expected_, now - began_};
 }
 
 bool outgoing_transfer::has_room() const noexcept {

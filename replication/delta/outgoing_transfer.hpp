@@ -15,6 +15,7 @@
 #include <phoenix/replication/delta/batch_sender.hpp>
 #include <phoenix/replication/delta/delta_context.hpp>
 #include <phoenix/replication/delta/transfer_source.hpp>
+#include <phoenix/replication/delta/transfer_status.hpp>
 #include <phoenix/replication/membership/peer_link.hpp>
 
 #include <cstddef>
@@ -65,6 +66,9 @@ public:
         return source_ ? brings_.at(origin) : 0;
     }
 
+    /// Returns nothing unless a transfer is active.
+    [[nodiscard]] std::optional<transfer_status> status(net::monotonic_time now) const noexcept;
+
     /// Periodically tells the peer to request a transfer, unless one is active. Returns the time for the next call.
     net::monotonic_time announce(net::monotonic_time now);
 
@@ -96,6 +100,9 @@ private:
     /// The transfer contains the objects that changed after this change number of the store.
     std::uint64_t since_ = 0;
     crdt::version_vector brings_;
+    /// The time at which the transfer began, and the number of objects in the store at that time.
+    net::monotonic_time began_{};
+    std::uint64_t objects_expected_ = 0;
     net::monotonic_time next_announcement_{};
 };
 

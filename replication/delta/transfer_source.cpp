@@ -126,6 +126,7 @@ codec::frame transfer_source::count(codec::frame made) {
     ++messages_;
     unacked_.push_back({made.bytes().size(), large_key_ ? place_ - 1 : place_});
     in_flight_ += made.bytes().size();
+    bytes_ += made.bytes().size();
     check();
     return made;
 }

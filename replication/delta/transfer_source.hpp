@@ -48,6 +48,12 @@ public:
 
     [[nodiscard]] std::size_t in_flight() const noexcept { return in_flight_; }
 
+    /// The number of objects that were sent, or whose first part was.
+    [[nodiscard]] std::uint64_t objects() const noexcept { return objects_; }
+
+    /// The size of the frames with objects that were sent.
+    [[nodiscard]] std::uint64_t bytes() const noexcept { return bytes_; }
+
     /// Returns the next frame: whole objects, a part of a large object, or the final `transfer_end`. Must not be called
     /// after that. Objects that exceed `limits` are left out and logged, since the peer would refuse the whole
     /// transfer. The final frame lists their types, and any type whose older version on the peer cannot hold the whole
@@ -92,6 +98,7 @@ private:
     std::size_t place_ = 0;
     std::uint64_t messages_ = 0;
     std::uint64_t objects_ = 0;
+    std::uint64_t bytes_ = 0;
     /// The types that were left out (transfer_mark::left_out), in this transfer or in the interrupted one before it.
     std::set<std::uint64_t> left_out_;
     bool is_over_ = false;

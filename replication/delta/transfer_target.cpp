@@ -14,6 +14,7 @@ void transfer_target::begin(const codec::transfer_begin& message) {
         throw_error(errc::protocol_violation, "receiving a transfer: expected one transfer_begin, found two");
     }
     has_begun_ = true;
+    objects_expected_ = message.objects;
     has_ = from_wire(message.has);
     latest_ = {message.latest.wall_us, message.latest.logical};
 }

@@ -8,6 +8,7 @@
 #include <phoenix/net/time.hpp>
 #include <phoenix/replication/core/protocol.hpp>
 #include <phoenix/replication/delta/part_assembly.hpp>
+#include <phoenix/replication/delta/transfer_status.hpp>
 #include <phoenix/replication/store/object_store.hpp>
 
 #include <cstddef>
@@ -21,7 +22,7 @@ namespace phoenix::replication {
 class transfer_target {
 public:
     transfer_target(std::uint64_t id, link_id from, net::monotonic_time now) noexcept
-        : progress(now), id_(id), from_(from) {}
+        : progress(now), id_(id), from_(from), began_(now) {}
 
     [[nodiscard]] std::uint64_t id() const noexcept { return id_; }
 
@@ -48,8 +49,14 @@ public:
     /// The latest timestamp that the sender knew at the start of the transfer.
     [[nodiscard]] const crdt::timestamp& latest() const noexcept { return latest_; }
 
+    [[nodiscard]] transfer_status status(net::monotonic_time now) const noexcept {
+        return {objects_, bytes, objects_expected_, now - began_};
+    }
+
     /// The arrival time of the last frame.
     net::monotonic_time progress;
+    /// The size of the frames with objects that have arrived.
+    std::uint64_t bytes = 0;
 
 private:
     void expect_begun() const;
@@ -59,12 +66,14 @@ private:
 
     std::uint64_t id_;
     link_id from_;
+    net::monotonic_time began_;
     bool has_begun_ = false;
     crdt::version_vector has_;
     crdt::timestamp latest_;
     part_assembly part_;
     std::uint64_t messages_ = 0;
     std::uint64_t objects_ = 0;
+    std::uint64_t objects_expected_ = 0;
 };
 
 } // namespace phoenix::replication

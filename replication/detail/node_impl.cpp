@@ -9,6 +9,7 @@
 #include <phoenix/replication/core/error.hpp>
 #include <phoenix/replication/core/identity.hpp>
 #include <phoenix/replication/detail/memory_shares.hpp>
+#include <phoenix/replication/detail/node_metrics.hpp>
 #include <phoenix/replication/detail/status_rows.hpp>
 #include <phoenix/replication/session/mac.hpp>
 
@@ -83,6 +84,8 @@ node_impl::node_impl(net::loop& owner, type_registry types, const node_options& 
     objects_.set_wall_clock([this] { return cluster_time(); });
     delta_.set_corruption_check(
         [this](const stored_object& object) { return repair_.is_corrupt(object.place()); });
+    collectors_.push_back(
+        metrics_.add_collector([this](telemetry::metric_writer& out) { write_metrics(out); }));
     add(members_);
     add(delta_.marks());
     add(tracing_.tracer());
@@ -119,6 +122,10 @@ void node_impl::add(protocol& added) {
     PHOENIX_ASSERT(!is_running_, "protocols are added before run()");
     protocols_.add(added);
     added.set_host([this] { work_.set(); });
+    if (const auto* const source = dynamic_cast<const telemetry::metric_source*>(&added)) {
+        collectors_.push_back(
+            metrics_.add_collector([source](telemetry::metric_writer& out) { source->write_metrics(out); }));
+    }
 }
 
 bool node_impl::forget(std::uint64_t node, departure how) {
@@ -307,7 +314,15 @@ void node_impl::advance_life() {
 
 // --- Status.
 
-node_status node_impl::status() const {
+void node_impl::write_metrics(telemetry::metric_writer& out) const {
+    const node_status now = status(status_scope::brief);
+    write_node_metrics(out, now);
+    write_peer_metrics(out, now);
+    write_loop_metrics(out, loop_.statistics());
+    protocols_.write_metrics(out);
+}
+
+node_status node_impl::status(status_scope scope) const {
     node_status now;
     now.self = objects_.self();
     now.cluster = cluster_;
@@ -318,9 +333,8 @@ node_status node_impl::status() const {
     now.cluster_time = cluster_time();
     now.objects = objects_.size();
     now.pending_objects = objects_.pending();
-    now.has = delta_.joined();
-    now.links = link_rows(delta_, protocols_);
-    now.peers = peer_rows(delta_, mesh_);
+    now.links = link_rows(loop_.now(), delta_, protocols_, mesh_);
+    add_peer_rows(now, scope, loop_.now(), delta_, mesh_);
     now.targets = mesh_.targets();
     now.refusals = mesh_.refusals();
     now.buffered_bytes = delta_.log().bytes();
@@ -331,6 +345,11 @@ node_status node_impl::status() const {
     now.convergence.busy = timed_repair_.busy();
     now.forgetting = forgetter_.status(loop_.now());
     now.forgetting.reloads = reloads_;
+    if (scope == status_scope::full) {
+        now.has = delta_.joined();
+    } else {
+        now.forgetting.watermark = {};
+    }
     now.memory = memory_;
     now.memory.batches.used = delta_.log().bytes();
     now.memory.forgetting.used = forgetter_.copied_bytes();

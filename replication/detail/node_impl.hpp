@@ -11,6 +11,7 @@
 #include <phoenix/replication/detail/node_tracing.hpp>
 #include <phoenix/replication/detail/notifier.hpp>
 #include <phoenix/replication/detail/protocol_host.hpp>
+#include <phoenix/replication/detail/status_rows.hpp>
 #include <phoenix/replication/detail/timed_protocol.hpp>
 #include <phoenix/replication/detail/write_tracker.hpp>
 #include <phoenix/replication/durability/persistence.hpp>
@@ -22,6 +23,7 @@
 #include <phoenix/replication/node_status.hpp>
 #include <phoenix/replication/session/mesh.hpp>
 #include <phoenix/replication/store/object_store.hpp>
+#include <phoenix/replication/telemetry/registry.hpp>
 
 #include <cstdint>
 #include <optional>
@@ -89,7 +91,9 @@ public:
 
     [[nodiscard]] write_tracker& writes() noexcept { return writes_; }
 
-    [[nodiscard]] node_status status() const;
+    [[nodiscard]] node_status status(status_scope scope) const;
+
+    [[nodiscard]] telemetry::registry& metrics() noexcept { return metrics_; }
 
 private:
     /// Restores the node's data from disk.
@@ -130,6 +134,7 @@ private:
     void trace(const session& from, const codec::received_frame& frame);
     void publish_abilities();
     void members_changed();
+    void write_metrics(telemetry::metric_writer& out) const;
 
     // --- mesh_handler
     void received(session& from, const codec::received_frame& frame) override;
@@ -173,6 +178,11 @@ private:
     node_tracing tracing_;
     protocol_host protocols_;
     notifier subscribers_;
+    telemetry::registry metrics_{[this](const std::string& what) {
+        loop_.log(net::log_level::error, node_component, "metrics", what);
+    }};
+    /// The collectors of this node and of its protocols.
+    std::vector<telemetry::registration> collectors_;
     /// Set when tick() is to be called.
     net::event work_;
     net::event_timer next_tick_;

@@ -93,6 +93,8 @@ void protocol_host::receive(net::monotonic_time now, const session& from,
                         std::to_string(static_cast<int>(frame.kind())));
     }
     if (owner != nullptr) {
+        received_by_kind_[static_cast<std::uint8_t>(frame.kind())].add(
+            {1, codec::frame_bytes(frame.payload().size())});
         owner->receive(now, link_of(from), frame);
     } else if (!codec::is_optional(frame.kind())) {
         throw_error(errc::protocol_violation,
@@ -109,6 +111,7 @@ bool protocol_host::tick(net::monotonic_time now, const closer& close) {
             each.self->tick(now, out_);
         } catch (const std::exception& e) {
             each.retry = net::later(now, retry_pause);
+            ++each.failures;
             loop_.log(net::log_level::error, node_component, "protocol_failed",
                       std::string("a protocol failed, and is called again within a second: ") + e.what(),
                       {{"node", node_}, {"reason", e.what()}});
@@ -119,13 +122,13 @@ bool protocol_host::tick(net::monotonic_time now, const closer& close) {
         has_sent = has_sent || std::ranges::any_of(out_.frames, [](const protocol_output::outgoing& sent) {
                        return !is_acknowledgement(sent.frame.kind());
                    });
-        flush(close);
+        flush(close, each.sent);
         out_.clear();
     }
     return has_sent;
 }
 
-void protocol_host::flush(const closer& close) {
+void protocol_host::flush(const closer& close, traffic& sent) {
     for (protocol_output::outgoing& each : out_.frames) {
         session* const to = find(each.link);
         if (to == nullptr || !is_accepted(each.frame.kind(), to->peer())) {
@@ -143,6 +146,7 @@ void protocol_host::flush(const closer& close) {
                       {{"node", node_}, {"peer", to->peer().replica.node}, {"bytes", std::uint64_t{bytes}}});
             continue;
         }
+        sent.add({1, each.frame.bytes().size()});
         to->send(std::move(each.frame));
     }
     for (const protocol_output::log_record& each : out_.records) {
@@ -180,6 +184,36 @@ bool protocol_host::delays_stop() const noexcept {
 
 bool protocol_host::has_unsent() const noexcept {
     return std::ranges::any_of(links_, [](const auto& each) { return each.second->has_unsent(); });
+}
+
+void protocol_host::write_metrics(telemetry::metric_writer& out) const {
+    struct totals {
+        traffic sent;
+        traffic received;
+        std::uint64_t failures = 0;
+    };
+
+    std::map<std::string_view, totals> by_name;
+    for (const hosted& each : protocols_) {
+        totals& sum = by_name[each.self->name()];
+        sum.sent.add(each.sent);
+        sum.failures += each.failures;
+        for (const codec::frame_kind kind : each.self->kinds()) {
+            sum.received.add(received_by_kind_[static_cast<std::uint8_t>(kind)]);
+        }
+    }
+    auto frames = out.counter("phoenix_protocol_frames_total", "Frames of a protocol, on all links.");
+    auto bytes = out.counter("phoenix_protocol_bytes_total", "Size of these frames, without compression.");
+    auto failures =
+        out.counter("phoenix_protocol_failures_total", "Exceptions that a protocol's tick() threw.");
+    for (const auto& [name, sum] : by_name) {
+        const telemetry::label named{"protocol", std::string(name)};
+        frames.add({{"direction", "out"}, named}, sum.sent.frames);
+        frames.add({{"direction", "in"}, named}, sum.received.frames);
+        bytes.add({{"direction", "out"}, named}, sum.sent.bytes);
+        bytes.add({{"direction", "in"}, named}, sum.received.bytes);
+        failures.add({named}, sum.failures);
+    }
 }
 
 session* protocol_host::find(link_id link) const noexcept {

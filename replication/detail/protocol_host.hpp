@@ -14,6 +14,7 @@
 #include <phoenix/net/time.hpp>
 #include <phoenix/replication/core/protocol.hpp>
 #include <phoenix/replication/session/session.hpp>
+#include <phoenix/replication/telemetry/metric_writer.hpp>
 
 #include <array>
 #include <cstdint>
@@ -74,20 +75,37 @@ public:
         return link_id{static_cast<std::uint64_t>(which.id())};
     }
 
+    /// Writes the frames, bytes and failures of each protocol.
+    void write_metrics(telemetry::metric_writer& out) const;
+
 private:
+    struct traffic {
+        std::uint64_t frames = 0;
+        /// Including headers, before compression.
+        std::uint64_t bytes = 0;
+
+        void add(const traffic& more) noexcept {
+            frames += more.frames;
+            bytes += more.bytes;
+        }
+    };
+
     struct hosted {
         protocol* self;
         /// The time to call tick() again after an exception; `no_deadline` if there was no exception.
         net::monotonic_time retry = net::no_deadline;
+        traffic sent = {};
+        std::uint64_t failures = 0;
     };
 
-    void flush(const closer& close);
+    void flush(const closer& close, traffic& sent);
     void log(const protocol_output::log_record& record);
 
     net::loop& loop_;
     const std::uint64_t node_;
     std::vector<hosted> protocols_;
     std::array<protocol*, 256> by_kind_{};
+    std::array<traffic, 256> received_by_kind_{};
     std::map<link_id, session*> links_;
     /// The output of one protocol in tick(). Kept between the calls only to reuse its memory.
     protocol_output out_;

@@ -1,11 +1,65 @@
 #include <phoenix/replication/detail/status_rows.hpp>
 
+#include <phoenix/replication/detail/lag.hpp>
+
 #include <algorithm>
+#include <cstddef>
+#include <functional>
+#include <tuple>
 #include <utility>
 
 namespace phoenix::replication::detail {
 
-std::vector<link_status> link_rows(const delta_machine& delta, const protocol_host& protocols) {
+namespace {
+
+/// Keeps the nodes whose links ended last, and then those that started last.
+void keep_latest(std::vector<const known_peer*>& unlinked, const mesh& sessions) {
+    constexpr std::size_t kept = node_status::brief_unlinked_max;
+    if (unlinked.size() <= kept) {
+        return;
+    }
+    using rank = std::tuple<std::uint64_t, std::uint64_t, std::uint64_t>;
+    std::vector<std::pair<rank, const known_peer*>> ranked;
+    ranked.reserve(unlinked.size());
+    for (const known_peer* const each : unlinked) {
+        const crdt::replica_id& id = each->replica;
+        ranked.emplace_back(rank(sessions.history_of(id.node).last_rank, id.incarnation, id.node), each);
+    }
+    std::ranges::nth_element(ranked, ranked.begin() + kept, std::greater<>());
+    unlinked.resize(kept);
+    for (std::size_t at = 0; at < kept; ++at) {
+        unlinked[at] = ranked[at].second;
+    }
+}
+
+/// Returns the link to the latest process of a node; null if there is none. `links` is sorted by peer.
+[[nodiscard]] const link_status* find_latest_link(const std::vector<link_status>& links, std::uint64_t node) {
+    const auto found =
+        std::ranges::equal_range(links, node, {}, [](const link_status& each) { return each.peer.node; });
+    return found.empty() ? nullptr : &found.back();
+}
+
+void count_batches_behind(std::vector<peer_status>& rows, const crdt::version_vector& joined) {
+    std::uint64_t batches = 0;
+    for (const auto& [origin, number] : joined) {
+        batches += number;
+    }
+    for (peer_status& row : rows) {
+        // From this node's total, subtract the batches that the peer made, and then the others that it has joined. The
+        // loop runs over the peer's vector rather than this node's, since an absent peer's vector is much shorter.
+        row.batches_behind = batches - joined.at(row.replica);
+        for (const auto& [origin, number] : row.has) {
+            if (origin != row.replica) {
+                row.batches_behind -= std::min(number, joined.at(origin));
+            }
+        }
+    }
+}
+
+} // namespace
+
+std::vector<link_status> link_rows(net::monotonic_time now, const delta_machine& delta,
+                                   const protocol_host& protocols, const mesh& sessions) {
     std::vector<link_status> rows;
     for (const auto& [id, link] : delta.links()) {
         const session* const connection = protocols.find(id);
@@ -22,38 +76,59 @@ std::vector<link_status> link_rows(const delta_machine& delta, const protocol_ho
         row.sent_bytes = connection->total().sent_bytes;
         row.queued_bytes = connection->queued_bytes();
         row.packing = connection->packing();
+        row.totals = sessions.totals_of(row.peer.node);
         row.unacknowledged_bytes = link.sender.window().bytes();
+        row.window_bytes = link.sender.window_bytes_max();
+        row.lag = lag_of_link(now, delta, link, *connection);
         row.sends_transfer = link.transfer.is_active();
+        row.outgoing_transfer = link.transfer.status(now);
+        row.incoming_transfer = delta.incoming().status(now, link.peer);
         rows.push_back(std::move(row));
     }
     std::ranges::sort(rows, {}, &link_status::peer);
     return rows;
 }
 
-std::vector<peer_status> peer_rows(const delta_machine& delta, const mesh& sessions) {
-    std::uint64_t batches = 0;
-    for (const auto& [origin, number] : delta.joined()) {
-        batches += number;
-    }
-    std::vector<peer_status> rows;
+void add_peer_rows(node_status& status, status_scope scope, net::monotonic_time now,
+                   const delta_machine& delta, const mesh& sessions) {
+    const member_list& members = delta.reports().members();
+    std::vector<const known_peer*> listed;
+    std::vector<const known_peer*> unlinked;
     for (const auto& [id, known] : delta.reports().peers().all()) {
-        peer_status row;
-        row.replica = known.replica;
-        row.is_linked = sessions.find(id) != nullptr;
-        row.is_cut = sessions.is_cut(id);
-        row.is_member = delta.reports().members().is_listed(id);
-        // From this node's total, subtract the batches that the peer made, and then the others that it has joined. The
-        // loop runs over the peer's vector rather than this node's, since an absent peer's vector is much shorter.
-        row.batches_behind = batches - delta.joined().at(known.replica);
-        for (const auto& [origin, number] : known.has.entries()) {
-            if (origin != known.replica) {
-                row.batches_behind -= std::min(number, delta.joined().at(origin));
+        if (sessions.find(id) != nullptr) {
+            ++status.peer_counts.linked;
+            listed.push_back(&known);
+        } else if (members.is_listed(id)) {
+            ++status.peer_counts.unlinked;
+            unlinked.push_back(&known);
+        } else {
+            ++status.peer_counts.former;
+            if (scope == status_scope::full) {
+                listed.push_back(&known);
             }
         }
-        row.has = known.has.entries();
-        rows.push_back(std::move(row));
     }
-    return rows;
+    if (scope == status_scope::brief) {
+        keep_latest(unlinked, sessions);
+    }
+    listed.insert(listed.end(), unlinked.begin(), unlinked.end());
+    std::ranges::sort(listed, {}, &known_peer::replica);
+    for (const known_peer* const known : listed) {
+        const std::uint64_t id = known->replica.node;
+        const link_status* const link = find_latest_link(status.links, id);
+        peer_status& row = status.peers.emplace_back();
+        row.replica = known->replica;
+        row.is_linked = sessions.find(id) != nullptr;
+        row.is_cut = sessions.is_cut(id);
+        row.is_member = members.is_listed(id);
+        row.lag = link != nullptr ? link->lag : lag_of_unlinked(now, delta, *known, sessions);
+        if (scope == status_scope::full) {
+            row.has = known->has.entries();
+        }
+    }
+    if (scope == status_scope::full) {
+        count_batches_behind(status.peers, delta.joined());
+    }
 }
 
 std::string describe_missing(const std::vector<target_status>& targets) {

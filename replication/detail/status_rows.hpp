@@ -6,16 +6,22 @@
 #include <phoenix/replication/node_status.hpp>
 #include <phoenix/replication/session/mesh.hpp>
 
+#include <cstdint>
 #include <string>
 #include <vector>
 
 namespace phoenix::replication::detail {
 
-/// Returns a row for each link, sorted by peer.
-[[nodiscard]] std::vector<link_status> link_rows(const delta_machine& delta, const protocol_host& protocols);
+/// Selects between node::status() and node::brief_status().
+enum class status_scope : std::uint8_t { full, brief };
 
-/// Returns a row for each known node except this one, sorted by id.
-[[nodiscard]] std::vector<peer_status> peer_rows(const delta_machine& delta, const mesh& sessions);
+/// Returns a row for each link, sorted by peer.
+[[nodiscard]] std::vector<link_status> link_rows(net::monotonic_time now, const delta_machine& delta,
+                                                 const protocol_host& protocols, const mesh& sessions);
+
+/// Fills in `status.peers` and `status.peer_counts`. Precondition: `status.links` is filled in.
+void add_peer_rows(node_status& status, status_scope scope, net::monotonic_time now,
+                   const delta_machine& delta, const mesh& sessions);
 
 /// Returns the addresses at which a peer is expected but not linked, with the reasons; empty if there are none.
 [[nodiscard]] std::string describe_missing(const std::vector<target_status>& targets);

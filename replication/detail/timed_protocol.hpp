@@ -17,6 +17,8 @@ public:
         inner_.set_host([this] { request_tick(); });
     }
 
+    [[nodiscard]] std::string_view name() const noexcept override { return inner_.name(); }
+
     [[nodiscard]] std::span<const codec::frame_kind> kinds() const noexcept override {
         return inner_.kinds();
     }

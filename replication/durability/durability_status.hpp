@@ -17,6 +17,8 @@ struct durability_status {
     bool accepts_changes = false;
     /// True if a part of the data could not be read when the node started, and no peer has replaced it yet.
     bool is_damaged = false;
+    /// True while changes are made faster than the disk can write them (node::is_disk_behind).
+    bool is_behind = false;
 };
 
 } // namespace phoenix::replication

@@ -28,6 +28,8 @@ public:
     /// `own` must outlive the protocol.
     void set_own(const tracked_vector* own) noexcept { own_ = own; }
 
+    [[nodiscard]] std::string_view name() const noexcept override { return "durability"; }
+
     [[nodiscard]] std::span<const codec::frame_kind> kinds() const noexcept override;
     void link_up(net::monotonic_time now, link_id link, const link_peer& peer) override;
     void link_down(net::monotonic_time now, link_id link) noexcept override;

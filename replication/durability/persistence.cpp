@@ -278,7 +278,8 @@ durability_status persistence::status() const {
             .snapshots = snapshots_,
             .interruptions = journal_ ? journal_->interruptions() : 0,
             .accepts_changes = accepts_changes(),
-            .is_damaged = is_damaged_};
+            .is_damaged = is_damaged_,
+            .is_behind = is_behind()};
 }
 
 } // namespace phoenix::replication

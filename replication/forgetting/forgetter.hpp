@@ -32,6 +32,8 @@ public:
     /// `disk` must outlive the forgetter.
     void set_disk(persistence& disk) noexcept { disk_ = &disk; }
 
+    [[nodiscard]] std::string_view name() const noexcept override { return "forgetting"; }
+
     [[nodiscard]] std::span<const codec::frame_kind> kinds() const noexcept override { return {}; }
 
     void link_up(net::monotonic_time /*now*/, link_id /*link*/, const link_peer& /*peer*/) override {}

@@ -40,6 +40,8 @@ public:
              const report_options& how) noexcept
         : self_(self), reports_(reports), frames_(frames), options_(how) {}
 
+    [[nodiscard]] std::string_view name() const noexcept override { return "forgetting"; }
+
     [[nodiscard]] std::span<const codec::frame_kind> kinds() const noexcept override;
     void link_up(net::monotonic_time now, link_id link, const link_peer& peer) override;
     void link_down(net::monotonic_time now, link_id link) noexcept override;

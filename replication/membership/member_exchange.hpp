@@ -26,6 +26,8 @@ public:
     member_exchange(member_list& members, const codec::limits& frames, std::size_t nodes_max,
                     std::function<void()> changed);
 
+    [[nodiscard]] std::string_view name() const noexcept override { return "membership"; }
+
     [[nodiscard]] std::span<const codec::frame_kind> kinds() const noexcept override;
     void link_up(net::monotonic_time now, link_id link, const link_peer& peer) override;
     void link_down(net::monotonic_time now, link_id link) noexcept override;

@@ -39,6 +39,8 @@ public:
     watermarks(report_exchange& reports, const state_sources& sources, const codec::limits& frames) noexcept
         : reports_(reports), sources_(sources), frames_(frames) {}
 
+    [[nodiscard]] std::string_view name() const noexcept override { return "forgetting"; }
+
     [[nodiscard]] std::span<const codec::frame_kind> kinds() const noexcept override;
     void link_up(net::monotonic_time now, link_id link, const link_peer& peer) override;
     void link_down(net::monotonic_time now, link_id link) noexcept override;

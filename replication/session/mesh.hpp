@@ -63,6 +63,19 @@ public:
     /// most `refusal_list::size_max` nodes. Either side may have refused the other.
     [[nodiscard]] std::vector<refusal_status> refusals() const { return state_.refusals.all(); }
 
+    /// True if refusals() lists the node.
+    [[nodiscard]] bool is_refused(std::uint64_t node) const noexcept {
+        return state_.refusals.contains(node);
+    }
+
+    [[nodiscard]] session_table::history history_of(std::uint64_t node) const noexcept {
+        return state_.sessions.history_of(node);
+    }
+
+    [[nodiscard]] link_totals totals_of(std::uint64_t node) const noexcept {
+        return state_.sessions.totals_of(node);
+    }
+
     /// Serves until cancelled, then tells every peer that this node is leaving. Throws if a listener fails. Call once.
     [[nodiscard]] net::task<> run();
 

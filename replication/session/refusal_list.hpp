@@ -24,6 +24,8 @@ public:
 
     void erase(std::uint64_t node) noexcept { rows_.erase(node); }
 
+    [[nodiscard]] bool contains(std::uint64_t node) const noexcept { return rows_.contains(node); }
+
     [[nodiscard]] std::vector<refusal_status> all() const;
 
 private:

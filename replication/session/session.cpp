@@ -85,6 +85,11 @@ void session::end(const session_closed& why) {
     is_ending_.set();
 }
 
+bool session::is_silent() const noexcept {
+    return connection().received_bytes() == heard_bytes_ &&
+           (loop_.now() - heard_) / 2 >= options_.ping_interval;
+}
+
 void session::throw_end() const {
     throw session_closed(*ending_);
 }
@@ -221,7 +226,9 @@ net::task<> session::write() {
             const codec::frame next = next_output();
             if (!frames_.try_write(next)) {
                 const net::monotonic_time begun = loop_.now();
+                is_blocked_ = true;
                 co_await frames_.write(next);
+                is_blocked_ = false;
                 write_time_ += loop_.now() - begun;
             }
             raw_bytes_ += next.header().raw_length;

@@ -109,6 +109,12 @@ public:
         return found;
     }
 
+    /// True while a frame waits for room in the transport.
+    [[nodiscard]] bool is_blocked() const noexcept { return is_blocked_; }
+
+    /// True if nothing has arrived for two ping intervals, although a healthy peer answers each ping.
+    [[nodiscard]] bool is_silent() const noexcept;
+
     /// True if the kernel has not taken all frames yet.
     [[nodiscard]] bool has_unsent() const noexcept {
         return queued_bytes() + connection().queued_bytes() > 0;
@@ -156,6 +162,7 @@ private:
     std::uint64_t raw_bytes_ = 0;
     /// Total time for which frames had to wait for the transport.
     net::nanoseconds write_time_{0};
+    bool is_blocked_ = false;
 
     traffic earlier_;
     std::optional<session_closed> ending_;

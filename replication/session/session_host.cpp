@@ -99,12 +99,13 @@ net::task<> session_host::run(owned_session talk, bool is_admitted) {
     } catch (...) {
         end = std::current_exception();
     }
-    retire(*talk, net::message_of(end));
+    const std::optional<session_closed> closed = failure_as<session_closed>(end);
+    retire(*talk, net::message_of(end), closed ? std::optional(closed->reason()) : std::nullopt);
     if (net::loop::is_cancellation(end)) {
         std::rethrow_exception(end);
     }
     log_end(*talk, end, is_admitted);
-    if (const auto closed = failure_as<session_closed>(end)) {
+    if (closed) {
         state_.check_overtaken(*closed);
     }
 }
@@ -128,8 +129,8 @@ void session_host::log_end(const session& gone, const std::exception_ptr& end, b
                      {"reason", why}});
 }
 
-void session_host::retire(session& gone, const std::string& why) {
-    if (state_.sessions.erase(gone, why)) {
+void session_host::retire(session& gone, const std::string& why, std::optional<close_reason> reason) {
+    if (state_.sessions.erase(gone, why, reason)) {
         const session::traffic total = gone.total();
         ended_[next_ended_++ % ended_.size()] = {gone.peer().replica, total};
         state_.counters.ended_received_bytes += total.received_bytes;
@@ -139,7 +140,7 @@ void session_host::retire(session& gone, const std::string& why) {
 }
 
 void session_host::close(session& which, close_reason reason, const std::string& text) {
-    retire(which, text);
+    retire(which, text, reason);
     which.end(session_closed(reason, text));
 }
 

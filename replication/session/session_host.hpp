@@ -49,7 +49,7 @@ private:
 
     [[nodiscard]] std::optional<handshake_refused> admit(session& added);
     [[nodiscard]] net::task<> run(owned_session talk, bool is_admitted);
-    void retire(session& gone, const std::string& why);
+    void retire(session& gone, const std::string& why, std::optional<close_reason> reason = std::nullopt);
     void log_end(const session& gone, const std::exception_ptr& end, bool was_admitted) const;
 
     /// Carries over the byte counts from the previous session with the same peer process. If two nodes dial each other,

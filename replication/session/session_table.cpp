@@ -17,6 +17,16 @@ namespace {
     return (side == handshake::side::dialer) == (self < peer);
 }
 
+void add_session(link_totals& totals, const session& added) noexcept {
+    const packing_figures packing = added.packing();
+    ++totals.sessions;
+    totals.received_bytes += added.connection().received_bytes();
+    totals.sent_bytes += added.connection().sent_bytes();
+    totals.raw_bytes += packing.raw_bytes;
+    totals.packed_bytes += packing.packed_bytes;
+    totals.packing_time += packing.time;
+}
+
 } // namespace
 
 session* session_table::find(std::uint64_t node) const noexcept {
@@ -78,7 +88,7 @@ void session_table::check_invariants() const {
     }
 }
 
-bool session_table::erase(const session& gone, std::string why) {
+bool session_table::erase(const session& gone, std::string why, std::optional<close_reason> reason) {
     const auto found = sessions_.find(gone.peer().replica);
     if (found == sessions_.end() || found->second != &gone) {
         return false;
@@ -86,10 +96,27 @@ bool session_table::erase(const session& gone, std::string why) {
     sessions_.erase(found);
     known_node& node = nodes_[gone.peer().replica.node];
     node.last_end = std::move(why);
+    add_session(node.past.ended, gone);
+    node.past.last_reason = reason;
+    node.past.last_rank = ++ended_sessions_;
     node.changed.set();
     node.changed.reset();
     check_invariants();
     return true;
+}
+
+session_table::history session_table::history_of(std::uint64_t node) const noexcept {
+    const auto found = nodes_.find(node);
+    return found != nodes_.end() ? found->second.past : history();
+}
+
+link_totals session_table::totals_of(std::uint64_t node) const noexcept {
+    link_totals totals = history_of(node).ended;
+    for (auto each = sessions_.lower_bound({node, 0}); each != sessions_.end() && each->first.node == node;
+         ++each) {
+        add_session(totals, *each->second);
+    }
+    return totals;
 }
 
 std::string session_table::last_end(std::uint64_t node) const {

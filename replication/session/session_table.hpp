@@ -14,10 +14,13 @@
 #include <phoenix/crdt/replica.hpp>
 #include <phoenix/net/event.hpp>
 #include <phoenix/net/task.hpp>
+#include <phoenix/replication/session/close_reason.hpp>
 #include <phoenix/replication/session/handshake.hpp>
+#include <phoenix/replication/session/link_totals.hpp>
 
 #include <cstdint>
 #include <map>
+#include <optional>
 #include <string>
 #include <vector>
 
@@ -27,6 +30,15 @@ class session;
 
 class session_table {
 public:
+    /// The ended sessions with a node.
+    struct history {
+        link_totals ended;
+        /// The reason that either side gave for closing the last session; empty if its connection failed.
+        std::optional<close_reason> last_reason;
+        /// The position of that session among all ended sessions, from 1; 0 if no session with the node has ended.
+        std::uint64_t last_rank = 0;
+    };
+
     explicit session_table(std::uint64_t self) noexcept : self_(self) {}
 
     /// The id of this node.
@@ -51,7 +63,12 @@ public:
     void insert(session& added);
 
     /// Removes a session, and keeps `why` for last_end(). Returns false if the session was not in the table.
-    bool erase(const session& gone, std::string why);
+    bool erase(const session& gone, std::string why, std::optional<close_reason> reason = std::nullopt);
+
+    [[nodiscard]] history history_of(std::uint64_t node) const noexcept;
+
+    /// Returns the totals of the ended and the present sessions with a node.
+    [[nodiscard]] link_totals totals_of(std::uint64_t node) const noexcept;
 
     /// Returns the reason why the last session with a node ended; empty if no session has ended.
     [[nodiscard]] std::string last_end(std::uint64_t node) const;
@@ -72,6 +89,7 @@ private:
         bool is_cut = false;
         std::uint64_t heals = 0;
         std::string last_end;
+        history past;
         /// Wakes until_missing() when a session has ended or `is_cut` has changed.
         net::event changed;
     };
@@ -82,6 +100,7 @@ private:
     /// Contains no session with a node whose link is cut.
     std::map<crdt::replica_id, session*> sessions_;
     std::map<std::uint64_t, known_node> nodes_;
+    std::uint64_t ended_sessions_ = 0;
 };
 
 } // namespace phoenix::replication

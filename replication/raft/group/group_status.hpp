@@ -6,6 +6,7 @@
 #include <phoenix/replication/raft/core/message.hpp>
 #include <phoenix/replication/raft/core/replica_progress.hpp>
 
+#include <cstddef>
 #include <cstdint>
 #include <optional>
 #include <string>
@@ -68,6 +69,8 @@ struct group_status {
     /// 0 while the state is being restored from a snapshot.
     log_index applied;
     log_index snapshot;
+    /// The size of the entries after `committed`.
+    std::size_t uncommitted_bytes = 0;
     configuration members;
     /// Empty unless this node leads the group.
     std::vector<follower> followers;

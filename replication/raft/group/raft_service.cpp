@@ -6,6 +6,7 @@
 #include <phoenix/replication/core/error.hpp>
 #include <phoenix/replication/core/scope_exit.hpp>
 #include <phoenix/replication/durability/data_directory.hpp>
+#include <phoenix/replication/raft/group/detail/group_metrics.hpp>
 #include <phoenix/replication/raft/group/detail/group_runner.hpp>
 #include <phoenix/replication/raft/log/disk_id.hpp>
 
@@ -81,6 +82,14 @@ group raft_service::open(const std::string& name, state_machine& machine) {
 
 bool raft_service::is_running() const noexcept {
     return runner_ != nullptr && runner_->is_running();
+}
+
+void raft_service::write_metrics(telemetry::metric_writer& out) const {
+    group_metrics metrics(out, context_->options.metrics_groups_max);
+    for (const auto& [id, each] : groups_) {
+        metrics.add(*each);
+    }
+    metrics.finish();
 }
 
 // --- Running.

@@ -21,6 +21,7 @@
 #include <phoenix/replication/raft/group/group.hpp>
 #include <phoenix/replication/raft/group/service_options.hpp>
 #include <phoenix/replication/raft/group/state_machine.hpp>
+#include <phoenix/replication/telemetry/metric_writer.hpp>
 
 #include <cstdint>
 #include <map>
@@ -33,7 +34,7 @@ namespace phoenix::replication::raft {
 class group_runner;
 class service_context;
 
-class raft_service final : public protocol {
+class raft_service final : public protocol, public telemetry::metric_source {
 public:
     /// `node` is the id of the node that will carry the messages. `owner` must outlive the service. Throws
     /// errc::invalid_options.
@@ -53,6 +54,8 @@ public:
     [[nodiscard]] bool is_running() const noexcept;
 
 private:
+    [[nodiscard]] std::string_view name() const noexcept override { return "raft"; }
+
     [[nodiscard]] std::span<const codec::frame_kind> kinds() const noexcept override;
     void link_up(net::monotonic_time now, link_id link, const link_peer& peer) override;
     void link_down(net::monotonic_time now, link_id link) noexcept override;
@@ -60,6 +63,7 @@ private:
     void tick(net::monotonic_time now, protocol_output& out) override;
     [[nodiscard]] net::monotonic_time next_tick() const noexcept override;
     [[nodiscard]] bool delays_stop() const noexcept override;
+    void write_metrics(telemetry::metric_writer& out) const override;
 
     /// Runs the groups under one member id. A non-empty `doubt` is a reason to drop the old data first. Returns such a
     /// reason if the node must rejoin as a new member, otherwise an empty string.

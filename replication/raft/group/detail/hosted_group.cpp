@@ -280,13 +280,11 @@ void hosted_group::stop_applying(const std::string& why) {
     }
 }
 
-group_status hosted_group::status() const {
+group_status hosted_group::brief_status() const {
     group_status now;
-    now.name = name_;
     now.self = with_.self;
     now.is_running = is_running();
     now.failure = failure_;
-    now.events = history_.events();
     now.counters = counters;
     if (!is_running()) {
         return now;
@@ -301,7 +299,18 @@ group_status hosted_group::status() const {
     now.committed = log.committed();
     now.applied = applied();
     now.snapshot = log.snapshot().index;
-    now.members = log.members();
+    now.uncommitted_bytes = log.uncommitted_bytes();
+    return now;
+}
+
+group_status hosted_group::status() const {
+    group_status now = brief_status();
+    now.name = name_;
+    now.events = history_.events();
+    if (!is_running()) {
+        return now;
+    }
+    now.members = core_->log().members();
     if (core_->leading() != nullptr) {
         for (const replica_progress& each : core_->leading()->peers()) {
             now.followers.push_back({each.id, each.state(), each.matched()});

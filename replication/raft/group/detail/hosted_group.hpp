@@ -166,6 +166,9 @@ public:
 
     [[nodiscard]] group_status status() const;
 
+    /// Like status(), but without the name, the events, the members and the followers.
+    [[nodiscard]] group_status brief_status() const;
+
 private:
     void notice_leader();
     void take_answers();

@@ -1,0 +1,21 @@
+// The progress of a state transfer, at its sender or at its receiver.
+#pragma once
+
+#include <phoenix/net/time.hpp>
+
+#include <cstdint>
+
+namespace phoenix::replication {
+
+struct transfer_status {
+    /// The objects and the bytes of their frames that were sent, or received, so far.
+    std::uint64_t objects = 0;
+    std::uint64_t bytes = 0;
+    /// The number of objects that the sender had at the start; 0 until the receiver has learnt it. A transfer ends
+    /// earlier if the receiver needs only the objects that have changed.
+    std::uint64_t objects_expected = 0;
+    /// The time since the transfer was requested.
+    net::nanoseconds elapsed{0};
+};
+
+} // namespace phoenix::replication

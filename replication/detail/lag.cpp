@@ -1,0 +1,93 @@
+#include <phoenix/replication/detail/lag.hpp>
+
+#include <algorithm>
+#include <optional>
+#include <utility>
+
+namespace phoenix::replication::detail {
+
+namespace {
+
+/// Adds the batches of `origin` after number `acknowledged`, up to number `joined`.
+void add_backlog(lag_status& lag, net::monotonic_time now, const batch_log& log,
+                 const crdt::replica_id& origin, std::uint64_t acknowledged, std::uint64_t joined) {
+    if (acknowledged >= joined) {
+        return;
+    }
+    lag.batches += joined - acknowledged;
+    if (const std::optional<batch_log::tail> kept = log.after(origin, acknowledged)) {
+        lag.bytes += kept->bytes;
+        lag.age = std::max(lag.age, now - kept->oldest);
+    }
+}
+
+[[nodiscard]] lag_reason reason_of_link(const delta_machine& delta, const delta_machine::link_state& link,
+                                        const session& connection) {
+    const std::pair<bool, lag_reason> by_priority[] = {
+        {connection.is_silent(), lag_reason::peer_silent},
+        {!link.peer.has_reported, lag_reason::awaiting_report},
+        {link.transfer.is_active(), lag_reason::sending_transfer},
+        {link.sender.is_peer_behind(), lag_reason::needs_transfer},
+        {connection.is_blocked(), lag_reason::socket_full},
+        {link.sender.is_window_full(), lag_reason::window_full},
+        {delta.has_unsendable_changes(), lag_reason::change_too_large},
+        {delta.incoming().is_active_from(link.peer), lag_reason::receiving_transfer},
+        {delta.has_open_batch(), lag_reason::pacing},
+        {link.sender.has_unsent(), lag_reason::forward_delay},
+        {!link.sender.window().empty(), lag_reason::awaiting_ack},
+    };
+    for (const auto& [applies, reason] : by_priority) {
+        if (applies) {
+            return reason;
+        }
+    }
+    return lag_reason::idle;
+}
+
+[[nodiscard]] lag_reason reason_of_unlinked(std::uint64_t node, const mesh& sessions) {
+    const session_table::history past = sessions.history_of(node);
+    if (sessions.is_cut(node) || past.last_reason == close_reason::cut) {
+        return lag_reason::cut;
+    }
+    if (sessions.is_refused(node)) {
+        return lag_reason::refused;
+    }
+    if (past.last_reason == close_reason::leaving) {
+        return lag_reason::peer_left;
+    }
+    if (past.last_reason == close_reason::too_slow) {
+        return lag_reason::timed_out;
+    }
+    if (past.last_reason == close_reason::protocol_violation) {
+        return lag_reason::protocol_violation;
+    }
+    return past.ended.sessions > 0 ? lag_reason::connection_lost : lag_reason::never_linked;
+}
+
+} // namespace
+
+lag_status lag_of_link(net::monotonic_time now, const delta_machine& delta,
+                       const delta_machine::link_state& link, const session& connection) {
+    lag_status lag{.reason = reason_of_link(delta, link, connection)};
+    // Before the first report on this link, earlier links or other nodes may have told what the peer has.
+    const known_peer* const known = delta.reports().peers().find(link.peer.peer);
+    const crdt::version_vector& has =
+        link.peer.has_reported || known == nullptr ? link.peer.has : known->has.entries();
+    for (const auto& [origin, number] : delta.joined()) {
+        if (origin != link.peer.peer) {
+            add_backlog(lag, now, delta.log(), origin, has.at(origin), number);
+        }
+    }
+    return lag;
+}
+
+lag_status lag_of_unlinked(net::monotonic_time now, const delta_machine& delta, const known_peer& peer,
+                           const mesh& sessions) {
+    lag_status lag{.reason = reason_of_unlinked(peer.replica.node, sessions)};
+    // The vector of an absent node keeps only the entries for this node's batches (peer_table.hpp).
+    add_backlog(lag, now, delta.log(), delta.self(), peer.has.at(delta.self()),
+                delta.joined().at(delta.self()));
+    return lag;
+}
+
+} // namespace phoenix::replication::detail

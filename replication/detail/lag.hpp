@@ -1,0 +1,19 @@
+// Works out the backlog of a peer and its cause from the state of the delta machine and the sessions.
+#pragma once
+
+#include <phoenix/net/time.hpp>
+#include <phoenix/replication/delta/delta_machine.hpp>
+#include <phoenix/replication/lag_status.hpp>
+#include <phoenix/replication/session/mesh.hpp>
+
+namespace phoenix::replication::detail {
+
+/// Takes time in proportion to the number of origins, but not to the size of the backlog.
+[[nodiscard]] lag_status lag_of_link(net::monotonic_time now, const delta_machine& delta,
+                                     const delta_machine::link_state& link, const session& connection);
+
+/// Precondition: there is no link to the peer.
+[[nodiscard]] lag_status lag_of_unlinked(net::monotonic_time now, const delta_machine& delta,
+                                         const known_peer& peer, const mesh& sessions);
+
+} // namespace phoenix::replication::detail

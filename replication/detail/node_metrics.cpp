@@ -1,0 +1,161 @@
+#include <phoenix/replication/detail/node_metrics.hpp>
+
+#include <phoenix/config.hpp>
+
+#include <chrono>
+#include <string>
+
+namespace phoenix::replication::detail {
+
+namespace {
+
+using telemetry::metric_writer;
+
+void write_identity(metric_writer& out, const node_status& status) {
+    out.gauge("phoenix_node_info", "Always 1. The labels describe the node.")
+        .add({{"cluster", status.cluster},
+              {"driver", status.driver},
+              {"id", std::to_string(status.self.node)},
+              {"version", PHOENIX_VERSION_STRING}},
+             1);
+    auto phase = out.gauge("phoenix_node_phase", "1 for the present phase of the node, 0 for the others.");
+    phase.add({{"phase", "loading"}}, status.phase == codec::node_phase::loading);
+    phase.add({{"phase", "open"}}, status.phase == codec::node_phase::open);
+    phase.add({{"phase", "stopping"}}, status.phase == codec::node_phase::stopping);
+    out.gauge("phoenix_node_overtaken", "1 if a later process has the id of this node.")
+        .add(status.is_overtaken);
+    out.gauge("phoenix_cluster_time_seconds", "The cluster time, since 1970.")
+        .add(std::chrono::microseconds(status.cluster_time));
+    out.gauge("phoenix_objects", "Objects in the store.").add(status.objects);
+}
+
+void write_membership(metric_writer& out, const node_status& status) {
+    auto peers = out.gauge("phoenix_peers", "Other nodes that this node knows.");
+    peers.add({{"state", "linked"}}, status.peer_counts.linked);
+    peers.add({{"state", "unlinked"}}, status.peer_counts.unlinked);
+    peers.add({{"state", "former"}}, status.peer_counts.former);
+    out.gauge("phoenix_refused_nodes", "Nodes whose last incoming connection was refused by either side.")
+        .add(status.refusals.size());
+    const mesh_counters& counted = status.sessions;
+    auto connections = out.counter("phoenix_connections_total", "Connections with other nodes.");
+    connections.add({{"direction", "in"}}, counted.accepted);
+    connections.add({{"direction", "out"}}, counted.dialled);
+    out.counter("phoenix_connections_refused_total", "Connections whose handshake failed.")
+        .add(counted.refused);
+    out.counter("phoenix_connections_evicted_total", "Handshakes that were ended to make room for others.")
+        .add(counted.evicted);
+    out.counter("phoenix_sessions_total", "Connections that became sessions.").add(counted.sessions);
+}
+
+void write_delta(metric_writer& out, const node_status& status) {
+    const delta_counters& counted = status.delta;
+    out.gauge("phoenix_delta_pending_objects", "Objects with local changes that are in no batch yet.")
+        .add(status.pending_objects);
+    auto batches = out.counter("phoenix_delta_batches_total", "Batches, by the event that was counted.");
+    batches.add({{"event", "made"}}, counted.batches_made);
+    batches.add({{"event", "sent"}}, counted.batches_sent);
+    batches.add({{"event", "joined"}}, counted.batches_joined);
+    batches.add({{"event", "redundant"}}, counted.batches_redundant);
+    batches.add({{"event", "evicted"}}, status.evicted_batches);
+    out.gauge("phoenix_delta_logged_batches", "Batches in the log.").add(status.buffered_batches);
+    auto transfers =
+        out.counter("phoenix_delta_transfers_total",
+                    "State transfers that this node has begun to send, or has received completely.");
+    transfers.add({{"direction", "out"}}, counted.transfers_sent);
+    transfers.add({{"direction", "in"}}, counted.transfers_joined);
+    out.counter("phoenix_delta_published_objects_total", "Objects whose whole state was sent in a batch.")
+        .add(counted.objects_published);
+    out.counter("phoenix_delta_stale_handovers_total",
+                "Transfers and objects that this node sent while stale.")
+        .add(counted.stale_handovers);
+    out.counter("phoenix_delta_refused_timestamps_total", "Received timestamps that were too far ahead.")
+        .add(counted.stamps_refused);
+}
+
+void write_repair(metric_writer& out, const convergence_status& status) {
+    out.counter("phoenix_repair_objects_total", "Objects that were repaired.").add(status.repaired);
+    out.counter("phoenix_repair_busy_seconds_total", "Time spent on hashing, comparing and repairing.")
+        .add(status.busy);
+    out.gauge("phoenix_repair_last_round_timestamp_seconds", "The cluster time of the last comparison, or 0.")
+        .add(std::chrono::microseconds(status.compared_us));
+}
+
+void write_forgetting(metric_writer& out, const forgetting_status& status) {
+    out.gauge("phoenix_forgetting_removed_objects", "Objects that are removed but not yet forgotten.")
+        .add(status.removed_objects);
+    out.gauge("phoenix_forgetting_pinned_bytes", "A lower bound on the memory that forgetting will free.")
+        .add(status.pinned_bytes);
+    out.gauge("phoenix_forgetting_waiting_seconds", "Time since the present collection began.")
+        .add(status.waiting);
+    auto blocked =
+        out.gauge("phoenix_forgetting_blocked", "1 for the node that a step of forgetting waits for.");
+    if (status.blocked_by != 0) {
+        blocked.add({{"peer", std::to_string(status.blocked_by)}, {"step", "collect"}}, 1);
+    }
+    if (status.fold_blocked_by != 0) {
+        blocked.add({{"peer", std::to_string(status.fold_blocked_by)}, {"step", "fold"}}, 1);
+    }
+    out.counter("phoenix_forgetting_forgotten_objects_total", "Removed objects that were forgotten.")
+        .add(status.forgotten_objects);
+    out.counter("phoenix_forgetting_folded_objects_total",
+                "Objects in which former incarnations were folded.")
+        .add(status.folded_objects);
+    out.counter("phoenix_forgetting_reloads_total", "Times that this node was stale and loaded again.")
+        .add(status.reloads);
+}
+
+void write_durability(metric_writer& out, const durability_status& status) {
+    auto sizes = out.gauge("phoenix_disk_used_bytes", "Size of the journal and of the last snapshot.");
+    sizes.add({{"file", "journal"}}, status.journal_bytes);
+    sizes.add({{"file", "snapshot"}}, status.snapshot_bytes);
+    out.counter("phoenix_disk_snapshots_total", "Snapshots that were written.").add(status.snapshots);
+    out.counter("phoenix_disk_interruptions_total",
+                "Times that a failed, full or slow disk stopped the journal.")
+        .add(status.interruptions);
+    out.gauge("phoenix_disk_writable", "0 while the disk is full or has failed.").add(status.accepts_changes);
+    out.gauge("phoenix_disk_behind", "1 while changes are made faster than the disk writes them.")
+        .add(status.is_behind);
+    out.gauge("phoenix_disk_damaged", "1 if data could not be read, and no peer has replaced it yet.")
+        .add(status.is_damaged);
+}
+
+void write_buffers(metric_writer& out, const node_status& status) {
+    auto used = out.gauge("phoenix_buffer_used_bytes", "Present size of a buffer.");
+    auto limit = out.gauge("phoenix_buffer_limit_bytes", "Maximum size of a buffer.");
+    const auto add = [&](const char* name, const buffer_status& buffer) {
+        used.add({{"buffer", name}}, buffer.used);
+        limit.add({{"buffer", name}}, buffer.share);
+    };
+    add("batches", status.memory.batches);
+    add("forgetting", status.memory.forgetting);
+    if (status.durability) {
+        add("journal", status.memory.journal);
+    }
+    if (status.memory.limit != 0) {
+        out.gauge("phoenix_memory_limit_bytes", "The memory limit of the node.").add(status.memory.limit);
+    }
+}
+
+} // namespace
+
+void write_node_metrics(metric_writer& out, const node_status& status) {
+    write_identity(out, status);
+    write_membership(out, status);
+    write_delta(out, status);
+    write_repair(out, status.convergence);
+    write_forgetting(out, status.forgetting);
+    if (status.durability) {
+        write_durability(out, *status.durability);
+    }
+    write_buffers(out, status);
+}
+
+void write_loop_metrics(metric_writer& out, const net::loop_statistics& counted) {
+    out.counter("phoenix_loop_turns_total", "Iterations of the event loop.").add(counted.turns);
+    out.counter("phoenix_loop_operations_total", "Operations on sockets and files.").add(counted.operations);
+    out.counter("phoenix_loop_inline_completions_total", "Awaits that continued without suspending.")
+        .add(counted.inline_completions);
+    out.counter("phoenix_loop_posts_total", "Calls that were posted to the loop.").add(counted.posts);
+}
+
+} // namespace phoenix::replication::detail

@@ -1,0 +1,119 @@
+#include <phoenix/replication/telemetry/metric_names.hpp>
+
+#include <phoenix/replication/core/error.hpp>
+
+#include <algorithm>
+#include <array>
+
+namespace phoenix::replication::telemetry {
+
+namespace {
+
+using namespace std::string_view_literals;
+
+constexpr std::array scaled_units{"_ns"sv,           "_us"sv,           "_ms"sv,        "_nanoseconds"sv,
+                                  "_microseconds"sv, "_milliseconds"sv, "_minutes"sv,   "_hours"sv,
+                                  "_days"sv,         "_bits"sv,         "_kb"sv,        "_mb"sv,
+                                  "_kilobytes"sv,    "_megabytes"sv,    "_gigabytes"sv, "_percent"sv};
+
+/// Prometheus appends these to the name of a histogram.
+constexpr std::array histogram_suffixes{"_bucket"sv, "_count"sv, "_sum"sv};
+
+constexpr auto is_lower = [](char each) {
+    return each >= 'a' && each <= 'z';
+};
+
+constexpr auto is_printable_ascii = [](char each) {
+    return each >= ' ' && each <= '~';
+};
+
+[[nodiscard]] bool is_snake_case(std::string_view name) noexcept {
+    return !name.empty() && is_lower(name.front()) && std::ranges::all_of(name, [](char each) {
+        return is_lower(each) || each == '_' || (each >= '0' && each <= '9');
+    });
+}
+
+[[noreturn]] void refuse_metric(std::string_view expected, std::string_view name) {
+    throw_error(errc::invalid_options,
+                "a metric: expected " + std::string(expected) + ", found \"" + printable_label(name) + "\"");
+}
+
+/// Returns the length of the UTF-8 sequence (RFC 3629) at the start of `text`; 0 if it is invalid or a control
+/// character. Precondition: `text` is not empty.
+[[nodiscard]] std::size_t character_bytes(std::string_view text) noexcept {
+    const auto first = static_cast<unsigned char>(text.front());
+    if (first < 0xc2 || first > 0xf4) {
+        return is_printable_ascii(text.front()) ? 1 : 0;
+    }
+    const std::size_t length = first < 0xe0 ? 2 : first < 0xf0 ? 3 : 4;
+    if (text.size() < length) {
+        return 0;
+    }
+    char32_t code = first & (0x7fU >> length);
+    for (const char each : text.substr(1, length - 1)) {
+        const auto next = static_cast<unsigned char>(each);
+        if ((next & 0xc0U) != 0x80) {
+            return 0;
+        }
+        code = (code << 6U) | (next & 0x3fU);
+    }
+    const char32_t lowest = length == 2 ? 0xa0 : length == 3 ? 0x800 : 0x10000;
+    const bool is_surrogate = code >= 0xd800 && code <= 0xdfff;
+    return code >= lowest && code <= 0x10ffff && !is_surrogate ? length : 0;
+}
+
+} // namespace
+
+void check_metric(metric_type type, std::string_view name, std::string_view help) {
+    if (!is_snake_case(name)) {
+        refuse_metric("a name in snake_case, such as tea_orders_total", name);
+    }
+    constexpr std::string_view total = "_total";
+    if (name.ends_with(total) != (type == metric_type::counter)) {
+        refuse_metric("a name that ends in _total for a counter, and only for a counter", name);
+    }
+    const std::string_view stem = name.substr(0, name.size() - (name.ends_with(total) ? total.size() : 0));
+    if (std::ranges::any_of(scaled_units, [&](std::string_view each) { return stem.ends_with(each); })) {
+        refuse_metric("a base unit, such as _seconds, _bytes or _ratio", name);
+    }
+    if (std::ranges::any_of(histogram_suffixes,
+                            [&](std::string_view each) { return name.ends_with(each); })) {
+        refuse_metric("a name that does not end in _bucket, _count or _sum", name);
+    }
+    if (help.empty() || !std::ranges::all_of(help, is_printable_ascii) || help.find('\\') != help.npos) {
+        refuse_metric("one line of help in ASCII, without a backslash, for " + std::string(name), help);
+    }
+}
+
+void normalize(label_set& labels) {
+    for (label& each : labels) {
+        if (!is_snake_case(each.name) || each.name == "le" || each.name == "quantile") {
+            refuse_metric("a label name in snake_case, other than le and quantile", each.name);
+        }
+        if (each.value.size() > label_value_bytes_max ||
+            !std::ranges::all_of(each.value, is_printable_ascii)) {
+            each.value = printable_label(each.value);
+        }
+    }
+    std::ranges::sort(labels, {}, &label::name);
+    if (const auto twice = std::ranges::adjacent_find(labels, {}, &label::name); twice != labels.end()) {
+        refuse_metric("each label name only once", twice->name);
+    }
+}
+
+std::string printable_label(std::string_view value) {
+    constexpr std::string_view digits = "0123456789abcdef";
+    std::string text;
+    for (std::size_t at = 0; at < std::min(value.size(), label_value_bytes_max);) {
+        if (const std::size_t length = character_bytes(value.substr(at))) {
+            text += value.substr(at, length);
+            at += length;
+        } else {
+            const auto byte = static_cast<unsigned char>(value[at++]);
+            text += {'\\', 'x', digits[byte >> 4U], digits[byte & 0xfU]};
+        }
+    }
+    return text;
+}
+
+} // namespace phoenix::replication::telemetry
