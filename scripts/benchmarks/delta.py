@@ -1,5 +1,5 @@
 """The suite `delta`: two nodes in two processes. Measures the changes received per second, the time until a write is
-visible at the other node, and the time until a new node has all entries."""
+visible at the other node, the time until a new node has all entries, and the cost of scraping metrics."""
 
 from benchmarks.against import Step
 from benchmarks.programs import Programs, by_measure, measure_lines
@@ -7,7 +7,8 @@ from benchmarks.result import Measured, of_values
 
 PROGRAM = "phoenix_bench_delta"
 
-AIMS = {"newcomer, 100,000 entries: fed": "< 1"}
+AIMS = {"newcomer, 100,000 entries: fed": "< 1",
+        "scraped, 1,000 writes/s: CPU added by scrapes": "<= 1", "scraped, 100,000 writes/s: CPU added by scrapes": "<= 1"}
 
 
 KEYS = {"1 key": 1, "100 keys": 100, "100,000 keys": 100_000}

@@ -2,6 +2,7 @@
 // JSON for each result.
 //
 //   phoenix_bench_delta [--cpu N] [--far-cpu N] [--driver auto|uring|asio] [--seconds S] [--only WORDS]
+//                       [--scrapes PER_SECOND]
 //
 // - Changes per second: the near side increments counters, and pauses whenever it is about 17,000 increments ahead
 //   of the far side. Each increment counts as one change, even if several increments of a counter are sent as one
@@ -10,10 +11,13 @@
 //   the moment when the write was due, even if the write was made later. A stall therefore adds to the time of every
 //   write that it delays. Both processes read the same clock.
 // - Time from the start of a new node on the far side until it has all entries of the near side.
+// - The share of a node's CPU time that goes into scrapes: both nodes collect their metrics and format them as text,
+//   once a second. --scrapes sets another rate, and makes all other scenes scrape as well.
 #include <phoenix/crdt/pn_counter.hpp>
 #include <phoenix/net/loop.hpp>
 #include <phoenix/net/sleep.hpp>
 #include <phoenix/replication/node.hpp>
+#include <phoenix/replication/telemetry/registry.hpp>
 
 #include "crdt/measure.hpp"
 #include "far_process.hpp"
@@ -55,11 +59,13 @@ struct options {
     net::driver_kind driver = net::driver_kind::automatic;
     double seconds = 1;
     std::string only;
+    /// Scrapes per second at each node.
+    double scrapes = 0;
 };
 
-[[nodiscard]] std::uint64_t clock_ns() {
+[[nodiscard]] std::uint64_t clock_ns(clockid_t clock = CLOCK_MONOTONIC) {
     timespec now{};
-    clock_gettime(CLOCK_MONOTONIC, &now);
+    clock_gettime(clock, &now);
     return static_cast<std::uint64_t>(now.tv_sec) * 1'000'000'000 + static_cast<std::uint64_t>(now.tv_nsec);
 }
 
@@ -119,6 +125,31 @@ struct scene {
     return made;
 }
 
+/// Scrapes a node at a fixed rate, and measures the CPU time that this takes.
+class scraper {
+public:
+    /// Does nothing if `per_second` is 0. The first scrape follows after half an interval.
+    net::task<> run(replication::node* scraped, double per_second) {
+        if (per_second <= 0) {
+            co_return;
+        }
+        const net::nanoseconds interval(static_cast<std::int64_t>(ns_a_second / per_second));
+        co_await net::sleep_for(interval / 2);
+        for (;;) {
+            const std::uint64_t begun = clock_ns(CLOCK_THREAD_CPUTIME_ID);
+            bytes = replication::telemetry::to_text(scraped->metrics().collect()).size();
+            cpu_ns += clock_ns(CLOCK_THREAD_CPUTIME_ID) - begun;
+            ++scrapes;
+            co_await net::sleep_for(interval);
+        }
+    }
+
+    std::uint64_t scrapes = 0;
+    std::uint64_t cpu_ns = 0;
+    /// The size of the last scrape.
+    std::size_t bytes = 0;
+};
+
 // --- The far side, in a separate process.
 
 class far_side {
@@ -129,7 +160,8 @@ public:
         waits_us_.reserve(what.writes);
     }
 
-    void run() {
+    void run(double scrapes) {
+        loop_.spawn(scraper_.run(&node_, scrapes));
         const auto watching = node_.on_change([this](const replication::change& seen) {
             const auto& object = static_cast<const replication::typed_object<counter>&>(seen.object);
             if (what_.is_newcomer) {
@@ -182,6 +214,7 @@ private:
 
     blackboard& board_;
     const scene what_;
+    scraper scraper_;
     net::loop loop_;
     replication::node node_;
     const std::uint64_t begun_ns_;
@@ -195,7 +228,7 @@ void run_far_side(blackboard& board, const scene& what, const options& how) {
     while (board.port == 0) {
         usleep(100);
     }
-    far_side(board, what, how.driver).run();
+    far_side(board, what, how.driver).run(how.scrapes);
 }
 
 // --- The near side, in this process.
@@ -224,6 +257,11 @@ public:
 
     [[nodiscard]] const blackboard& board() noexcept { return far_.board(); }
 
+    [[nodiscard]] const scraper& scraped() const noexcept { return scraper_; }
+
+    /// The CPU time of this process for writes at a fixed rate, including scrapes.
+    [[nodiscard]] std::uint64_t writing_cpu_ns() const noexcept { return writing_cpu_ns_; }
+
 private:
     static replication::node_options listening() {
         replication::node_options made = node_of(1);
@@ -238,6 +276,7 @@ private:
     net::task<> work() {
         try {
             co_await until_held();
+            loop_.spawn(scraper_.run(&node_, how_.scrapes));
             if (what_.is_newcomer) {
                 co_await until_done();
             } else if (what_.rate == 0) {
@@ -297,6 +336,7 @@ private:
         }
         const std::uint64_t begun = clock_ns();
         far_.board().begun_ns = begun;
+        const std::uint64_t cpu_before = clock_ns(CLOCK_PROCESS_CPUTIME_ID);
         const double each_ns = ns_a_second / static_cast<double>(what_.rate);
         for (std::uint64_t written = 0; written < what_.writes;) {
             const double passed = static_cast<double>(clock_ns() - begun);
@@ -308,16 +348,19 @@ private:
                 std::max(50us, std::chrono::duration_cast<std::chrono::microseconds>(
                                    net::nanoseconds(static_cast<std::int64_t>(next - passed)))));
         }
+        writing_cpu_ns_ = clock_ns(CLOCK_PROCESS_CPUTIME_ID) - cpu_before;
         co_await until_done();
     }
 
     const scene what_;
     const options how_;
+    scraper scraper_;
     bench::far_process<blackboard> far_; // forks, so it must come before the loop
     net::loop loop_;
     replication::node node_;
     std::vector<replication::object<counter>> objects_;
     double changes_a_second_ = 0;
+    std::uint64_t writing_cpu_ns_ = 0;
     std::exception_ptr failure_;
 };
 
@@ -358,6 +401,27 @@ void measure_visible(std::size_t keys, std::uint64_t rate, const options& how) {
     report(name).line("write to visible, p99", "us", near.board().p99_us);
 }
 
+/// Times the scrapes themselves: the difference between runs with and without them is far below the noise.
+void measure_scrapes(std::uint64_t rate, options how) {
+    const std::string name = "scraped, " + grouped(rate) + " writes/s";
+    if (!is_wanted(name, how)) {
+        return;
+    }
+    how.scrapes = how.scrapes > 0 ? how.scrapes : 1;
+    const double seconds = std::max(how.seconds, 1 / how.scrapes);
+    near_side near(scene{.keys = 100,
+                         .rate = rate,
+                         .writes = static_cast<std::uint64_t>(seconds * static_cast<double>(rate))},
+                   how);
+    static_cast<void>(near.run());
+    const double each_ns =
+        static_cast<double>(near.scraped().cpu_ns) / static_cast<double>(near.scraped().scrapes);
+    const auto others_ns = static_cast<double>(near.writing_cpu_ns() - near.scraped().cpu_ns);
+    report(name).line("CPU per scrape", "us", each_ns / 1000);
+    report(name).line("CPU added by scrapes", "%", 100 * each_ns * how.scrapes * seconds / others_ns);
+    report(name).line("size of a scrape", "B", static_cast<double>(near.scraped().bytes));
+}
+
 void measure_newcomer(std::size_t entries, const options& how) {
     const std::string name = "newcomer, " + grouped(entries) + " entries";
     if (is_wanted(name, how)) {
@@ -381,6 +445,8 @@ void measure_newcomer(std::size_t entries, const options& how) {
             made.far_cpu = std::atoi(value.c_str());
         } else if (name == "--seconds") {
             made.seconds = std::atof(value.c_str());
+        } else if (name == "--scrapes") {
+            made.scrapes = std::atof(value.c_str());
         } else if (name == "--only") {
             made.only = value;
         } else if (name == "--driver" && (value == "auto" || value == "uring" || value == "asio")) {
@@ -402,7 +468,7 @@ int main(int count, char** words) try {
         std::fprintf(
             stderr,
             "usage: phoenix_bench_delta [--cpu N] [--far-cpu N] [--driver auto|uring|asio] [--seconds S] "
-            "[--only WORDS]\n");
+            "[--only WORDS] [--scrapes PER_SECOND]\n");
         return 2;
     }
     pin_to(how->cpu);
@@ -415,6 +481,9 @@ int main(int count, char** words) try {
         }
     }
     measure_newcomer(100'000, *how);
+    for (const std::uint64_t rate : {1'000, 100'000}) {
+        measure_scrapes(rate, *how);
+    }
     return 0;
 } catch (const std::exception& error) {
 
