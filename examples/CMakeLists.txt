@@ -4,7 +4,9 @@ add_subdirectory(resp)
 add_subdirectory(bench)
 add_subdirectory(diff)
 add_subdirectory(journal)
+add_subdirectory(resp_client)
 add_subdirectory(raft)
+add_subdirectory(top)
 # Each file in sources.txt becomes a program of the same name.
 phoenix_sources(sources)
 foreach(source IN LISTS sources)
@@ -23,7 +25,8 @@ if(PHOENIX_SANITIZE)
   # No test runs the other programs with a sanitizer, so they are not built.
   get_property(programs DIRECTORY PROPERTY BUILDSYSTEM_TARGETS)
   list(REMOVE_ITEM programs ${run_seeds})
-  list(APPEND programs example_phoenix_peer example_phoenix_diff example_phoenix_journal example_phoenix_raft)
+  list(APPEND programs example_phoenix_peer example_phoenix_diff example_phoenix_journal example_phoenix_raft
+    example_phoenix_top example_resp_client)
   if(PHOENIX_FUZZERS)
     # Other sanitized builds test phoenix-bench. Builds with fuzz targets skip it to save time.
     list(APPEND programs example_bench example_phoenix_bench)

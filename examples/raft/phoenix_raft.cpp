@@ -3,8 +3,6 @@
 #include <phoenix/net/connect.hpp>
 #include <phoenix/net/loop.hpp>
 
-#include "resp_client.hpp"
-
 #include <algorithm>
 #include <chrono>
 #include <cstdint>
@@ -15,9 +13,11 @@
 #include <utility>
 #include <vector>
 
+#include <resp_client/client.hpp>
+
 namespace {
 
-using namespace raft_tool;
+using namespace resp_client;
 using namespace std::chrono_literals;
 namespace net = phoenix::net;
 

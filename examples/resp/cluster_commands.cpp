@@ -7,6 +7,7 @@
 #include <chrono>
 #include <cstddef>
 #include <limits>
+#include <optional>
 #include <string>
 #include <system_error>
 
@@ -70,9 +71,31 @@ void write(reply_writer& reply, const crdt::version_vector& vector) {
     entries.write_to(reply);
 }
 
-void write(reply_writer& reply, const replication::link_status& link) {
+[[nodiscard]] std::uint64_t microseconds_of(net::nanoseconds time) {
+    return static_cast<std::uint64_t>(std::chrono::duration_cast<std::chrono::microseconds>(time).count());
+}
+
+void write(reply_writer& reply, const replication::lag_status& lag) {
     pairs(reply.protocol())
-        .add("peer", link.peer.node)
+        .add("reason", replication::to_text(lag.reason))
+        .add("backlog_batches", lag.batches)
+        .add("backlog_bytes", lag.bytes)
+        .add("backlog_age_us", microseconds_of(lag.age))
+        .write_to(reply);
+}
+
+void write(reply_writer& reply, const replication::transfer_status& transfer) {
+    pairs(reply.protocol())
+        .add("keys", transfer.objects)
+        .add("expected_keys", transfer.objects_expected)
+        .add("bytes", transfer.bytes)
+        .add("elapsed_us", microseconds_of(transfer.elapsed))
+        .write_to(reply);
+}
+
+void write(reply_writer& reply, const replication::link_status& link) {
+    pairs out(reply.protocol());
+    out.add("peer", link.peer.node)
         .add("incarnation", link.peer.incarnation)
         .add("address", std::string_view(link.address))
         .add("software", std::string_view(link.software))
@@ -82,11 +105,19 @@ void write(reply_writer& reply, const replication::link_status& link) {
         .add("sent_bytes", link.sent_bytes)
         .add("queued_bytes", std::uint64_t{link.queued_bytes})
         .add("unacknowledged_bytes", std::uint64_t{link.unacknowledged_bytes})
+        .add("window_bytes", link.window_bytes)
         .add("compression", phoenix::codec::to_text(link.packing.method))
         .add("compressed_from_bytes", link.packing.raw_bytes)
         .add("compressed_to_bytes", link.packing.packed_bytes)
-        .add("compression_us", static_cast<std::uint64_t>(link.packing.time.count() / 1000))
-        .write_to(reply);
+        .add("compression_us", static_cast<std::uint64_t>(link.packing.time.count() / 1000));
+    write(out.name("lag"), link.lag);
+    if (link.outgoing_transfer) {
+        write(out.name("transfer_out"), *link.outgoing_transfer);
+    }
+    if (link.incoming_transfer) {
+        write(out.name("transfer_in"), *link.incoming_transfer);
+    }
+    out.write_to(reply);
 }
 
 void write(reply_writer& reply, const replication::peer_status& peer) {
@@ -97,6 +128,7 @@ void write(reply_writer& reply, const replication::peer_status& peer) {
         .add("cut", peer.is_cut)
         .add("member", peer.is_member)
         .add("batches_behind", peer.batches_behind);
+    write(out.name("lag"), peer.lag);
     write(out.name("vector"), peer.has);
     out.write_to(reply);
 }
@@ -160,6 +192,30 @@ void write(reply_writer& reply, const replication::memory_status& status, std::u
         .write_to(reply);
 }
 
+[[nodiscard]] std::string info_field(std::string_view name, std::uint64_t value) {
+    return "," + std::string(name) + "=" + std::to_string(value);
+}
+
+[[nodiscard]] std::string describe_transfer(const std::string& prefix,
+                                            const std::optional<replication::transfer_status>& transfer) {
+    if (!transfer) {
+        return {};
+    }
+    return info_field(prefix + "_keys", transfer->objects) +
+           info_field(prefix + "_expected_keys", transfer->objects_expected) +
+           info_field(prefix + "_bytes", transfer->bytes);
+}
+
+[[nodiscard]] std::string describe_link(const replication::link_status& link) {
+    return info_field("unacknowledged_bytes", link.unacknowledged_bytes) +
+           info_field("window_bytes", link.window_bytes) +
+           info_field("round_trip_us", microseconds_of(link.round_trip)) +
+           info_field("sent_bytes", link.totals.sent_bytes) +
+           info_field("received_bytes", link.totals.received_bytes) +
+           describe_transfer("transfer_out", link.outgoing_transfer) +
+           describe_transfer("transfer_in", link.incoming_transfer);
+}
+
 template <class All>
 void write_all(reply_writer& reply, const All& all) {
     reply.array(all.size());
@@ -221,6 +277,22 @@ std::string field_value(const std::string& text) {
     std::ranges::replace(value, ',', ';');
     std::ranges::replace(value, '=', ':');
     return value;
+}
+
+std::string describe_peers(const replication::node_status& status) {
+    std::string text;
+    std::size_t number = 0;
+    for (const replication::peer_status& each : status.peers) {
+        text += "phoenix_peer" + std::to_string(number++) + ":peer=" + std::to_string(each.replica.node) +
+                info_field("linked", each.is_linked ? 1 : 0) +
+                ",reason=" + std::string(replication::to_text(each.lag.reason)) +
+                info_field("backlog_batches", each.lag.batches) +
+                info_field("backlog_bytes", each.lag.bytes) +
+                info_field("backlog_age_us", microseconds_of(each.lag.age));
+        const auto link = std::ranges::find(status.links, each.replica, &replication::link_status::peer);
+        text += (link != status.links.end() ? describe_link(*link) : "") + "\r\n";
+    }
+    return text;
 }
 
 std::string describe_targets(const replication::node_status& status) {

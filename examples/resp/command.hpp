@@ -229,6 +229,10 @@ void run_waitaof(call& c);
 
 /// Returns the addresses, separated by spaces; "nowhere" if there are none.
 [[nodiscard]] std::string to_text(const std::vector<net::endpoint>& addresses);
+/// Makes a text safe as a value in a line of INFO.
+[[nodiscard]] std::string field_value(const std::string& text);
+/// Returns a line of INFO for each row of `status.peers`, with the peer's lag and link.
+[[nodiscard]] std::string describe_peers(const replication::node_status& status);
 /// Returns the lines of INFO about peers that are dialled but not linked, and peers that were refused.
 [[nodiscard]] std::string describe_targets(const replication::node_status& status);
 

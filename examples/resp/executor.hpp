@@ -41,6 +41,9 @@ public:
     virtual ~cluster() = default;
 
     [[nodiscard]] virtual replication::node_status status() const = 0;
+
+    [[nodiscard]] virtual replication::node_status brief_status() const { return status(); }
+
     virtual void cut(std::uint64_t node) = 0;
     virtual void heal(std::uint64_t node) = 0;
     virtual bool forget(std::uint64_t node, replication::departure how) = 0;

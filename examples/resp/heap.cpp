@@ -125,6 +125,13 @@ net::task<net::nanoseconds> defragment(replication::object_store* objects) {
 
 } // namespace
 
+std::size_t resident_bytes() {
+    std::size_t size = 0;
+    std::size_t resident = 0;
+    std::ifstream("/proc/self/statm") >> size >> resident;
+    return resident * static_cast<std::size_t>(::sysconf(_SC_PAGESIZE));
+}
+
 std::size_t heap_gauge::used() {
     if (loop_.now() >= due_) {
         const net::nanoseconds began = thread_time();

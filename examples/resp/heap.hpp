@@ -28,6 +28,9 @@ private:
     phoenix::net::monotonic_time due_{};
 };
 
+/// Returns the physical memory of the process, in bytes; 0 if it is unknown.
+[[nodiscard]] std::size_t resident_bytes();
+
 /// Returns free memory to the system whenever the node has forgotten many keys. Runs until it is stopped.
 [[nodiscard]] phoenix::net::task<> release_free_memory(phoenix::net::loop* here,
                                                        phoenix::replication::object_store* objects);

@@ -4,6 +4,7 @@
 #include <phoenix/net/connect.hpp>
 #include <phoenix/replication/telemetry/json_log.hpp>
 
+#include "metrics_server.hpp"
 #include "secret_file.hpp"
 
 #include <charconv>
@@ -111,6 +112,7 @@ parsed_options parse_options(int argc, char** argv) {
     std::string id;
     std::vector<std::string> listen;
     std::vector<std::string> clients{"127.0.0.1:6379"};
+    std::string metrics;
     std::string secret_file;
     std::string driver = "auto";
     std::string level = "info";
@@ -126,6 +128,8 @@ parsed_options parse_options(int argc, char** argv) {
     app.add_option("--listen", listen, "ADDRESS:PORT at which other peers can connect; may be repeated");
     app.add_option("--resp", clients, "ADDRESS:PORT at which Redis clients can connect; may be repeated")
         ->capture_default_str();
+    app.add_option("--metrics", metrics,
+                   "ADDRESS:PORT at which Prometheus can scrape /metrics, without authentication");
     app.add_option("--peer", made.peers, "HOST:PORT of a peer to dial; may be repeated");
     app.add_option(
            "--member", made.members,
@@ -228,6 +232,10 @@ parsed_options parse_options(int argc, char** argv) {
         }
         for (const std::string& each : clients) {
             made.resp.push_back(read_address("--resp", each));
+        }
+        if (app.count("--metrics") > 0) {
+            made.metrics = read_address("--metrics", metrics);
+            metrics_server::check(*made.metrics);
         }
         for (const std::string& each : made.peers) {
             check_peer(each);

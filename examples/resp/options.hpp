@@ -21,6 +21,7 @@ struct peer_options {
     std::uint64_t id = 0;
     std::vector<phoenix::net::endpoint> listen;
     std::vector<phoenix::net::endpoint> resp;
+    std::optional<phoenix::net::endpoint> metrics;
     std::vector<std::string> peers;
     std::vector<std::uint64_t> members;
     phoenix::net::driver_kind driver = phoenix::net::driver_kind::automatic;

@@ -17,7 +17,9 @@
 #include "executor.hpp"
 #include "heap.hpp"
 #include "maintenance.hpp"
+#include "metrics_server.hpp"
 #include "options.hpp"
+#include "program_metrics.hpp"
 #include "server.hpp"
 
 #include <chrono>
@@ -46,6 +48,8 @@ public:
         : loop_(here), self_(self), agreed_(agreed), heap_(here), started_(here.now()) {}
 
     [[nodiscard]] replication::node_status status() const override { return self_.status(); }
+
+    [[nodiscard]] replication::node_status brief_status() const override { return self_.brief_status(); }
 
     void cut(std::uint64_t node) override { self_.cut(node); }
 
@@ -153,6 +157,19 @@ net::task<> run_all(net::scope& children, replication::node* self, std::vector<n
     co_await children.join();
 }
 
+/// Starts `server` if `address` is set.
+net::task<> serve_metrics(net::loop* here, replication::node* self, std::optional<net::endpoint> address,
+                          std::optional<metrics_server>* server) {
+    if (address) {
+        const auto open = [&] {
+            server->emplace(*here, self->metrics(), *address);
+        };
+        co_await net::until_free(open);
+        std::cerr << "phoenix-peer: metrics at http://" << server->value().local_endpoint().to_string()
+                  << "/metrics" << std::endl;
+    }
+}
+
 net::task<> peer(net::loop& here, peer_options options) {
     replication::type_registry types;
     add_redis_value(types, options.durability);
@@ -205,6 +222,9 @@ net::task<> peer(net::loop& here, peer_options options) {
         constexpr auto margin = std::chrono::seconds(1);
         options.clients.opening_max = replication::loading_options().links_max_beside_open + margin;
     }
+    const replication::telemetry::registration own_metrics = add_program_metrics(self.metrics(), run);
+    std::optional<metrics_server> metrics;
+    co_await serve_metrics(&here, &self, options.metrics, &metrics);
     co_await net::with_scope(&run_all, &self, &doors, &run, &here, &service, &agreed, options.clients);
 }
 

@@ -7,6 +7,7 @@
 #include <phoenix/net/stream.hpp>
 #include <phoenix/net/when_any.hpp>
 #include <phoenix/net/with_scope.hpp>
+#include <phoenix/replication/telemetry/registry.hpp>
 
 #include "reply_backlog.hpp"
 
@@ -81,6 +82,20 @@ struct service {
     backlog_pool backlogs{options.total_backlog_bytes_max};
     /// The size of the incomplete requests of all clients.
     std::size_t request_bytes = 0;
+    /// The number of clients that were refused because of server_options::clients_max.
+    std::uint64_t refused_clients = 0;
+
+    void write_metrics(replication::telemetry::metric_writer& out) const {
+        auto used = out.gauge("phoenix_buffer_used_bytes", "Present size of a buffer.");
+        auto limit = out.gauge("phoenix_buffer_limit_bytes", "Maximum size of a buffer.");
+        used.add({{"buffer", "replies"}}, backlogs.bytes());
+        limit.add({{"buffer", "replies"}}, options.total_backlog_bytes_max);
+        used.add({{"buffer", "requests"}}, request_bytes);
+        limit.add({{"buffer", "requests"}}, options.total_request_bytes_max);
+        out.gauge("phoenix_resp_clients_limit", "Maximum number of clients.").add(options.clients_max);
+        out.counter("phoenix_resp_refused_clients_total", "Clients that were refused because of that limit.")
+            .add(refused_clients);
+    }
 };
 
 /// Reads and drops some input. Returns its size, 0 if no input arrives within `silence`, or nullopt at end of stream.
@@ -515,6 +530,7 @@ net::task<> serve_client(net::stream peer, service* all) {
         if (all->run.clients().size() >= all->options.clients_max) {
             here.log(net::log_level::warning, "resp.server", "too_many_clients",
                      "refused a client: there are " + std::to_string(all->options.clients_max) + " already");
+            ++all->refused_clients;
             co_await turn_away(peer, "-ERR max number of clients reached\r\n");
             co_return;
         }
@@ -557,6 +573,8 @@ net::task<> serve_clients(std::span<net::listener> doors, executor& run, replica
                           server_options options, agreement* agreed) {
     net::loop& here = co_await net::this_loop();
     service all{run, self, agreed, options, here.now() + options.opening_max};
+    const replication::telemetry::registration metrics = self.metrics().add_collector(
+        [&all](replication::telemetry::metric_writer& out) { all.write_metrics(out); });
     co_await net::with_scope(&serve_doors, doors, &all);
 }
 

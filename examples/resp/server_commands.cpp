@@ -168,7 +168,7 @@ void run_config(call& c) {
 }
 
 void run_info(call& c) {
-    const replication::node_status status = c.owner.peers().status();
+    const replication::node_status status = c.owner.peers().brief_status();
     const auto uptime = std::chrono::duration_cast<std::chrono::seconds>(c.owner.peers().uptime()).count();
     std::string text;
     const auto section = [&](std::string_view name) {
@@ -184,7 +184,9 @@ void run_info(call& c) {
         text += line("os", operating_system());
         text += line("phoenix_version", PHOENIX_VERSION_STRING);
         text += line("phoenix_id", status.self.node);
+        text += line("phoenix_cluster", field_value(status.cluster));
         text += line("phoenix_incarnation", status.self.incarnation);
+        text += line("phoenix_overtaken", status.is_overtaken ? 1U : 0U);
         text += line("phoenix_driver", status.driver);
         text += line("uptime_in_seconds", static_cast<std::uint64_t>(uptime));
     }
@@ -223,7 +225,9 @@ void run_info(call& c) {
         text += line("role", "master");
         text += line("connected_slaves", 0U);
         text += line("phoenix_links", status.links.size());
-        text += line("phoenix_peers", status.peers.size());
+        text += line("phoenix_peers",
+                     status.peer_counts.linked + status.peer_counts.unlinked + status.peer_counts.former);
+        text += describe_peers(status);
         text += describe_targets(status);
     }
     if (section("Raft")) {

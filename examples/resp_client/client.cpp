@@ -1,4 +1,4 @@
-#include "resp_client.hpp"
+#include "client.hpp"
 
 #include <phoenix/net/connect.hpp>
 #include <phoenix/net/deadline.hpp>
@@ -8,7 +8,7 @@
 #include <optional>
 #include <utility>
 
-namespace raft_tool {
+namespace resp_client {
 
 namespace {
 
@@ -68,23 +68,10 @@ constexpr int depth_max = 4;
     return made;
 }
 
-[[nodiscard]] net::task<reply> send_request(std::string address, std::string request) {
+[[nodiscard]] net::task<reply> send_request(std::string address, std::vector<std::string> command) {
     net::stream server = co_await net::connect_to(address);
-    co_await server.write(request);
-    std::string received;
-    while (received.size() <= reply_bytes_max) {
-        const auto data = co_await server.read_some();
-        if (data.empty()) {
-            throw std::runtime_error("the connection was closed: is this the address for clients (--resp)?");
-        }
-        received.append(reinterpret_cast<const char*>(data.data()), data.size());
-        std::string_view input = received;
-        std::optional<reply> found = take_value(input, 0);
-        if (found) {
-            co_return std::move(*found);
-        }
-    }
-    refuse_reply();
+    connection opened(std::move(server));
+    co_return co_await opened.ask(std::move(command));
 }
 
 [[nodiscard]] net::task<reply> within(net::task<reply> work, std::chrono::seconds timeout) {
@@ -102,14 +89,32 @@ const reply& reply::operator[](std::string_view name) const {
     throw std::runtime_error("expected the field " + std::string(name) + " in the reply");
 }
 
-reply ask(net::loop& here, const std::string& address, const std::vector<std::string>& command,
-          std::chrono::seconds timeout) {
+net::task<reply> connection::ask(std::vector<std::string> command) {
     std::string request = "*" + std::to_string(command.size()) + "\r\n";
     for (const std::string& each : command) {
         request += "$" + std::to_string(each.size()) + "\r\n" + each + "\r\n";
     }
+    co_await server_.write(request);
+    std::string received;
+    while (received.size() <= reply_bytes_max) {
+        const auto data = co_await server_.read_some();
+        if (data.empty()) {
+            throw std::runtime_error("the connection was closed: is this the address for clients (--resp)?");
+        }
+        received.append(reinterpret_cast<const char*>(data.data()), data.size());
+        std::string_view input = received;
+        std::optional<reply> found = take_value(input, 0);
+        if (found) {
+            co_return std::move(*found);
+        }
+    }
+    refuse_reply();
+}
+
+reply ask(net::loop& here, const std::string& address, const std::vector<std::string>& command,
+          std::chrono::seconds timeout) {
     try {
-        return here.run(within(send_request(address, request), timeout));
+        return here.run(within(send_request(address, command), timeout));
     } catch (const refusal& e) {
         throw refusal(address + ": " + e.what());
     } catch (const std::runtime_error& e) {
@@ -117,4 +122,4 @@ reply ask(net::loop& here, const std::string& address, const std::vector<std::st
     }
 }
 
-} // namespace raft_tool
+} // namespace resp_client

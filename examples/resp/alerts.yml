@@ -1,0 +1,41 @@
+# Alerts for a cluster of phoenix-peer. List this file under rule_files in the configuration of Prometheus.
+groups:
+  - name: phoenix
+    rules:
+      - alert: PhoenixPeerLags
+        # Uses min_over_time instead of `for`, whose wait would restart whenever the reason changes.
+        expr: (min_over_time(phoenix_peer_backlog_age_seconds[1m]) > 10) * on (instance, job, peer) group_left (reason) phoenix_peer_lag_reason
+        annotations:
+          summary: "Node {{ $labels.peer }} is {{ $value | humanizeDuration }} behind {{ $labels.instance }}: {{ $labels.reason }}"
+      - alert: PhoenixPeerMissing
+        expr: phoenix_target_missing == 1
+        for: 2m
+        annotations:
+          summary: "{{ $labels.instance }} has no link to {{ $labels.address }}"
+      - alert: PhoenixLinkFlaps
+        expr: increase(phoenix_link_sessions_total[10m]) > 5
+        annotations:
+          summary: "The link from {{ $labels.instance }} to node {{ $labels.peer }} keeps breaking"
+      - alert: PhoenixLoopStuck
+        expr: phoenix_loop_responsive == 0
+        annotations:
+          summary: "The event loop of {{ $labels.instance }} does not answer"
+      - alert: PhoenixMemoryAlmostFull
+        expr: phoenix_memory_used_bytes / phoenix_memory_limit_bytes > 0.9
+        for: 5m
+        annotations:
+          summary: "{{ $labels.instance }} will soon refuse writes"
+      - alert: PhoenixDiskFails
+        expr: phoenix_disk_writable == 0 or phoenix_disk_damaged == 1
+        for: 1m
+        annotations:
+          summary: "The disk of {{ $labels.instance }} is full, has failed, or holds damaged data"
+      - alert: PhoenixForgettingBlocked
+        expr: (phoenix_forgetting_waiting_seconds > 3600) * on (instance, job) group_left (peer) phoenix_forgetting_blocked{step="collect"}
+        annotations:
+          summary: "{{ $labels.instance }} cannot free deleted keys because of node {{ $labels.peer }}"
+      - alert: PhoenixRaftUnavailable
+        expr: phoenix_raft_groups{state=~"leaderless|failed"} > 0
+        for: 30s
+        annotations:
+          summary: "A Raft group at {{ $labels.instance }} is {{ $labels.state }}"

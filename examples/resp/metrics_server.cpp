@@ -1,0 +1,254 @@
+#include "metrics_server.hpp"
+
+#include <stdexcept>
+
+#if PHOENIX_HAS_PROMETHEUS
+
+#include <phoenix/net/listener.hpp>
+
+#include <chrono>
+#include <condition_variable>
+#include <csignal>
+#include <cstdint>
+#include <future>
+#include <mutex>
+#include <string>
+#include <system_error>
+#include <utility>
+#include <vector>
+
+#include <prometheus/collectable.h>
+#include <prometheus/exposer.h>
+#include <prometheus/metric_family.h>
+#include <sys/socket.h>
+#include <unistd.h>
+
+namespace resp {
+
+namespace {
+
+namespace net = phoenix::net;
+namespace telemetry = phoenix::replication::telemetry;
+
+using families = std::vector<telemetry::metric_family>;
+
+/// The time for which a scrape waits for the loop, and a thread waits for its client.
+constexpr std::chrono::milliseconds scrape_timeout = std::chrono::seconds(2);
+constexpr int http_threads = 4;
+
+[[nodiscard]] prometheus::MetricFamily to_prometheus(const telemetry::metric_family& family) {
+    using enum telemetry::metric_type;
+    prometheus::MetricFamily made{family.name,
+                                  family.help,
+                                  family.type == counter ? prometheus::MetricType::Counter
+                                  : family.type == gauge ? prometheus::MetricType::Gauge
+                                                         : prometheus::MetricType::Histogram,
+                                  {}};
+    for (const telemetry::series& each : family.series) {
+        prometheus::ClientMetric& added = made.metric.emplace_back();
+        for (const telemetry::label& label : each.labels) {
+            added.label.push_back({label.name, label.value});
+        }
+        // The serializer reads only the fields of the family's type.
+        added.counter.value = added.gauge.value = added.histogram.sample_sum = each.value;
+        for (const telemetry::bucket& bucket : each.buckets) {
+            added.histogram.bucket.push_back({bucket.count, bucket.upper_bound});
+            added.histogram.sample_count = bucket.count;
+        }
+    }
+    return made;
+}
+
+/// Passes scrapes from the HTTP threads to the loop. At most one call is posted at a time, so a stuck loop's queue does
+/// not fill up. The posted call shares ownership of the relay, since it may run after the server is gone.
+class scrape_relay final : public prometheus::Collectable, public std::enable_shared_from_this<scrape_relay> {
+public:
+    scrape_relay(net::loop& here, telemetry::registry& metrics) noexcept : loop_(here), metrics_(metrics) {}
+
+    /// Called on an HTTP thread.
+    [[nodiscard]] std::vector<prometheus::MetricFamily>
+    Collect() const override { // NOLINT(readability-identifier-naming)
+        const auto began = std::chrono::steady_clock::now();
+        const std::shared_ptr<const families> answer = ask_loop();
+        telemetry::metric_writer own;
+        own.gauge("phoenix_loop_responsive", "0 if the event loop did not answer this scrape in time.")
+            .add(answer != nullptr);
+        own.gauge("phoenix_loop_response_seconds", "Time for which this scrape waited for the event loop.")
+            .add(std::chrono::steady_clock::now() - began);
+        std::vector<prometheus::MetricFamily> all;
+        const auto append = [&all](const families& more) {
+            for (const telemetry::metric_family& each : more) {
+                all.push_back(to_prometheus(each));
+            }
+        };
+        append(own.finish());
+        if (answer != nullptr) {
+            append(*answer);
+        }
+        return all;
+    }
+
+    /// Ends all use of the loop and the registry. Called on the loop's thread.
+    void close() noexcept {
+        const std::scoped_lock lock(mutex_);
+        is_closed_ = true;
+        changed_.notify_all();
+    }
+
+private:
+    /// Returns null if the loop does not answer in time, or if the relay is closed.
+    [[nodiscard]] std::shared_ptr<const families> ask_loop() const {
+        std::unique_lock lock(mutex_);
+        if (!is_closed_ && !is_posted_) {
+            answer_ = nullptr;
+            deadline_ = std::chrono::steady_clock::now() + scrape_timeout;
+            is_posted_ = loop_.try_post([self = shared_from_this()] { self->answer(); });
+        }
+        // Scrapes of a stuck loop share one deadline. Otherwise their waits would add up, since prometheus-cpp calls
+        // Collect() for one scrape at a time.
+        changed_.wait_until(lock, deadline_, [this] { return is_closed_ || !is_posted_; });
+        return is_closed_ ? nullptr : answer_;
+    }
+
+    /// Called on the loop's thread, which is the only one that writes `is_closed_`.
+    void answer() const {
+        std::shared_ptr<const families> collected;
+        const auto deliver = [&] {
+            const std::scoped_lock lock(mutex_);
+            answer_ = std::move(collected);
+            is_posted_ = false;
+            changed_.notify_all();
+        };
+        try {
+            collected = is_closed_ ? nullptr : std::make_shared<const families>(metrics_.collect());
+        } catch (...) {
+            deliver();
+            throw;
+        }
+        deliver();
+    }
+
+    net::loop& loop_;
+    telemetry::registry& metrics_;
+    /// Guards the members below. They are mutable because prometheus-cpp declares Collect() const.
+    mutable std::mutex mutex_;
+    mutable std::condition_variable changed_;
+    bool is_closed_ = false;
+    mutable bool is_posted_ = false;
+    mutable std::chrono::steady_clock::time_point deadline_;
+    mutable std::shared_ptr<const families> answer_;
+};
+
+/// While this guard exists, new threads start with signals blocked, except for those that a thread causes itself.
+class signals_blocked {
+public:
+    signals_blocked() noexcept {
+        sigset_t blocked;
+        ::sigfillset(&blocked);
+        for (const int own : {SIGSEGV, SIGBUS, SIGFPE, SIGILL, SIGTRAP, SIGSYS, SIGABRT}) {
+            ::sigdelset(&blocked, own);
+        }
+        ::pthread_sigmask(SIG_BLOCK, &blocked, &before_);
+    }
+
+    signals_blocked(const signals_blocked&) = delete;
+    signals_blocked& operator=(const signals_blocked&) = delete;
+
+    ~signals_blocked() { ::pthread_sigmask(SIG_SETMASK, &before_, nullptr); }
+
+private:
+    sigset_t before_{};
+};
+
+[[nodiscard]] std::unique_ptr<prometheus::Exposer> start_exposer(net::loop& here,
+                                                                 const net::endpoint& address) {
+    const signals_blocked guard;
+    try {
+        return std::make_unique<prometheus::Exposer>(std::vector<std::string>{
+            "listening_ports", address.to_string(), "num_threads", std::to_string(http_threads),
+            "request_timeout_ms", std::to_string(scrape_timeout.count())});
+    } catch (const std::runtime_error& e) {
+        // The exception does not say why the address is unavailable, but that of a listener does.
+        const net::listener probe(here, address);
+        throw std::runtime_error(
+            "--metrics: cannot serve at " + address.to_string() + ": " +
+            (address.family() == net::address_family::v6
+                 ? "use an IPv4 address, since the library civetweb may be built without IPv6"
+                 : e.what()));
+    }
+}
+
+/// Opens a connection and closes it at once. Does not wait, and ignores errors.
+void knock(const net::endpoint& address) noexcept {
+    const int client = ::socket(address.data()->sa_family, SOCK_STREAM | SOCK_NONBLOCK | SOCK_CLOEXEC, 0);
+    if (client >= 0) {
+        static_cast<void>(::connect(client, address.data(), address.size()));
+        ::close(client);
+    }
+}
+
+} // namespace
+
+struct metrics_server::running {
+    std::shared_ptr<scrape_relay> relay;
+    std::unique_ptr<prometheus::Exposer> exposer;
+};
+
+void metrics_server::check(const net::endpoint& address) {
+    if (!address.is_tcp()) {
+        throw std::runtime_error(
+            "--metrics: expected an IP address and a port, such as 127.0.0.1:9121, found " +
+            address.to_string());
+    }
+}
+
+metrics_server::metrics_server(net::loop& here, telemetry::registry& metrics, const net::endpoint& address)
+    : running_(std::make_unique<running>()) {
+    check(address);
+    running_->relay = std::make_shared<scrape_relay>(here, metrics);
+    running_->exposer = start_exposer(here, address);
+    address_ = address.with_port(static_cast<std::uint16_t>(running_->exposer->GetListeningPorts().at(0)));
+    running_->exposer->RegisterCollectable(running_->relay);
+}
+
+metrics_server::~metrics_server() {
+    running_->relay->close();
+    // civetweb 1.15 notices a stop only when a client connects, or after two seconds. So this thread keeps connecting
+    // while another one stops the server.
+    try {
+        const signals_blocked guard;
+        const std::future<void> stopped =
+            std::async(std::launch::async, [this] { running_->exposer.reset(); });
+        while (stopped.wait_for(std::chrono::milliseconds(10)) != std::future_status::ready) {
+            knock(address_);
+        }
+    } catch (const std::system_error&) {
+        running_->exposer.reset(); // no thread is available
+    }
+}
+
+} // namespace resp
+
+#else
+
+namespace resp {
+
+struct metrics_server::running {};
+
+void metrics_server::check(const phoenix::net::endpoint& /*address*/) {
+    throw std::runtime_error(
+        "--metrics: this phoenix-peer was built without prometheus-cpp. Install "
+        "prometheus-cpp-dev, and build with -DPHOENIX_PROMETHEUS=ON (Meson: -Dprometheus=true)");
+}
+
+metrics_server::metrics_server(phoenix::net::loop& /*here*/,
+                               phoenix::replication::telemetry::registry& /*metrics*/,
+                               const phoenix::net::endpoint& address) {
+    check(address);
+}
+
+metrics_server::~metrics_server() = default;
+
+} // namespace resp
+
+#endif

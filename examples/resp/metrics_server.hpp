@@ -1,0 +1,46 @@
+// Serves a registry of metrics to Prometheus, at http://ADDRESS/metrics.
+//
+//   const metrics_server serving(here, self.metrics(), net::endpoint::parse("127.0.0.1:9121"));
+//
+// prometheus-cpp runs the HTTP server on threads of its own. For each scrape, such a thread posts one call to the loop,
+// which collects the metrics. Formatting, compression and slow clients take no time from the loop. If the loop does not
+// answer within two seconds, the reply has `phoenix_loop_responsive 0` instead of the registry's metrics.
+#pragma once
+
+#include <phoenix/net/endpoint.hpp>
+#include <phoenix/net/loop.hpp>
+#include <phoenix/replication/telemetry/registry.hpp>
+
+#include <memory>
+
+namespace resp {
+
+/// Create and destroy it on the loop's thread.
+class metrics_server {
+public:
+    /// Throws std::runtime_error if `address` is not a TCP address, or if this build lacks prometheus-cpp.
+    static void check(const phoenix::net::endpoint& address);
+
+    /// `here` and `metrics` must outlive the server. Throws like check(), and std::system_error if the address is not
+    /// available.
+    metrics_server(phoenix::net::loop& here, phoenix::replication::telemetry::registry& metrics,
+                   const phoenix::net::endpoint& address);
+
+    metrics_server(const metrics_server&) = delete;
+    metrics_server& operator=(const metrics_server&) = delete;
+
+    /// Ends the scrapes that wait for the loop, and joins the threads. A client that neither sends nor reads delays
+    /// this by up to two seconds.
+    ~metrics_server();
+
+    /// The address, with the port that the kernel chose.
+    [[nodiscard]] const phoenix::net::endpoint& local_endpoint() const noexcept { return address_; }
+
+private:
+    struct running;
+
+    phoenix::net::endpoint address_;
+    std::unique_ptr<running> running_;
+};
+
+} // namespace resp

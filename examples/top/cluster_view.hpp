@@ -1,0 +1,16 @@
+// The text that phoenix-top shows: a summary, a table of the nodes, and a table of each node's peers.
+#pragma once
+
+#include "host_watcher.hpp"
+#include "table.hpp"
+
+#include <cstddef>
+#include <span>
+#include <vector>
+
+namespace top {
+
+/// `width` is the number of columns of the terminal.
+[[nodiscard]] std::vector<line> view_of(std::span<const host_watcher> hosts, std::size_t width);
+
+} // namespace top
