@@ -437,7 +437,7 @@ void run_waitaof(call& c) {
     if (local < 0 || local > 1) {
         refuse("ERR value is out of range, must be 0 or 1");
     }
-    if (local == 1 && !c.owner.peers().status().durability) {
+    if (local == 1 && !c.owner.peers().brief_status().durability) {
         refuse("ERR WAITAOF cannot wait for this peer, since it keeps nothing on disk: start it with --data");
     }
     if (c.client.runs_block) {

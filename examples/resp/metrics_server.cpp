@@ -5,6 +5,7 @@
 #if PHOENIX_HAS_PROMETHEUS
 
 #include <phoenix/net/listener.hpp>
+#include <phoenix/replication/core/scope_exit.hpp>
 
 #include <chrono>
 #include <condition_variable>
@@ -160,9 +161,13 @@ private:
     sigset_t before_{};
 };
 
-[[nodiscard]] std::unique_ptr<prometheus::Exposer> start_exposer(net::loop& here,
-                                                                 const net::endpoint& address) {
+[[nodiscard]] std::unique_ptr<prometheus::Exposer>
+start_exposer(net::loop& here, const net::endpoint& address, const cpu_set_t& cpus) {
+    // New threads inherit the signal mask and the CPUs of this thread.
     const signals_blocked guard;
+    const phoenix::replication::scope_exit repin(
+        [own = allowed_cpus()] { ::sched_setaffinity(0, sizeof own, &own); });
+    ::sched_setaffinity(0, sizeof cpus, &cpus);
     try {
         return std::make_unique<prometheus::Exposer>(std::vector<std::string>{
             "listening_ports", address.to_string(), "num_threads", std::to_string(http_threads),
@@ -202,11 +207,12 @@ void metrics_server::check(const net::endpoint& address) {
     }
 }
 
-metrics_server::metrics_server(net::loop& here, telemetry::registry& metrics, const net::endpoint& address)
+metrics_server::metrics_server(net::loop& here, telemetry::registry& metrics, const net::endpoint& address,
+                               const cpu_set_t& cpus)
     : running_(std::make_unique<running>()) {
     check(address);
     running_->relay = std::make_shared<scrape_relay>(here, metrics);
-    running_->exposer = start_exposer(here, address);
+    running_->exposer = start_exposer(here, address, cpus);
     address_ = address.with_port(static_cast<std::uint16_t>(running_->exposer->GetListeningPorts().at(0)));
     running_->exposer->RegisterCollectable(running_->relay);
 }
@@ -243,7 +249,7 @@ void metrics_server::check(const phoenix::net::endpoint& /*address*/) {
 
 metrics_server::metrics_server(phoenix::net::loop& /*here*/,
                                phoenix::replication::telemetry::registry& /*metrics*/,
-                               const phoenix::net::endpoint& address) {
+                               const phoenix::net::endpoint& address, const cpu_set_t& /*cpus*/) {
     check(address);
 }
 

@@ -1,6 +1,6 @@
 // Serves a registry of metrics to Prometheus, at http://ADDRESS/metrics.
 //
-//   const metrics_server serving(here, self.metrics(), net::endpoint::parse("127.0.0.1:9121"));
+//   const metrics_server serving(here, self.metrics(), net::endpoint::parse("127.0.0.1:9121"), cpus);
 //
 // prometheus-cpp runs the HTTP server on threads of its own. For each scrape, such a thread posts one call to the loop,
 // which collects the metrics. Formatting, compression and slow clients take no time from the loop. If the loop does not
@@ -13,7 +13,16 @@
 
 #include <memory>
 
+#include <sched.h>
+
 namespace resp {
+
+/// Returns the CPUs on which the calling thread may run; an empty set if they are unknown.
+[[nodiscard]] inline cpu_set_t allowed_cpus() noexcept {
+    cpu_set_t cpus{};
+    static_cast<void>(::sched_getaffinity(0, sizeof cpus, &cpus));
+    return cpus;
+}
 
 /// Create and destroy it on the loop's thread.
 class metrics_server {
@@ -21,10 +30,10 @@ public:
     /// Throws std::runtime_error if `address` is not a TCP address, or if this build lacks prometheus-cpp.
     static void check(const phoenix::net::endpoint& address);
 
-    /// `here` and `metrics` must outlive the server. Throws like check(), and std::system_error if the address is not
-    /// available.
+    /// `here` and `metrics` must outlive the server. The threads run on `cpus`, so that they need not share the CPU of a
+    /// pinned loop. Throws like check(), and std::system_error if the address is not available.
     metrics_server(phoenix::net::loop& here, phoenix::replication::telemetry::registry& metrics,
-                   const phoenix::net::endpoint& address);
+                   const phoenix::net::endpoint& address, const cpu_set_t& cpus);
 
     metrics_server(const metrics_server&) = delete;
     metrics_server& operator=(const metrics_server&) = delete;

@@ -159,10 +159,10 @@ net::task<> run_all(net::scope& children, replication::node* self, std::vector<n
 
 /// Starts `server` if `address` is set.
 net::task<> serve_metrics(net::loop* here, replication::node* self, std::optional<net::endpoint> address,
-                          std::optional<metrics_server>* server) {
+                          cpu_set_t cpus, std::optional<metrics_server>* server) {
     if (address) {
         const auto open = [&] {
-            server->emplace(*here, self->metrics(), *address);
+            server->emplace(*here, self->metrics(), *address, cpus);
         };
         co_await net::until_free(open);
         std::cerr << "phoenix-peer: metrics at http://" << server->value().local_endpoint().to_string()
@@ -170,7 +170,8 @@ net::task<> serve_metrics(net::loop* here, replication::node* self, std::optiona
     }
 }
 
-net::task<> peer(net::loop& here, peer_options options) {
+/// `cpus` are those of the process, without the effect of --cpu.
+net::task<> peer(net::loop& here, peer_options options, cpu_set_t cpus) {
     replication::type_registry types;
     add_redis_value(types, options.durability);
     if (!options.data.empty()) {
@@ -224,7 +225,7 @@ net::task<> peer(net::loop& here, peer_options options) {
     }
     const replication::telemetry::registration own_metrics = add_program_metrics(self.metrics(), run);
     std::optional<metrics_server> metrics;
-    co_await serve_metrics(&here, &self, options.metrics, &metrics);
+    co_await serve_metrics(&here, &self, options.metrics, cpus, &metrics);
     co_await net::with_scope(&run_all, &self, &doors, &run, &here, &service, &agreed, options.clients);
 }
 
@@ -257,7 +258,7 @@ int run_program(peer_options options) {
     std::uint64_t seed = 0;
     here.random_bytes(std::as_writable_bytes(std::span(&seed, 1)));
     crdt::seed_hashes(seed);
-    here.run(net::when_any(net::until_signal(), peer(here, std::move(options))));
+    here.run(net::when_any(net::until_signal(), peer(here, std::move(options), allowed_cpus())));
     return 0;
 }
 

@@ -359,7 +359,7 @@ net::task<bool> connection::wait_for(const outcome& asked) {
         is_durable ? replication::copy_kind::durable : replication::copy_kind::joined;
     const net::monotonic_time asked_at = loop_.now();
     std::int64_t here = 0;
-    if (is_durable && self.status().durability) {
+    if (is_durable && self.brief_status().durability) {
         here = co_await commit_within(asked.needs_local ? asked.at_most : net::nanoseconds(0));
     }
     const net::nanoseconds at_most =

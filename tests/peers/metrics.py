@@ -141,10 +141,12 @@ def query(server, expression):
     return json.loads(body)["data"]["result"] if status == 200 else []
 
 
+def http_threads(peer):
+    return [task for task in Path(f"/proc/{peer.process.pid}/task").iterdir() if "civetweb" in (task / "comm").read_text()]
+
+
 def check_signals(peer):
-    tasks = Path(f"/proc/{peer.process.pid}/task").iterdir()
-    masks = [int(re.search(r"SigBlk:\s*(\w+)", text)[1], 16)
-             for text in ((task / "status").read_text() for task in tasks) if "civetweb" in text]
+    masks = [int(re.search(r"SigBlk:\s*(\w+)", (task / "status").read_text())[1], 16) for task in http_threads(peer)]
     wanted = 1 << (signal.SIGTERM - 1) | 1 << (signal.SIGINT - 1)
     expect(masks and all(mask & wanted == wanted for mask in masks), f"expected HTTP threads that block signals, found {masks}")
 
@@ -192,13 +194,15 @@ def check_stop_during_scrapes(peer):
     say(f"a stop during scrapes took {time.monotonic() - begun:.1f} s")
 
 
-def check_prompt_stop(cluster):
-    """A stop must not wait for the HTTP server's poll timeout of 2 s."""
-    port = free_ports(1)[0]
-    alone = cluster.add(8, free_ports(1)[0], [], options=("--metrics", f"{HOST}:{port}")).start()
+def check_lone_peer(cluster):
+    """The HTTP threads of a pinned peer are not pinned. A stop does not wait for their poll timeout of 2 s."""
+    port, cpus = free_ports(1)[0], os.sched_getaffinity(0)
+    alone = cluster.add(8, free_ports(1)[0], [], options=("--metrics", f"{HOST}:{port}", "--cpu", min(cpus))).start()
     alone.metrics = port
     within(20, lambda: "metrics at" in alone.log_text(), "the address of the metrics in the log")
     expect(scrape(alone)['phoenix_node_phase{phase="loading"}'] == 1, "expected metrics during loading")
+    expect(os.sched_getaffinity(alone.process.pid) == {min(cpus)}, "expected the loop to stay pinned")
+    expect(all(os.sched_getaffinity(int(task.name)) == cpus for task in http_threads(alone)), "expected unpinned HTTP threads")
     begun = time.monotonic()
     expect(alone.stop() == 0 and time.monotonic() - begun < 1.5, "expected a lone peer to stop at once")
 
@@ -224,7 +228,7 @@ def run(given, _):
         check_output(one)
         check_signals(one)
         check_stuck_loop(two)
-        check_prompt_stop(cluster)
+        check_lone_peer(cluster)
         check_lag(one, server)
         failed = occupied.result()
         expect(failed.returncode == 1 and "in use" in failed.stderr, f"expected an error about the address, found {failed}")

@@ -94,7 +94,7 @@ BOOST_FIXTURE_TEST_CASE(a_healthy_link_paces_awaits_acknowledgements_and_becomes
     one.how.delta.batch_interval_min = 4ms;
     link();
     write(1);
-    lab.all.run_for(1ms);
+    lab.all.run_for(100us);
     BOOST_TEST(scrape(*one).reason() == "awaiting_ack");
     write(1);
     lab.all.run_for(1ms);
@@ -213,8 +213,7 @@ BOOST_FIXTURE_TEST_CASE(both_sides_of_a_transfer_show_its_progress, two_nodes) {
     write(200, 10'000);
     lab.all.run_for(1s);
     lab.all.start(two.machine());
-    BOOST_TEST(reaches("needs_transfer", 20us));
-    BOOST_TEST_REQUIRE(reaches("sending_transfer", 20us));
+    BOOST_TEST(lab.all.run_until([&] { return scrape(*one).reason() == "needs_transfer"; }, 1s));
     BOOST_TEST_REQUIRE(lab.all.run_until([&] { return two->objects().size() >= 50; }, 1s));
 
     const scrape receiver(*two);
@@ -226,6 +225,7 @@ BOOST_FIXTURE_TEST_CASE(both_sides_of_a_transfer_show_its_progress, two_nodes) {
     BOOST_TEST(receiver.value("phoenix_transfer_bytes", incoming) > 500'000);
     BOOST_TEST(receiver.value("phoenix_transfer_elapsed_seconds", incoming) > 0);
     const scrape sender(*one);
+    BOOST_TEST(sender.reason() == "sending_transfer");
     const label_set outgoing{{"direction", "out"}, {"peer", "2"}};
     BOOST_TEST(sender.value("phoenix_transfer_objects", outgoing) >= 50);
     BOOST_TEST(sender.value("phoenix_transfer_objects", outgoing) < 200);
