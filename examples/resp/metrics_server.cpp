@@ -15,6 +15,7 @@
 #include <mutex>
 #include <string>
 #include <system_error>
+#include <tuple>
 #include <utility>
 #include <vector>
 
@@ -187,7 +188,7 @@ start_exposer(net::loop& here, const net::endpoint& address, const cpu_set_t& cp
 void knock(const net::endpoint& address) noexcept {
     const int client = ::socket(address.data()->sa_family, SOCK_STREAM | SOCK_NONBLOCK | SOCK_CLOEXEC, 0);
     if (client >= 0) {
-        static_cast<void>(::connect(client, address.data(), address.size()));
+        std::ignore = ::connect(client, address.data(), address.size());
         ::close(client);
     }
 }

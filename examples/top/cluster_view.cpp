@@ -71,8 +71,10 @@ class rates {
 public:
     /// `before` is null if there is no earlier value.
     rates(const host_watcher& host, const fields& now, const fields* before) : now_(now), before_(before) {
-        if (host.latest() && host.previous()) {
-            seconds_ = std::chrono::duration<double>(host.latest()->taken - host.previous()->taken).count();
+        const std::optional<node_sample>& latest = host.latest();
+        const std::optional<node_sample>& previous = host.previous();
+        if (latest && previous) {
+            seconds_ = std::chrono::duration<double>(latest->taken - previous->taken).count();
         }
     }
 

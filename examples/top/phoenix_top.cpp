@@ -131,7 +131,7 @@ net::task<> print_views(const std::vector<host_watcher>* hosts, const top_option
         for (const line& each : view_of(*hosts, std::numeric_limits<std::size_t>::max())) {
             std::cout << each.text << '\n';
         }
-        std::cout << std::endl;
+        std::cout << '\n' << std::flush;
         if (!std::cout) {
             throw std::runtime_error("cannot write to standard output");
         }

@@ -34,7 +34,7 @@ std::vector<std::size_t> table::layout(std::size_t width) const {
     }
     std::vector<std::size_t> order(columns_.size());
     std::iota(order.begin(), order.end(), 0);
-    std::ranges::stable_sort(order, std::greater<>(), [&](std::size_t at) { return columns_[at].priority; });
+    std::ranges::sort(order, std::greater<>(), [&](std::size_t at) { return columns_[at].priority; });
     std::size_t used = 0;
     for (const std::size_t at : order) {
         const bool is_first = used == 0;

@@ -72,7 +72,7 @@ metric_writer::finish(const std::function<void(const std::string&)>& on_duplicat
         auto entry = families_.extract(families_.begin());
         std::vector<series>& rows = entry.mapped().series;
         if (rows.size() > 1) {
-            std::ranges::stable_sort(rows, {}, &series::labels);
+            std::ranges::sort(rows, {}, &series::labels);
             const auto duplicates = std::ranges::unique(rows, {}, &series::labels);
             if (!duplicates.empty() && on_duplicate) {
                 on_duplicate(entry.key());

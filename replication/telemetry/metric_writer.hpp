@@ -78,7 +78,7 @@ public:
                    const net::histogram_snapshot& values, const histogram_scale& scale);
 
     /// Returns the families that have a series, sorted by name, and empties the writer. Of several series with the same
-    /// name and labels, the first is kept, and `on_duplicate` is called with the name.
+    /// name and labels, only one is kept, and `on_duplicate` is called with the name.
     [[nodiscard]] std::vector<metric_family>
     finish(const std::function<void(const std::string& name)>& on_duplicate = {});
 

@@ -9,7 +9,7 @@
 namespace phoenix::replication::telemetry {
 
 template <class Instrument>
-Instrument& registry::add(std::string name, owned_family described, label_set labels) {
+Instrument& registry::add(std::string name, owned_family&& described, label_set labels) {
     const metric_type type = described.type;
     check_metric(type, name, described.help);
     normalize(labels);

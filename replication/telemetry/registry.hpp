@@ -81,7 +81,7 @@ private:
     };
 
     template <class Instrument>
-    [[nodiscard]] Instrument& add(std::string name, owned_family described, label_set labels);
+    [[nodiscard]] Instrument& add(std::string name, owned_family&& described, label_set labels);
     static void write(metric_writer& out, const std::string& name, const owned_family& family);
     void record_failure(const std::string& what);
 

@@ -120,7 +120,7 @@ BOOST_AUTO_TEST_CASE(a_faulty_collector_does_not_spoil_the_scrape) {
         metrics.add_collector([](metric_writer&) { throw std::runtime_error("spilt"); });
     const registration twice = metrics.add_collector([](metric_writer& out) {
         out.gauge("tea", "Help.").add(1);
-        out.gauge("tea", "Help.").add(2);
+        out.gauge("tea", "Help.").add(1);
     });
     BOOST_TEST(scrape(metrics) == "# HELP tea Help.\n# TYPE tea gauge\ntea 1\n");
     BOOST_TEST_REQUIRE(failures.size() == 2U);
