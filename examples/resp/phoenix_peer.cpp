@@ -157,16 +157,16 @@ net::task<> run_all(net::scope& children, replication::node* self, std::vector<n
     co_await children.join();
 }
 
-/// Starts `server` if `address` is set.
-net::task<> serve_metrics(net::loop* here, replication::node* self, std::optional<net::endpoint> address,
+/// Starts `server` if --metrics was given.
+net::task<> serve_metrics(net::loop* here, replication::node* self, const peer_options* options,
                           cpu_set_t cpus, std::optional<metrics_server>* server) {
-    if (address) {
+    if (const std::optional<net::endpoint> address = options->metrics) {
         const auto open = [&] {
-            server->emplace(*here, self->metrics(), *address, cpus);
+            const metrics_server& started = server->emplace(*here, self->metrics(), *address, cpus);
+            options->announce(net::log_level::info, "metrics_started",
+                              "metrics at http://" + started.local_endpoint().to_string() + "/metrics");
         };
         co_await net::until_free(open);
-        std::cerr << "phoenix-peer: metrics at http://" << server->value().local_endpoint().to_string()
-                  << "/metrics" << std::endl;
     }
 }
 
@@ -225,7 +225,7 @@ net::task<> peer(net::loop& here, peer_options options, cpu_set_t cpus) {
     }
     const replication::telemetry::registration own_metrics = add_program_metrics(self.metrics(), run);
     std::optional<metrics_server> metrics;
-    co_await serve_metrics(&here, &self, options.metrics, cpus, &metrics);
+    co_await serve_metrics(&here, &self, &options, cpus, &metrics);
     co_await net::with_scope(&run_all, &self, &doors, &run, &here, &service, &agreed, options.clients);
 }
 

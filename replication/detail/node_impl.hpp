@@ -179,7 +179,8 @@ private:
     protocol_host protocols_;
     notifier subscribers_;
     telemetry::registry metrics_{[this](const std::string& what) {
-        loop_.log(net::log_level::error, node_component, "metrics", what);
+        loop_.log(net::log_level::error, node_component, "collector_failed", what,
+                  {{"node", objects_.self().node}, {"reason", what}});
     }};
     /// The collectors of this node and of its protocols.
     std::vector<telemetry::registration> collectors_;

@@ -52,6 +52,8 @@ public:
 
     // --- protocol
 
+    [[nodiscard]] std::string_view name() const noexcept override { return "tracing"; }
+
     [[nodiscard]] std::span<const codec::frame_kind> kinds() const noexcept override;
     void link_up(net::monotonic_time now, link_id link, const link_peer& peer) override;
     void link_down(net::monotonic_time now, link_id link) noexcept override;
