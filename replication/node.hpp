@@ -262,9 +262,9 @@ public:
     /// larger than a member accepts, an error is logged, and no node ever counts as a holder of the mark.
     [[nodiscard]] write_mark mark();
 
-    /// Encodes the pending changes now if they concern at least delta_options::batch_objects_max objects, instead of at
-    /// the end of the loop's turn, when the objects may have left the CPU cache. This is only an optimization, for
-    /// programs that change thousands of objects in a turn. Call it between two requests, never within change_together().
+    /// Closes the open batch if it has at least delta_options::batch_objects_max objects. They are then encoded while
+    /// they are still in the CPU cache. This is only an optimization, for programs that change thousands of objects in
+    /// one turn of the loop. Call it between two requests, never within change_together().
     void close_full_batch();
 
     /// Returns how many other nodes are known to have all writes up to `mark`. Copies lost in a restart do not count. A

@@ -6,6 +6,7 @@
 #include <phoenix/net/loop.hpp>
 #include <phoenix/net/sleep.hpp>
 
+#include <algorithm>
 #include <stdexcept>
 #include <system_error>
 #include <vector>
@@ -39,7 +40,8 @@ net::task<> host_watcher::run() {
             record_failure(poll_failure::kind::down, e.what());
         }
         ++polls_;
-        co_await net::sleep_until(next);
+        // After a slow poll, the next one still waits a little. Rates over a very short time would be meaningless.
+        co_await net::sleep_until(std::max(next, net::later(here.now(), options_.interval / 2)));
     }
 }
 

@@ -40,7 +40,7 @@ public:
     /// Returns nothing unless a transfer from `peer` is active.
     [[nodiscard]] std::optional<transfer_status> status(net::monotonic_time now,
                                                         const peer_link& peer) const noexcept {
-        return target_ && target_->from() == peer.id ? std::optional(target_->status(now)) : std::nullopt;
+        return is_active_from(peer) ? std::optional(target_->status(now)) : std::nullopt;
     }
 
     /// True if a transfer from a peer other than `peer` is active.

@@ -124,8 +124,9 @@ void own_batches::end_batch(net::monotonic_time now, closing& run, std::size_t e
         return add_to_group(now, run, std::move(added), bytes);
     }
     const codec::batch_head head = next_head();
-    if (std::ranges::any_of(with_.reports.links(),
-                            [](const auto& each) { return each.second.reads_short_frames; })) {
+    if (with_.options.shortens_batches && std::ranges::any_of(with_.reports.links(), [](const auto& each) {
+            return each.second.reads_short_frames;
+        })) {
         with_.joined.shortened.add(head, writer_.entries());
     }
     log(now, head.first, head.last, {writer_.finish(head)});

@@ -39,6 +39,12 @@ namespace {
     return {how.id, how.incarnation != 0 ? how.incarnation : wall_us(owner)};
 }
 
+[[nodiscard]] delta_options delta_options_of(const node_options& how) {
+    delta_options made = how.delta;
+    made.shortens_batches = made.shortens_batches && how.session.compression != link_compression::none;
+    return made;
+}
+
 /// A guard that keeps a flag set while run() is active. Its destructor freezes the store: nothing is sent later.
 class running_mark {
 public:
@@ -65,7 +71,8 @@ private:
 
 node_impl::node_impl(net::loop& owner, type_registry types, const node_options& how)
     : loop_(owner), cluster_(how.cluster), types_(std::move(types)),
-      objects_(types_, begin_life(owner, how), how.store), delta_(objects_, how.delta, how.members),
+      objects_(types_, begin_life(owner, how), how.store),
+      delta_(objects_, delta_options_of(how), how.members),
       repair_(objects_, delta_.reports(), how.repair, how.delta.frames,
               hmac_sha256(how.secret, "state index", std::as_bytes(std::span(how.cluster)))),
       timed_repair_(owner, repair_), durable_(how.delta.frames), writes_(owner, delta_, durable_),

@@ -127,6 +127,9 @@ std::string session_table::last_end(std::uint64_t node) const {
 void session_table::set_cut(std::uint64_t node, bool is_cut) {
     known_node& known = nodes_[node];
     known.heals += known.is_cut && !is_cut ? 1 : 0;
+    if (known.is_cut && !is_cut && known.past.last_reason == close_reason::cut) {
+        known.past.last_reason.reset();
+    }
     known.is_cut = is_cut;
     known.changed.set();
     known.changed.reset();

@@ -1,6 +1,7 @@
 #include <phoenix/replication/telemetry/json_log.hpp>
 
 #include <phoenix/config.hpp>
+#include <phoenix/replication/telemetry/utf8.hpp>
 
 #include <algorithm>
 #include <array>
@@ -22,40 +23,11 @@ constexpr std::size_t json_fields_end_max = 3072;
 /// Parsers that read numbers as doubles, such as jq and JavaScript, silently round larger integers (RFC 7493).
 constexpr std::int64_t json_integer_max = (std::int64_t{1} << 53) - 1;
 
-constexpr char32_t replacement_character = 0xfffd;
-
-struct utf8_character {
-    char32_t code = replacement_character;
-    std::size_t bytes = 1;
-};
-
-/// Decodes the first character of a non-empty text (RFC 3629). An invalid byte becomes the replacement character.
-[[nodiscard]] utf8_character first_character(std::string_view text) noexcept {
-    const auto lead = static_cast<unsigned char>(text.front());
-    if (lead < 0x80) {
-        return {lead, 1};
-    }
-    const std::size_t bytes = lead >= 0xf0 ? 4 : lead >= 0xe0 ? 3 : 2;
-    if (lead < 0xc0 || lead > 0xf7 || text.size() < bytes) {
-        return {};
-    }
-    char32_t code = lead & (0x7fU >> bytes);
-    for (const char each : text.substr(1, bytes - 1)) {
-        const auto next = static_cast<unsigned char>(each);
-        if ((next & 0xc0U) != 0x80) {
-            return {};
-        }
-        code = code << 6 | (next & 0x3fU);
-    }
-    constexpr std::array<char32_t, 3> lowest{0x80, 0x800, 0x10000};
-    const bool is_surrogate = code >= 0xd800 && code <= 0xdfff;
-    return code >= lowest[bytes - 2] && code <= 0x10ffff && !is_surrogate ? utf8_character{code, bytes}
-                                                                          : utf8_character{};
-}
+constexpr detail::utf8_character replacement_character{0xfffd, 1};
 
 /// JSON allows all of these except the codes below 0x20, but terminals interpret them, or readers split lines at them.
 [[nodiscard]] bool is_control(char32_t code) noexcept {
-    return code < 0x20 || (code >= 0x7f && code <= 0x9f) || code == 0x2028 || code == 0x2029;
+    return detail::utf8_character{code}.is_control() || code == 0x2028 || code == 0x2029;
 }
 
 /// Builds one line, and shortens texts so that it stays within the limit.
@@ -137,7 +109,7 @@ private:
         line_ += '"';
         while (!text.empty()) {
             const std::size_t before = line_.size();
-            const utf8_character next = first_character(text);
+            const auto next = detail::first_character(text).value_or(replacement_character);
             add_character(next.code, text.substr(0, next.bytes));
             if (line_.size() > end_max) {
                 line_.resize(before);
@@ -152,7 +124,7 @@ private:
     void add_character(char32_t code, std::string_view encoded) {
         if (code == '"' || code == '\\') {
             line_.append("\\").append(encoded);
-        } else if (is_control(code) || code == replacement_character) {
+        } else if (is_control(code) || code == replacement_character.code) {
             constexpr std::string_view digits = "0123456789abcdef";
             line_ += "\\u";
             for (const unsigned shift : {12U, 8U, 4U, 0U}) {

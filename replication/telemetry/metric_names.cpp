@@ -1,6 +1,7 @@
 #include <phoenix/replication/telemetry/metric_names.hpp>
 
 #include <phoenix/replication/core/error.hpp>
+#include <phoenix/replication/telemetry/utf8.hpp>
 
 #include <algorithm>
 #include <array>
@@ -36,30 +37,6 @@ constexpr auto is_printable_ascii = [](char each) {
 [[noreturn]] void refuse_metric(std::string_view expected, std::string_view name) {
     throw_error(errc::invalid_options,
                 "a metric: expected " + std::string(expected) + ", found \"" + printable_label(name) + "\"");
-}
-
-/// Returns the length of the UTF-8 sequence (RFC 3629) at the start of `text`; 0 if it is invalid or a control
-/// character. Precondition: `text` is not empty.
-[[nodiscard]] std::size_t character_bytes(std::string_view text) noexcept {
-    const auto first = static_cast<unsigned char>(text.front());
-    if (first < 0xc2 || first > 0xf4) {
-        return is_printable_ascii(text.front()) ? 1 : 0;
-    }
-    const std::size_t length = first < 0xe0 ? 2 : first < 0xf0 ? 3 : 4;
-    if (text.size() < length) {
-        return 0;
-    }
-    char32_t code = first & (0x7fU >> length);
-    for (const char each : text.substr(1, length - 1)) {
-        const auto next = static_cast<unsigned char>(each);
-        if ((next & 0xc0U) != 0x80) {
-            return 0;
-        }
-        code = (code << 6U) | (next & 0x3fU);
-    }
-    const char32_t lowest = length == 2 ? 0xa0 : length == 3 ? 0x800 : 0x10000;
-    const bool is_surrogate = code >= 0xd800 && code <= 0xdfff;
-    return code >= lowest && code <= 0x10ffff && !is_surrogate ? length : 0;
 }
 
 } // namespace
@@ -105,9 +82,9 @@ std::string printable_label(std::string_view value) {
     constexpr std::string_view digits = "0123456789abcdef";
     std::string text;
     for (std::size_t at = 0; at < std::min(value.size(), label_value_bytes_max);) {
-        if (const std::size_t length = character_bytes(value.substr(at))) {
-            text += value.substr(at, length);
-            at += length;
+        if (const auto next = detail::first_character(value.substr(at)); next && !next->is_control()) {
+            text += value.substr(at, next->bytes);
+            at += next->bytes;
         } else {
             const auto byte = static_cast<unsigned char>(value[at++]);
             text += {'\\', 'x', digits[byte >> 4U], digits[byte & 0xfU]};

@@ -1,4 +1,4 @@
-# The same tests as in CMakeLists.txt.
+# The same tests of phoenix-peer as in CMakeLists.txt.
 if is_variable('phoenix_peer')
   foreach judge : ['counters', 'partitions', 'overflow', 'hostile', 'operation', 'rolling', 'blocks', 'replies',
       'differences', 'kills', 'agreement', 'locks', 'recovery', 'forgetting', 'metrics', 'top']

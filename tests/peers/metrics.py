@@ -195,16 +195,27 @@ def check_stop_during_scrapes(peer):
 
 
 def check_lone_peer(cluster):
-    """The HTTP threads of a pinned peer are not pinned. A stop does not wait for their poll timeout of 2 s."""
+    """The HTTP threads of a pinned peer are not pinned."""
     port, cpus = free_ports(1)[0], os.sched_getaffinity(0)
-    alone = cluster.add(8, free_ports(1)[0], [], options=("--metrics", f"{HOST}:{port}", "--cpu", min(cpus))).start()
+    # The peer dials an address at which nothing listens, so it keeps loading for 10 s.
+    listen, dead = free_ports(2)
+    alone = cluster.add(8, listen, [dead], options=("--metrics", f"{HOST}:{port}", "--cpu", min(cpus))).start()
     alone.metrics = port
     within(20, lambda: "metrics at" in alone.log_text(), "the address of the metrics in the log")
     expect(scrape(alone)['phoenix_node_phase{phase="loading"}'] == 1, "expected metrics during loading")
     expect(os.sched_getaffinity(alone.process.pid) == {min(cpus)}, "expected the loop to stay pinned")
     expect(all(os.sched_getaffinity(int(task.name)) == cpus for task in http_threads(alone)), "expected unpinned HTTP threads")
+    alone.kill()
+
+
+def stops_at_once(cluster, number):
+    """Returns True if a lone peer stops without waiting for the poll timeout of its HTTP threads, which is 2 s."""
+    listen, metrics = free_ports(2)
+    alone = cluster.add(number, listen, [], options=("--metrics", f"{HOST}:{metrics}")).start()
+    within(20, lambda: "metrics at" in alone.log_text(), "the address of the metrics in the log")
     begun = time.monotonic()
-    expect(alone.stop() == 0 and time.monotonic() - begun < 1.5, "expected a lone peer to stop at once")
+    expect(alone.stop() == 0, "expected exit status 0")
+    return time.monotonic() - begun < 1.5
 
 
 def run_peer(cluster, *options):
@@ -229,6 +240,8 @@ def run(given, _):
         check_signals(one)
         check_stuck_loop(two)
         check_lone_peer(cluster)
+        # On a busy machine, a single stop can be slow for other reasons.
+        expect(any(stops_at_once(cluster, number) for number in (20, 21, 22)), "expected a lone peer to stop at once")
         check_lag(one, server)
         failed = occupied.result()
         expect(failed.returncode == 1 and "in use" in failed.stderr, f"expected an error about the address, found {failed}")

@@ -6,6 +6,8 @@
 #include <phoenix/replication/node.hpp>
 #include <phoenix/replication/node_status.hpp>
 
+#include "sim_lab.hpp"
+
 #include <boost/test/unit_test.hpp>
 
 #include <array>
@@ -104,6 +106,28 @@ BOOST_AUTO_TEST_CASE(the_automatic_compression_shortens_the_start_of_a_node_on_a
     // Simulated time does not pass while a node computes, so each run takes the same time.
     const course again = join_over(4'000'000, link_compression::automatic, link_compression::automatic);
     BOOST_TEST((again.time == automatic.time));
+}
+
+BOOST_AUTO_TEST_CASE(without_compression_the_size_of_a_batch_does_not_reveal_similar_values) {
+    // Returns the bytes that a node sends for `guess`, directly after it has sent a secret.
+    const auto bytes_for = [](link_compression compression, const std::string& guess) {
+        testing::sim_lab lab;
+        node_options how = testing::sim_lab::options(1);
+        how.session.compression = compression;
+        testing::sim_peer& one = lab.add(how);
+        lab.add(testing::sim_lab::options(2, {"10.0.0.1:7000"}));
+        lab.all.run_for(2500ms);
+        one->open<texts>("a").edit([](auto set) { set.add(std::string(32, 's')); });
+        lab.all.run_for(1ms);
+        const std::uint64_t before = one->status().links.at(0).sent_bytes;
+        one->open<texts>("b").edit([&](auto set) { set.add(guess); });
+        lab.all.run_for(1ms);
+        return one->status().links.at(0).sent_bytes - before;
+    };
+    const std::string right(32, 's');
+    const std::string wrong(32, 'w');
+    BOOST_TEST(bytes_for(link_compression::none, right) == bytes_for(link_compression::none, wrong));
+    BOOST_TEST(bytes_for(link_compression::automatic, right) < bytes_for(link_compression::automatic, wrong));
 }
 
 BOOST_AUTO_TEST_SUITE_END()

@@ -138,6 +138,16 @@ BOOST_FIXTURE_TEST_CASE(a_node_that_is_cut_off_is_silent_and_then_times_out, two
     BOOST_TEST(reaches("idle"));
 }
 
+BOOST_FIXTURE_TEST_CASE(a_healed_link_no_longer_counts_as_cut, two_nodes) {
+    link();
+    one->cut(2);
+    lab.all.run_for(1s);
+    lab.all.kill(two.machine());
+    BOOST_TEST(scrape(*one).reason() == "cut");
+    one->heal(2);
+    BOOST_TEST(scrape(*one).reason() == "connection_lost");
+}
+
 BOOST_FIXTURE_TEST_CASE(each_way_of_losing_a_link_has_its_own_reason, two_nodes) {
     link();
     two->cut(1);
