@@ -11,7 +11,8 @@ bool sleep_awaiter::suspend() {
     if (duration_ > nanoseconds(0)) {
         until_ = later(owner.backend().now(), duration_);
     }
-    if (duration_ == nanoseconds(0) || until_ <= owner.now()) {
+    // A sleep with a positive duration always ends in a later turn, however short it is.
+    if (duration_ == nanoseconds(0) || (duration_ < nanoseconds(0) && until_ <= owner.now())) {
         owner.make_ready(*this);
     } else {
         owner.arm(*this, until_);
