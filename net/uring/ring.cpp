@@ -4,9 +4,11 @@
 #include <phoenix/net/uring/uring_driver.hpp>
 
 #include <algorithm>
+#include <bit>
 #include <cerrno>
 #include <cstring>
 #include <system_error>
+#include <utility>
 
 #include <sys/mman.h>
 #include <sys/resource.h>
@@ -198,9 +200,18 @@ void buffer_ring::retire(std::uint32_t id) noexcept {
     }
 }
 
-void buffer_ring::take() noexcept {
+void buffer_ring::take(const void* stream) noexcept {
     PHOENIX_ASSERT(free_ > 0, "the kernel fills only buffers that it was given", count_, spare_.size());
-    if (--free_ == 0 && (is_shrinking_ || !spare_.empty())) [[unlikely]] {
+    --free_;
+    note_demand(stream);
+}
+
+void buffer_ring::note_demand(const void* stream) noexcept {
+    constexpr int changes_min = 8;
+    const bool is_other = std::exchange(last_stream_, stream) != stream;
+    stream_changes_ = static_cast<std::uint16_t>(stream_changes_ << 1 | (is_other ? 1 : 0));
+    if (free_ == 0 && (is_shrinking_ || !spare_.empty()) && std::popcount(stream_changes_) >= changes_min)
+        [[unlikely]] {
         grow();
     }
 }

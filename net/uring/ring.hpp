@@ -54,7 +54,8 @@ private:
 
 /// Buffers that the kernel fills with received data, and that the driver then lends to readers. The kernel cycles
 /// through its buffers, so every buffer that it is given takes physical memory and cache space. It therefore starts
-/// with only a few buffers, and gets all the others once it runs out.
+/// with only a few buffers, and gets all the others once many streams make it run out. A single fast stream would fill
+/// any number of buffers. It would gain nothing, but the page faults would stall the loop for milliseconds.
 class buffer_ring {
 public:
     buffer_ring(ring& owner, std::uint32_t count, std::uint32_t bytes_each);
@@ -72,8 +73,11 @@ public:
     /// False if all buffers have been taken.
     [[nodiscard]] bool has_free() const noexcept { return free_ > 0; }
 
-    /// Records that the kernel has filled a buffer.
-    void take() noexcept;
+    /// Records that the kernel has filled a buffer for a stream. The address only tells streams apart.
+    void take(const void* stream) noexcept;
+
+    /// Records that a stream has needed a buffer. Grows the ring if none is free, and if many streams have needed one.
+    void note_demand(const void* stream) noexcept;
 
     /// Gives a buffer back to the kernel, which can use it after the next publish().
     void add(std::uint32_t id) noexcept;
@@ -95,7 +99,10 @@ private:
     io_uring_buf_ring* entries_ = nullptr;
     /// The ids of the buffers that neither the kernel nor a reader has. Has enough capacity for all ids.
     std::vector<std::uint32_t> spare_;
-    /// True from shrink() until the kernel runs out of buffers.
+    /// The stream that has last needed a buffer, and a bit for each recent demand: 1 if the stream has changed.
+    const void* last_stream_ = nullptr;
+    std::uint16_t stream_changes_ = 0;
+    /// True from shrink() until the ring grows again.
     bool is_shrinking_ = false;
     /// Number of buffers that the kernel may fill.
     std::uint32_t free_ = 0;

@@ -206,6 +206,8 @@ bool uring_driver::submit(op& operation) noexcept {
     io_uring_sqe& entry = next_entry();
     switch (operation.kind) {
     case op_kind::recv: {
+        // A stream uses a buffer of its own only if none could be lent.
+        buffers_.note_demand(operation.target);
         auto& receiving = static_cast<recv_op&>(operation);
         ::io_uring_prep_recv(&entry, descriptor, receiving.buffer.data(), receiving.buffer.size(), 0);
         break;
@@ -507,7 +509,7 @@ void uring_driver::file_ended() noexcept {
 void uring_driver::received(recv_stream_op& operation, int result, std::uint32_t flags) noexcept {
     if ((flags & IORING_CQE_F_BUFFER) != 0) {
         lent_buffer& buffer = lent_[flags >> IORING_CQE_BUFFER_SHIFT];
-        buffers_.take();
+        buffers_.take(operation.target);
         if (result > 0) {
             PHOENIX_ASSERT(std::cmp_less_equal(result, buffer_bytes_), "received data fits its buffer",
                            result, buffer_bytes_);
@@ -516,6 +518,8 @@ void uring_driver::received(recv_stream_op& operation, int result, std::uint32_t
         } else {
             give_back(buffer);
         }
+    } else if (result == -ENOBUFS) {
+        buffers_.note_demand(operation.target);
     }
     if ((flags & IORING_CQE_F_MORE) == 0) {
         complete(operation, result);
