@@ -2,7 +2,9 @@
 
 #include <phoenix/net/default_driver.hpp>
 #include <phoenix/net/detail/cpu_set.hpp>
+#include <phoenix/net/detail/machine.hpp>
 #include <phoenix/net/error.hpp>
+#include <phoenix/net/metrics.hpp>
 
 #include <algorithm>
 #include <exception>
@@ -205,6 +207,9 @@ void loop::wait() {
     }
     monotonic_time deadline = timers_.next_deadline();
     const bool has_work = next_turn_polls_ || !ready_.empty() || (gave_up_ && !timers_.empty());
+    if (turn_times_ != nullptr) [[unlikely]] {
+        record_turn();
+    }
     ++statistics_.turns;
     if (has_work || options_.busy_poll == nanoseconds(0) || !poll_busily(deadline)) {
         if (has_work || !prepare_to_sleep()) {
@@ -248,6 +253,17 @@ void loop::begin_turn() noexcept {
     }
 }
 
+void loop::measure_turns(histogram* into) noexcept {
+    assert_here();
+    turn_times_ = into;
+    turn_began_ = detail::machine::thread_time();
+}
+
+void loop::record_turn() noexcept {
+    const nanoseconds began = std::exchange(turn_began_, detail::machine::thread_time());
+    turn_times_->record(static_cast<std::uint64_t>(std::max(turn_began_ - began, nanoseconds(0)).count()));
+}
+
 void loop::apply_stop() noexcept {
     if (main_strand_ != nullptr) {
         if (!stop_requested_.exchange(false)) {
@@ -287,8 +303,14 @@ void loop::poll() noexcept {
     take_thread();
     sleeping_.store(false, std::memory_order_relaxed);
     ++statistics_.turns;
+    if (turn_times_ != nullptr) [[unlikely]] {
+        turn_began_ = detail::machine::thread_time();
+    }
     begin_turn();
     work();
+    if (turn_times_ != nullptr) [[unlikely]] {
+        record_turn();
+    }
     thread_.store(nullptr, std::memory_order_relaxed);
     polling_ = false;
     now_is_fresh_ = false;

@@ -43,6 +43,8 @@
 
 namespace phoenix::net {
 
+class histogram;
+
 struct loop_statistics {
     std::uint64_t turns = 0;
     std::uint64_t operations = 0;
@@ -174,6 +176,11 @@ public:
     void release_memory() noexcept;
 
     [[nodiscard]] const loop_statistics& statistics() const noexcept { return statistics_; }
+
+    /// Records the CPU time of each turn in `into`, in nanoseconds, until it is called with null. Time in the kernel
+    /// counts, but time in which the thread sleeps or is preempted does not. A loop inside an asio::io_context does not
+    /// count the context's own work. Costs a system call per turn. `into` must stay alive while it is in use.
+    void measure_turns(histogram* into) noexcept;
 
     [[nodiscard]] const loop_options& options() const noexcept { return options_; }
 
@@ -357,6 +364,7 @@ private:
     void run_ready() noexcept;
     void drain_posts() noexcept;
     void begin_turn() noexcept;
+    void record_turn() noexcept;
     void apply_stop() noexcept;
     void guarded(void (*call)(void*), void* argument) noexcept;
     void root_failed(const std::exception_ptr& error) noexcept;
@@ -381,6 +389,9 @@ private:
     monotonic_time now_{};
     timer_queue timers_;
     loop_statistics statistics_;
+    // Null unless turns are measured. `turn_began_` is the thread's CPU time at the beginning of this turn.
+    histogram* turn_times_ = nullptr;
+    nanoseconds turn_began_{0};
 
     scope roots_;
     strand* main_strand_ = nullptr;

@@ -36,6 +36,12 @@ wall_time machine::wall_now() noexcept {
     return wall_time(read_clock(CLOCK_REALTIME));
 }
 
+nanoseconds machine::thread_time() noexcept {
+    timespec used{};
+    ::clock_gettime(CLOCK_THREAD_CPUTIME_ID, &used);
+    return std::chrono::seconds(used.tv_sec) + nanoseconds(used.tv_nsec);
+}
+
 void machine::random_bytes(std::span<std::byte> out) {
     while (!out.empty()) {
         const ssize_t taken = ::getrandom(out.data(), out.size(), 0);

@@ -17,6 +17,8 @@ public:
 
     [[nodiscard]] static monotonic_time now() noexcept;
     [[nodiscard]] static wall_time wall_now() noexcept;
+    /// The CPU time that the calling thread has used, including its time in the kernel.
+    [[nodiscard]] static nanoseconds thread_time() noexcept;
 
     /// Fills `out` with random bytes from the kernel. Throws std::system_error.
     static void random_bytes(std::span<std::byte> out);
