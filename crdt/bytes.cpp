@@ -44,6 +44,48 @@ void byte_writer::append(std::span<const std::byte> data) {
     buffer_.resize(std::min(buffer_.capacity(), size_ + room_max));
 }
 
+void byte_writer::write_string(const shared_bytes& text) {
+    if (large_strings_ == large_strings::copied || text.size() == 0) {
+        return write_string(text.text());
+    }
+    write_varint(text.size());
+    insertions_.push_back({size_, text});
+    inserted_bytes_ += text.size();
+}
+
+byte_rope byte_writer::split_off(std::size_t size) {
+    PHOENIX_ASSERT(size <= size_ && (is_flat() || size < insertions_.front().at),
+                   "a writer is split before its first large string", size, size_);
+    std::vector<byte_rope::insertion> insertions = std::exchange(insertions_, {});
+    inserted_bytes_ = 0;
+    for (byte_rope::insertion& each : insertions) {
+        each.at -= size;
+    }
+    // The buffer itself is handed over only if little of it would be wasted.
+    const std::span<const std::byte> rest = bytes().subspan(size);
+    const bool is_whole = size == 0 && size_ >= capacity() / 2;
+    std::vector<std::byte> base = is_whole ? take() : std::vector(rest.begin(), rest.end());
+    truncate(size);
+    return byte_rope(shared_bytes(std::move(base)), std::move(insertions));
+}
+
+void byte_writer::copy_insertions() {
+    const std::size_t flat = insertions_.front().at - 1;
+    const byte_rope rest = split_off(flat);
+    reserve(flat + rest.size());
+    while (size_ - flat < rest.size()) {
+        write_raw(rest.piece(size_ - flat, rest.size()));
+    }
+}
+
+void byte_writer::drop_insertions(std::size_t size) noexcept {
+    while (!is_flat() && insertions_.back().at + inserted_bytes_ > size) {
+        size_ = insertions_.back().at;
+        inserted_bytes_ -= insertions_.back().bytes.size();
+        insertions_.pop_back();
+    }
+}
+
 void byte_writer::write_long_varint(std::uint64_t value) {
     std::array<std::byte, varint_bytes_max> spare;
     const bool has_room = room() >= varint_bytes_max;

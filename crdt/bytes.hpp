@@ -391,7 +391,7 @@ template <byte_value T>
 
 /// Decodes a value from all of `data`. Throws decode_error.
 template <byte_value T>
-[[nodiscard]] T decode(std::span<const std::byte> data) {
+[[nodiscard]] T decode(const byte_source& data) {
     byte_reader in(data);
     const std::uint8_t version = in.read_byte();
     if (version != bytes_version) {

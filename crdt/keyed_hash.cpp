@@ -1,5 +1,7 @@
 #include <phoenix/crdt/keyed_hash.hpp>
 
+#include <new>
+
 #include <xxhash.h>
 
 namespace phoenix::crdt {
@@ -27,6 +29,24 @@ keyed_hash::keyed_hash(std::uint64_t seed) noexcept
 hash128 keyed_hash::operator()(std::span<const std::byte> data) const noexcept {
     const XXH128_hash_t made =
         XXH3_128bits_withSecret(data.data(), data.size(), secret_.data(), secret_.size());
+    return {made.high64, made.low64};
+}
+
+keyed_hash::stream::stream(const keyed_hash& function)
+    : state_(XXH3_createState(), [](void* state) { XXH3_freeState(static_cast<XXH3_state_t*>(state)); }) {
+    if (state_ == nullptr) {
+        throw std::bad_alloc();
+    }
+    XXH3_128bits_reset_withSecret(static_cast<XXH3_state_t*>(state_.get()), function.secret_.data(),
+                                  function.secret_.size());
+}
+
+void keyed_hash::stream::add(std::span<const std::byte> part) noexcept {
+    XXH3_128bits_update(static_cast<XXH3_state_t*>(state_.get()), part.data(), part.size());
+}
+
+hash128 keyed_hash::stream::result() const noexcept {
+    const XXH128_hash_t made = XXH3_128bits_digest(static_cast<const XXH3_state_t*>(state_.get()));
     return {made.high64, made.low64};
 }
 

@@ -10,6 +10,7 @@
 #include <array>
 #include <cstddef>
 #include <cstdint>
+#include <memory>
 #include <span>
 
 namespace phoenix::crdt {
@@ -36,6 +37,8 @@ struct hash128 {
 
 class keyed_hash {
 public:
+    class stream;
+
     explicit keyed_hash(std::span<const std::byte> key) noexcept;
 
     /// The key consists of the eight bytes of `seed`.
@@ -45,6 +48,21 @@ public:
 
 private:
     std::array<std::byte, 192> secret_;
+};
+
+/// Hashes data in parts. The result is the hash of the concatenated parts.
+class keyed_hash::stream {
+public:
+    /// `function` must outlive the stream. Throws std::bad_alloc.
+    explicit stream(const keyed_hash& function);
+
+    void add(std::span<const std::byte> part) noexcept;
+
+    [[nodiscard]] hash128 result() const noexcept;
+
+private:
+    /// The state of xxHash, whose header is private to this library.
+    std::unique_ptr<void, void (*)(void*)> state_;
 };
 
 } // namespace phoenix::crdt

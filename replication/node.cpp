@@ -64,6 +64,10 @@ node::node(net::loop& owner, type_registry types, const node_options& how)
 
 node::~node() = default;
 
+crdt::buffer_allocator& node::buffers() noexcept {
+    return impl_->buffers();
+}
+
 void node::add(protocol& added) {
     impl_->add(added);
 }

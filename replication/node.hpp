@@ -27,6 +27,7 @@
 // waiting itself, even if a handler throws: see examples/embed-node.cpp.
 #pragma once
 
+#include <phoenix/crdt/buffer_builder.hpp>
 #include <phoenix/net/endpoint.hpp>
 #include <phoenix/net/task.hpp>
 #include <phoenix/net/time.hpp>
@@ -204,6 +205,9 @@ public:
     [[nodiscard]] object_store& objects() noexcept { return objects_; }
 
     [[nodiscard]] const object_store& objects() const noexcept { return objects_; }
+
+    /// The allocator for large values (crdt/buffer_builder.hpp). While the node runs, it releases their memory in steps.
+    [[nodiscard]] crdt::buffer_allocator& buffers() noexcept;
 
     /// Returns a timestamp later than any that this node has issued or accepted. Use it for types ordered by write
     /// time: `prices.edit([&](auto map) { map.put("tea", 3, self.stamp()); })`. If you used a clock of your own, a

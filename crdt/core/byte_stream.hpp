@@ -1,10 +1,13 @@
 // A bounds-checked reader and a growing writer of bytes, used to serialize states and values.
 #pragma once
 
+#include <phoenix/config.hpp>
+#include <phoenix/crdt/byte_rope.hpp>
 #include <phoenix/crdt/error.hpp>
 
 #include <algorithm>
 #include <array>
+#include <concepts>
 #include <cstddef>
 #include <cstdint>
 #include <span>
@@ -15,18 +18,33 @@
 
 namespace phoenix::crdt {
 
+/// The way in which a byte_writer takes the characters of a large shared_string.
+enum class large_strings : std::uint8_t {
+    copied,
+    /// The writer only refers to them. The result is available from split_off(), or from bytes() after flatten().
+    shared,
+};
+
 class byte_writer {
 public:
     byte_writer() = default;
+
+    explicit byte_writer(large_strings how) noexcept : large_strings_(how) {}
+
     byte_writer(const byte_writer&) = default;
     byte_writer& operator=(const byte_writer&) = default;
 
     byte_writer(byte_writer&& other) noexcept
-        : buffer_(std::move(other.buffer_)), size_(std::exchange(other.size_, 0)) {}
+        : buffer_(std::move(other.buffer_)), size_(std::exchange(other.size_, 0)),
+          inserted_bytes_(std::exchange(other.inserted_bytes_, 0)), insertions_(std::move(other.insertions_)),
+          large_strings_(other.large_strings_) {}
 
     byte_writer& operator=(byte_writer&& other) noexcept {
         buffer_ = std::exchange(other.buffer_, {});
         size_ = std::exchange(other.size_, 0);
+        inserted_bytes_ = std::exchange(other.inserted_bytes_, 0);
+        insertions_ = std::exchange(other.insertions_, {});
+        large_strings_ = other.large_strings_;
         return *this;
     }
 
@@ -69,24 +87,51 @@ public:
         write_raw(std::as_bytes(std::span(text.data(), text.size())));
     }
 
-    [[nodiscard]] std::size_t size() const noexcept { return size_; }
+    /// Writes the same bytes as the overload above. Only shared_string::read() can read them from a rope.
+    void write_string(const shared_bytes& text);
 
-    /// Valid until the writer changes.
-    [[nodiscard]] std::span<const std::byte> bytes() const noexcept { return {buffer_.data(), size_}; }
+    [[nodiscard]] std::size_t size() const noexcept { return size_ + inserted_bytes_; }
 
+    /// False if the writer refers to large strings.
+    [[nodiscard]] bool is_flat() const noexcept { return inserted_bytes_ == 0; }
+
+    /// Copies the large strings to which the writer refers.
+    void flatten() {
+        if (!is_flat()) [[unlikely]] {
+            copy_insertions();
+        }
+    }
+
+    /// Valid until the writer changes. Precondition: is_flat().
+    [[nodiscard]] std::span<const std::byte> bytes() const noexcept {
+        PHOENIX_ASSERT(is_flat(), "a writer that refers to large strings is flattened before it is read");
+        return {buffer_.data(), size_};
+    }
+
+    /// Precondition: is_flat().
     [[nodiscard]] std::vector<std::byte> take() noexcept {
-        buffer_.resize(std::exchange(size_, 0));
+        buffer_.resize(bytes().size());
+        size_ = 0;
         return std::exchange(buffer_, {});
     }
+
+    /// Removes everything after the first `size` bytes, and returns it. Precondition: the writer was flat at that size.
+    [[nodiscard]] byte_rope split_off(std::size_t size = 0);
 
     void reserve(std::size_t size) { buffer_.reserve(size); }
 
     [[nodiscard]] std::size_t capacity() const noexcept { return buffer_.capacity(); }
 
-    void clear() noexcept { size_ = 0; }
+    void clear() noexcept { truncate(0); }
 
-    /// Discards everything after the first `size` bytes.
-    void truncate(std::size_t size) noexcept { size_ = std::min(size_, size); }
+    /// Discards everything after the first `size` bytes. The cut must not lie within a string that is shared.
+    void truncate(std::size_t size) noexcept {
+        if (!is_flat()) [[unlikely]] {
+            drop_insertions(size);
+            size -= inserted_bytes_;
+        }
+        size_ = std::min(size_, size);
+    }
 
 private:
     [[nodiscard]] std::size_t room() const noexcept { return buffer_.size() - size_; }
@@ -94,16 +139,44 @@ private:
     void write_long_varint(std::uint64_t value);
     /// Grows the buffer and writes `data`, which did not fit. Also makes room for later writes.
     void append(std::span<const std::byte> data);
+    void copy_insertions();
+    /// Drops the insertions that end after the first `size` bytes.
+    void drop_insertions(std::size_t size) noexcept;
 
     /// The first `size_` bytes are data. The others are spare: overwriting them is much faster than appending.
     std::vector<std::byte> buffer_;
     std::size_t size_ = 0;
+    /// The total size of `insertions_`.
+    std::size_t inserted_bytes_ = 0;
+    std::vector<byte_rope::insertion> insertions_;
+    large_strings large_strings_ = large_strings::copied;
+};
+
+/// A view of an encoding: either plain bytes, or a rope whose large strings a reader may share.
+struct byte_source {
+    byte_source() = default;
+
+    template <std::convertible_to<std::span<const std::byte>> Bytes>
+    byte_source(const Bytes& plain) noexcept : base(plain) {} // NOLINT(google-explicit-constructor)
+
+    // NOLINTNEXTLINE(google-explicit-constructor)
+    byte_source(const byte_rope& whole) noexcept : base(whole.base().bytes()), rope(&whole) {}
+
+    [[nodiscard]] bool empty() const noexcept { return base.empty(); }
+
+    /// All bytes, except for the insertions of a rope.
+    std::span<const std::byte> base;
+    const byte_rope* rope = nullptr;
 };
 
 /// Reads bytes from front to back. The bytes must outlive the reader and all views that it returns.
 class byte_reader {
 public:
-    explicit byte_reader(std::span<const std::byte> data) noexcept : data_(data) {}
+    /// For a rope, positions and sizes do not count the insertions.
+    explicit byte_reader(const byte_source& from) noexcept : data_(from.base), rope_(from.rope) {}
+
+    /// Null if the reader has plain bytes.
+    [[nodiscard]] const byte_rope* rope() const noexcept { return rope_; }
 
     [[nodiscard]] std::uint8_t read_byte() {
         if (position_ == data_.size()) [[unlikely]] {
@@ -186,6 +259,7 @@ private:
 
     std::span<const std::byte> data_;
     std::size_t position_ = 0;
+    const byte_rope* rope_;
 };
 
 } // namespace phoenix::crdt

@@ -28,22 +28,6 @@ constexpr std::size_t large_bytes = 64UL * 1024;
 
 } // namespace
 
-class state_index::budget {
-public:
-    budget(std::size_t bytes, std::uint64_t& work) noexcept : left_(bytes), work_(work) {}
-
-    [[nodiscard]] bool is_spent() const noexcept { return left_ == 0; }
-
-    void spend(std::size_t bytes) noexcept {
-        left_ -= std::min(left_, bytes);
-        work_ += bytes;
-    }
-
-private:
-    std::size_t left_;
-    std::uint64_t& work_;
-};
-
 state_index::state_index(object_store& objects, std::span<const std::byte> key)
     : objects_(objects), hash_(key), key_check_(hash_({}).low ^ version), groups_(1) {
     objects_.add_erasure_observer(*this);
@@ -57,6 +41,9 @@ void state_index::erasing(const stored_object& object) noexcept {
     const std::size_t place = object.place();
     if (!is_known(place)) {
         return;
+    }
+    if (partial_ && partial_->place == place) {
+        partial_.reset();
     }
     set_state(place, {});
     unlink(place);
@@ -85,10 +72,12 @@ bool state_index::update(std::size_t bytes, std::uint64_t changes) {
     if (const std::uint64_t scope = find_scope(); scope != scope_) {
         scope_ = scope;
         covered_ = place_ = 0;
+        partial_.reset();
         rows_.for_each([](row& each) { each.changed = 0; });
     }
     budget left(bytes, work_);
-    return hash_changed(left, changes) && hash_deferred(left) && link_objects(left);
+    return hash_partial(left) && hash_changed(left, changes) && hash_deferred(left) && !partial_ &&
+           link_objects(left);
 }
 
 void state_index::begin_round(bool is_thorough) noexcept {
@@ -156,22 +145,29 @@ field_element state_index::find_name(const stored_object& object) {
     return to_element(hash_(content_.bytes()));
 }
 
-state_index::hashed_content state_index::hash_content(const stored_object& object, field_element name) {
-    if (!objects_.is_current_everywhere(object.type()) || !object.write_content(content_)) {
+field_element state_index::hash(const stored_object& object) {
+    const field_element name = is_known(object.place()) ? rows_[object.place()].name : find_name(object);
+    if (!write_content(object)) {
         return {};
     }
-    const std::size_t bytes = content_.size();
-    const crdt::hash128 content = hash_(content_.bytes());
+    if (content_.is_flat()) {
+        return to_state(name, hash_(content_.bytes()));
+    }
+    partial_hash whole = begin_partial(object);
+    whole.advance(whole.content.size());
+    return to_state(name, whole.hash.result());
+}
+
+bool state_index::write_content(const stored_object& object) {
+    return objects_.is_current_everywhere(object.type()) && object.write_content(content_);
+}
+
+field_element state_index::to_state(field_element name, const crdt::hash128& content) {
     content_.clear();
     content_.write_fixed64(name.value());
     content_.write_fixed64(content.high);
     content_.write_fixed64(content.low);
-    return {to_element(hash_(content_.bytes())), bytes};
-}
-
-field_element state_index::hash(const stored_object& object) {
-    return hash_content(object, is_known(object.place()) ? rows_[object.place()].name : find_name(object))
-        .state;
+    return to_element(hash_(content_.bytes()));
 }
 
 void state_index::hash_object(std::size_t place, budget& left) {
@@ -186,14 +182,26 @@ void state_index::hash_object(std::size_t place, budget& left) {
             damaged_keys_.push_back(place);
         }
     }
-    const auto [state, bytes] = hash_content(object, known.name);
     constexpr std::size_t bytes_an_object = 256;
-    left.spend(bytes_an_object + bytes);
+    left.spend(bytes_an_object);
+    if (!write_content(object)) {
+        set_hashed(place, object.changed(), {});
+    } else if (const std::size_t bytes = content_.size(); content_.is_flat()) {
+        left.spend(bytes);
+        set_hashed(place, object.changed(), {to_state(known.name, hash_(content_.bytes())), bytes});
+    } else {
+        partial_ = begin_partial(object);
+        hash_partial(left);
+    }
+}
+
+void state_index::set_hashed(std::size_t place, std::uint64_t changed, const hashed_content& found) noexcept {
+    row& known = rows_.at(place);
     // A corrupt copy stays corrupt even if it is written to later.
-    set_state(place, known.is_corrupt ? field_element() : state);
-    known.changed = object.changed();
-    known.bytes =
-        static_cast<std::uint32_t>(std::min<std::size_t>(bytes, std::numeric_limits<std::uint32_t>::max()));
+    set_state(place, known.is_corrupt ? field_element() : found.state);
+    known.changed = changed;
+    known.bytes = static_cast<std::uint32_t>(
+        std::min<std::size_t>(found.bytes, std::numeric_limits<std::uint32_t>::max()));
 }
 
 void state_index::set_state(std::size_t place, field_element state) noexcept {

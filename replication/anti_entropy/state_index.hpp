@@ -24,6 +24,7 @@
 #include <phoenix/replication/anti_entropy/sparse_array.hpp>
 #include <phoenix/replication/store/object_store.hpp>
 
+#include <algorithm>
 #include <cstddef>
 #include <cstdint>
 #include <limits>
@@ -158,8 +159,37 @@ private:
         std::size_t bytes = 0;
     };
 
+    /// The content of an object with large strings, which is hashed in steps. It stays valid if the object changes.
+    struct partial_hash {
+        std::size_t place;
+        /// The value of stored_object::changed() that belongs to `content`.
+        std::uint64_t changed;
+        crdt::byte_rope content;
+        crdt::keyed_hash::stream hash;
+        std::size_t done = 0;
+
+        /// Hashes at most `bytes` more bytes, and returns their number.
+        std::size_t advance(std::size_t bytes) noexcept;
+    };
+
     /// Work that update() may still do, in bytes.
-    class budget;
+    class budget {
+    public:
+        budget(std::size_t bytes, std::uint64_t& work) noexcept : left_(bytes), work_(work) {}
+
+        [[nodiscard]] std::size_t bytes() const noexcept { return left_; }
+
+        [[nodiscard]] bool is_spent() const noexcept { return left_ == 0; }
+
+        void spend(std::size_t bytes) noexcept {
+            left_ -= std::min(left_, bytes);
+            work_ += bytes;
+        }
+
+    private:
+        std::size_t left_;
+        std::uint64_t& work_;
+    };
 
     void erasing(const stored_object& object) noexcept override;
     [[nodiscard]] std::uint64_t find_scope() const;
@@ -171,7 +201,14 @@ private:
     /// Permanently excludes an object from all comparisons. Called when the object's key is damaged.
     void abandon(std::size_t place);
     void hash_object(std::size_t place, budget& left);
-    [[nodiscard]] hashed_content hash_content(const stored_object& object, field_element name);
+    /// Continues `partial_`, if it exists. Returns false if the budget was spent before its end.
+    bool hash_partial(budget& left);
+    /// Writes the object's content to `content_`. Returns false if the object has none, or if its type is not covered.
+    [[nodiscard]] bool write_content(const stored_object& object);
+    [[nodiscard]] partial_hash begin_partial(const stored_object& object);
+    /// Returns the state of an object, given its name and the hash of its content.
+    [[nodiscard]] field_element to_state(field_element name, const crdt::hash128& content);
+    void set_hashed(std::size_t place, std::uint64_t changed, const hashed_content& found) noexcept;
     [[nodiscard]] field_element find_name(const stored_object& object);
     void set_state(std::size_t place, field_element state) noexcept;
     void add_state(field_element name, field_element state) noexcept;
@@ -222,7 +259,9 @@ private:
     /// Large objects are deferred if they have changed after the change with this number.
     std::uint64_t quiet_since_ = std::numeric_limits<std::uint64_t>::max();
     /// Kept between calls to reuse its memory.
-    crdt::byte_writer content_;
+    crdt::byte_writer content_{crdt::large_strings::shared};
+    /// update() finishes this hash before it begins another one.
+    std::optional<partial_hash> partial_;
 };
 
 } // namespace phoenix::replication

@@ -58,15 +58,15 @@ void join_entries(object_store& objects, const codec::batch_view& batch, std::ve
 }
 
 void join_frames(object_store& objects, std::span<const codec::frame> frames, const codec::limits& limits,
-                 std::vector<std::size_t>& changed) {
+                 crdt::buffer_allocator& buffers, std::vector<std::size_t>& changed) {
     part_assembly object;
     for (const codec::frame& each : frames) {
         if (each.kind() == codec::frame_kind::batch) {
             join_entries(objects, codec::batch_view::read(each.payload(), limits), changed);
-        } else if (object.take(codec::decode<codec::batch_part>(each, limits).part,
-                               limits.object_bytes_max)) {
-            const part_assembly whole = std::exchange(object, {});
-            if (const auto place = objects.join(whole.type(), whole.key(), whole.bytes())) {
+        } else if (object.take(codec::decode<codec::batch_part>(each, limits).part, limits.object_bytes_max,
+                               &buffers)) {
+            const part_assembly parts = std::exchange(object, {});
+            if (const auto place = objects.join(parts.type(), parts.key(), parts.whole())) {
                 changed.push_back(*place);
             }
         }

@@ -1,7 +1,7 @@
 // Reads the frames of a batch, or of a group of batches, and joins their changes into the store.
 //
 //   std::vector<std::size_t> changed;
-//   join_frames(objects, frames, limits, changed);
+//   join_frames(objects, frames, limits, buffers, changed);
 //
 // After an exception, the changes joined so far are kept, and `changed` lists the store indexes of their objects.
 #pragma once
@@ -9,6 +9,7 @@
 #include <phoenix/codec/batch.hpp>
 #include <phoenix/codec/frame.hpp>
 #include <phoenix/codec/limits.hpp>
+#include <phoenix/crdt/buffer_builder.hpp>
 #include <phoenix/replication/store/object_prefetcher.hpp>
 #include <phoenix/replication/store/object_store.hpp>
 
@@ -49,6 +50,6 @@ void join_entries(object_store& objects, const codec::batch_view& batch, std::ve
 /// Joins all entries in these frames. An object that spans several frames is joined after its last part. Throws
 /// std::system_error if a frame is invalid.
 void join_frames(object_store& objects, std::span<const codec::frame> frames, const codec::limits& limits,
-                 std::vector<std::size_t>& changed);
+                 crdt::buffer_allocator& buffers, std::vector<std::size_t>& changed);
 
 } // namespace phoenix::replication

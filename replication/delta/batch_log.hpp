@@ -7,11 +7,13 @@
 #include <phoenix/codec/frame.hpp>
 #include <phoenix/crdt/replica.hpp>
 #include <phoenix/net/time.hpp>
+#include <phoenix/replication/delta/large_batch.hpp>
 
 #include <cstddef>
 #include <cstdint>
 #include <deque>
 #include <map>
+#include <memory>
 #include <optional>
 #include <vector>
 
@@ -25,6 +27,8 @@ struct logged_batch {
     net::monotonic_time arrived{};
     /// Id of the peer that delivered the batch; this node's own id if the batch was made here or restored from disk.
     std::uint64_t from_node = 0;
+    /// If not null, the batch makes its frames on demand, and `frames` is empty.
+    std::shared_ptr<large_batch> large = {};
     /// The total size of the origin's earlier batches, counted from an arbitrary point. Set by batch_log::append().
     std::uint64_t offset = 0;
 };

@@ -1,5 +1,6 @@
 #include <phoenix/replication/delta/batch_receiver.hpp>
 
+#include <phoenix/codec/crc32c.hpp>
 #include <phoenix/codec/messages.hpp>
 #include <phoenix/config.hpp>
 #include <phoenix/replication/core/error.hpp>
@@ -86,9 +87,10 @@ void batch_receiver::cover_partly_joined(net::monotonic_time now, const codec::b
 }
 
 void batch_receiver::log(net::monotonic_time now, const codec::batch_head& head,
-                         std::vector<codec::frame> frames) {
+                         std::vector<codec::frame> frames, std::shared_ptr<large_batch> large) {
     const crdt::replica_id origin = from_wire(head.origin);
-    with_.joined.append(origin, {head.first, head.last, std::move(frames), 0, now, from_.peer.node});
+    with_.joined.append(
+        origin, {head.first, head.last, std::move(frames), 0, now, from_.peer.node, std::move(large)});
     ++with_.counters.batches_joined;
     with_.reports.schedule(net::later(now, with_.options.reports.interval));
     if (origin != from_.peer) {
@@ -117,6 +119,13 @@ batch_receiver::incoming_batch& batch_receiver::find_or_begin_parts(net::monoton
     parts_.emplace(incoming_batch{});
     parts_->head = message.head;
     parts_->is_new = is_wanted;
+    const codec::object_part& first = message.part;
+    const bool is_large =
+        !group_ && first.total > with_.options.step_bytes && first.total > first.bytes.size();
+    // Another implementation may fill its frames further than this one could when it encodes them again.
+    if (is_large && first.bytes.size() <= codec::part_bytes_max(first.key.size(), with_.options.frames)) {
+        parts_->part_bytes = first.bytes.size();
+    }
     return *parts_;
 }
 
@@ -128,10 +137,12 @@ void batch_receiver::receive_part(net::monotonic_time now, const codec::received
     if (batch.is_new) {
         if (group_) {
             hold(frame.share());
+        } else if (batch.part_bytes > 0) {
+            batch.checksum = codec::crc32c(message.part.bytes, batch.checksum);
         } else {
             batch.frames.push_back(frame.share());
         }
-        is_whole = batch.object.take(message.part, with_.options.frames.object_bytes_max);
+        is_whole = batch.object.take(message.part, with_.options.frames.object_bytes_max, &with_.buffers);
         if (PHOENIX_PLANTED(chunk_joined_in_part)) {
             with_.joined.vector.advance(from_wire(message.head.origin), message.head.last);
         }
@@ -149,8 +160,15 @@ void batch_receiver::end_parts(net::monotonic_time now) {
     } else if (whole.is_new && is_new(now, whole.head)) {
         // Another peer may have delivered the batch in the meantime, so is_new() is called again.
         with_.reports.receive_timestamp({whole.head.latest.wall_us, whole.head.latest.logical});
-        with_.objects.join(whole.object.type(), whole.object.key(), whole.object.bytes());
-        log(now, whole.head, std::move(whole.frames));
+        const part_assembly& parts = whole.object;
+        std::shared_ptr<large_batch> large;
+        if (whole.part_bytes > 0) {
+            large = std::make_shared<large_batch>(whole.head, parts.type(), parts.key(), parts.whole(),
+                                                  whole.part_bytes);
+            large->set_checksum(whole.checksum);
+        }
+        with_.objects.join(parts.type(), parts.key(), parts.whole());
+        log(now, whole.head, std::move(whole.frames), std::move(large));
     }
 }
 
@@ -220,7 +238,7 @@ void batch_receiver::join_group(net::monotonic_time now, incoming_group whole) {
     std::vector<std::size_t> touched;
     with_.reports.receive_timestamp({whole.head.latest.wall_us, whole.head.latest.logical});
     try {
-        join_frames(with_.objects, whole.frames, with_.options.frames, touched);
+        join_frames(with_.objects, whole.frames, with_.options.frames, with_.buffers, touched);
     } catch (...) {
         cover_partly_joined(now, whole.head, touched);
         throw;

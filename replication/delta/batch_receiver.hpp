@@ -22,6 +22,7 @@
 
 #include <cstddef>
 #include <cstdint>
+#include <memory>
 #include <optional>
 #include <vector>
 
@@ -57,7 +58,11 @@ private:
         /// False if the batch was joined already: its parts are skipped.
         bool is_new = false;
         part_assembly object;
+        /// The frames for the log. Empty for a large batch (large_batch.hpp), which can encode them again.
         std::vector<codec::frame> frames;
+        /// Only for a large batch: the size of its first part, and the checksum of all parts so far.
+        std::size_t part_bytes = 0;
+        std::uint32_t checksum = 0;
     };
 
     struct incoming_group {
@@ -85,7 +90,8 @@ private:
     /// `uncovered_`, so that other nodes get these changes even if the batch never arrives intact.
     void cover_partly_joined(net::monotonic_time now, const codec::batch_head& head,
                              const std::vector<std::size_t>& touched);
-    void log(net::monotonic_time now, const codec::batch_head& head, std::vector<codec::frame> frames);
+    void log(net::monotonic_time now, const codec::batch_head& head, std::vector<codec::frame> frames,
+             std::shared_ptr<large_batch> large = nullptr);
     void check() const noexcept;
 
     delta_context& with_;

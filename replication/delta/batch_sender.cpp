@@ -39,6 +39,10 @@ void batch_sender::find_unsent() {
 }
 
 net::monotonic_time batch_sender::serve(net::monotonic_time now) {
+    if (large_) [[unlikely]] {
+        send_parts();
+        return !large_ || has_room_for_part() ? now : net::no_deadline;
+    }
     if (unsent_revision_ == with_.joined.vector.revision() && next_due_ > now && !to_.lacks_watermark) {
         return next_due_;
     }
@@ -60,7 +64,12 @@ net::monotonic_time batch_sender::serve(net::monotonic_time now) {
         }
     }
     is_window_full_ = !has_room;
-    request_report_if_due(has_room);
+    if (large_) [[unlikely]] {
+        // The next calls send its frames. A report is requested after the last one.
+        due = now;
+    } else {
+        request_report_if_due(has_room);
+    }
     std::erase_if(unsent_, [&](const crdt::replica_id& origin) {
         return with_.joined.vector.at(origin) <= sent_.at(origin);
     });
@@ -95,6 +104,9 @@ bool batch_sender::send_batches_of(net::monotonic_time now, const crdt::replica_
             with_.listener->sending_batch(to_.id, origin, batch->first, batch->last, with_.out);
         }
         send(now, origin, *batch);
+        if (large_) [[unlikely]] {
+            return false;
+        }
         next = batch->last + 1;
     }
     return true;
@@ -112,6 +124,9 @@ void batch_sender::send(net::monotonic_time now, const crdt::replica_id& origin,
             parts_sent_ += is_part ? 1 : 0;
             with_.out.send(to_.id, each);
         }
+    }
+    if (batch.large != nullptr) [[unlikely]] {
+        large_.emplace(batch.large);
     }
     window_.sent(origin, batch.last, batch.bytes);
     // A peer without feature::delayed_reports reports at once, so no report is ever requested from it.
@@ -132,6 +147,28 @@ const codec::frame* batch_sender::find_short_form(const crdt::replica_id& origin
     return to_.reads_short_frames && origin == with_.objects.self() && follows
                ? with_.joined.shortened.find(batch.last)
                : nullptr;
+}
+
+void batch_sender::send_parts() {
+    for (std::size_t bytes = 0; bytes < with_.options.step_bytes && has_room_for_part();) {
+        codec::frame next = large_->next();
+        if (next.empty()) {
+            // The batch cannot be completed. On the next link, is_damaged() causes a state transfer.
+            return with_.out.fail(to_.id, "the memory of a batch has changed by itself");
+        }
+        bytes += next.bytes().size();
+        ++parts_sent_;
+        with_.out.send(to_.id, std::move(next));
+        if (large_->is_done()) {
+            large_.reset();
+            return recheck();
+        }
+    }
+}
+
+bool batch_sender::has_room_for_part() const noexcept {
+    const std::uint64_t in_flight = parts_sent_ - parts_acknowledged_;
+    return in_flight == 0 || (in_flight + 1) * large_->part_bytes() <= window_bytes_max_;
 }
 
 void batch_sender::request_report_if_due(bool has_room) {
@@ -157,7 +194,9 @@ net::monotonic_time batch_sender::earliest(const crdt::replica_id& origin, const
 bool batch_sender::is_damaged(net::monotonic_time now, const logged_batch& batch) const {
     // To save time, new batches are not checked. If one is damaged, the peer refuses it, and a later retry checks it.
     constexpr net::nanoseconds unchecked_max = std::chrono::seconds(1);
-    if (now - batch.arrived <= unchecked_max || are_intact(batch.frames, batch.bytes)) {
+    if (batch.large != nullptr
+            ? !batch.large->is_damaged()
+            : now - batch.arrived <= unchecked_max || are_intact(batch.frames, batch.bytes)) {
         return false;
     }
     with_.out.log(net::log_level::error, "batch_damaged",
@@ -170,6 +209,9 @@ bool batch_sender::is_damaged(net::monotonic_time now, const logged_batch& batch
 bool batch_sender::is_accepted(const logged_batch& batch) const {
     if (accepted_ == with_.options.frames && readable_.empty()) [[likely]] {
         return true;
+    }
+    if (batch.large != nullptr) {
+        return is_accepted(*batch.large);
     }
     // A group of batches spans several numbers. Its receiver buffers all frames until the last one arrives, and accepts
     // at most `object_bytes_max` bytes in total.
@@ -192,6 +234,12 @@ bool batch_sender::is_accepted(const codec::frame& frame) const {
            std::ranges::all_of(batch.entries(), [&](const codec::entry& each) {
                return each.key.size() <= accepted_.key_bytes_max && !readable_.needs_other_version(each.type);
            });
+}
+
+bool batch_sender::is_accepted(const large_batch& batch) const {
+    return batch.payload_bytes_max() <= accepted_.frame_bytes_max &&
+           batch.delta().size() <= accepted_.object_bytes_max &&
+           batch.key().size() <= accepted_.key_bytes_max && !readable_.needs_other_version(batch.type());
 }
 
 void batch_sender::apply_peer_vector(net::monotonic_time now, const crdt::version_vector& reported) {

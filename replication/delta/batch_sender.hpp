@@ -17,12 +17,14 @@
 #include <phoenix/crdt/version_vector.hpp>
 #include <phoenix/net/time.hpp>
 #include <phoenix/replication/delta/delta_context.hpp>
+#include <phoenix/replication/delta/large_batch.hpp>
 #include <phoenix/replication/delta/readable_types.hpp>
 #include <phoenix/replication/delta/send_window.hpp>
 #include <phoenix/replication/membership/peer_link.hpp>
 
 #include <cstddef>
 #include <cstdint>
+#include <optional>
 #include <vector>
 
 namespace phoenix::replication {
@@ -47,7 +49,9 @@ public:
     }
 
     /// True if an immediate report is expected from the peer for some of the batches in flight.
-    [[nodiscard]] bool awaits_report() const noexcept { return window_.bytes() > unrequested_bytes_; }
+    [[nodiscard]] bool awaits_report() const noexcept {
+        return window_.bytes() > unrequested_bytes_ || large_;
+    }
 
     /// Makes the next serve() check all batches again.
     void recheck() noexcept { next_due_ = {}; }
@@ -87,6 +91,9 @@ private:
     /// Returns null unless the batch can be sent as a `short_batch`, which refers to the last batch sent on this link.
     [[nodiscard]] const codec::frame* find_short_form(const crdt::replica_id& origin,
                                                       const logged_batch& batch) const noexcept;
+    /// Sends the next frames of `large_`, if the peer has acknowledged enough earlier ones. Resets it after the last.
+    void send_parts();
+    [[nodiscard]] bool has_room_for_part() const noexcept;
     void request_report_if_due(bool has_room);
     [[nodiscard]] net::monotonic_time earliest(const crdt::replica_id& origin,
                                                const logged_batch& batch) const;
@@ -94,6 +101,7 @@ private:
     [[nodiscard]] bool is_damaged(net::monotonic_time now, const logged_batch& batch) const;
     [[nodiscard]] bool is_accepted(const logged_batch& batch) const;
     [[nodiscard]] bool is_accepted(const codec::frame& frame) const;
+    [[nodiscard]] bool is_accepted(const large_batch& batch) const;
     void check() const noexcept;
 
     delta_context& with_;
@@ -121,6 +129,8 @@ private:
     /// Number of frames sent for multi-part batches and for groups, and how many of them the peer has acknowledged.
     std::uint64_t parts_sent_ = 0;
     std::uint64_t parts_acknowledged_ = 0;
+    /// The large batch that is being sent. It is in `window_` already. No other batch may come between its frames.
+    std::optional<large_batch::reader> large_;
     /// The origin and number of the last batch that was sent. The next serve() starts with the origins after it.
     crdt::replica_id served_last_;
     std::uint64_t served_number_ = 0;

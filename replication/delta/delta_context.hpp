@@ -1,6 +1,7 @@
 // The state shared by the parts of the delta machine.
 #pragma once
 
+#include <phoenix/crdt/buffer_builder.hpp>
 #include <phoenix/replication/core/protocol.hpp>
 #include <phoenix/replication/delta/delta_counters.hpp>
 #include <phoenix/replication/delta/delta_options.hpp>
@@ -30,6 +31,8 @@ struct delta_context {
     std::function<bool(const stored_object&)> is_corrupt = {};
     /// Null unless writes are being traced.
     batch_listener* listener = nullptr;
+    /// The memory of large deltas and objects that arrive in parts.
+    crdt::buffer_allocator buffers = {};
 };
 
 } // namespace phoenix::replication

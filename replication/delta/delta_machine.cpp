@@ -20,6 +20,7 @@ using codec::frame_kind;
 namespace {
 
 constexpr net::nanoseconds between_notes = std::chrono::seconds(1);
+constexpr net::nanoseconds between_releases = std::chrono::seconds(1);
 
 } // namespace
 
@@ -185,6 +186,7 @@ void delta_machine::tick(net::monotonic_time now, protocol_output& out) {
     joined_.shortened.clear();
     wake_at(note_changes(now));
     trim_log();
+    serve_large_values(now);
     for (const protocol_output::outgoing& each : out_.frames) {
         counters_.bytes_sent += each.frame.bytes().size();
     }
@@ -225,6 +227,16 @@ void delta_machine::trim_log() {
         joined_.log.trim(0, [this](const crdt::replica_id& origin, std::uint64_t number) {
             return marks_.covers(origin, number);
         });
+    }
+}
+
+void delta_machine::serve_large_values(net::monotonic_time now) {
+    if (own_.checksum_some()) {
+        wake_at(now);
+    }
+    if (context_.buffers.bytes() > 0) [[unlikely]] {
+        // The last owner of a buffer may be on another thread, and does not cause a tick.
+        wake_at(context_.buffers.release_some() ? now : net::later(now, between_releases));
     }
 }
 

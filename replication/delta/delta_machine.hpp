@@ -97,6 +97,9 @@ public:
 
     std::uint64_t close_batch(net::monotonic_time now) { return own_.close(now); }
 
+    /// The allocator for large values. tick() releases its unused memory.
+    [[nodiscard]] crdt::buffer_allocator& buffers() noexcept { return context_.buffers; }
+
     /// Asks all peers for an immediate report on the batches made so far, because a caller is waiting for the reports.
     void request_reports() noexcept;
 
@@ -206,6 +209,8 @@ private:
     /// which to call it again.
     net::monotonic_time note_changes(net::monotonic_time now);
     void trim_log();
+    /// Does a step of the background work for large values.
+    void serve_large_values(net::monotonic_time now);
     void apply_members();
     void serve(net::monotonic_time now, link_state& link);
     void serve_transfer(net::monotonic_time now, link_state& link);

@@ -25,7 +25,7 @@ void delta_machine::restore_batch(net::monotonic_time now, std::vector<codec::fr
     }
     objects_.timestamps().restore({head.latest.wall_us, head.latest.logical});
     std::vector<std::size_t> changed;
-    join_frames(objects_, frames, options_.frames, changed);
+    join_frames(objects_, frames, options_.frames, context_.buffers, changed);
     if (head.first <= joined + 1) {
         joined_.append(origin, {head.first, head.last, std::move(frames), 0, now, objects_.self().node});
     } else {

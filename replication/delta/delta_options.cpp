@@ -28,6 +28,7 @@ void delta_options::validate() const {
     expect(buffer_batches_max > 0, "buffer_batches_max", "at least 1");
     expect(window_bytes >= frames.frame_bytes_max, "window_bytes", "at least frames.frame_bytes_max");
     expect(transfer_window_bytes > 0, "transfer_window_bytes", "at least 1");
+    expect(step_bytes > 0, "step_bytes", "at least 1");
     expect(batch_interval_min >= net::nanoseconds(0), "batch_interval_min", "no less than zero");
     expect(batch_interval_max >= net::nanoseconds(0), "batch_interval_max", "no less than zero");
     expect(batch_changes_max > 0, "batch_changes_max", "at least 1");

@@ -25,6 +25,10 @@ struct delta_options {
     /// A state transfer pauses while this many of its bytes are in flight.
     std::size_t transfer_window_bytes = 1024UL * 1024;
 
+    /// Number of bytes of a large delta or of a state transfer that one tick encodes for a link, rounded up to whole
+    /// frames. A delta counts as large if it exceeds this size and needs several frames (large_batch.hpp).
+    std::size_t step_bytes = 256UL * 1024;
+
     /// Minimum time between two batches of this node while changes are frequent, and the earlier batch is
     /// unacknowledged. Changes are frequent if at least four are made in this time. node::mark() ignores it. Zero gives
     /// the lowest latency, but costs more processor time above about 16,000 changes per second.

@@ -149,9 +149,9 @@ void incoming_transfer::receive_part(net::monotonic_time now, const peer_link& f
     const auto message = codec::decode<codec::transfer_part>(frame.payload(), frames);
     if (transfer_target* const target = find(from, message.transfer)) {
         target->bytes += codec::frame_bytes(frame.payload().size());
-        acknowledge(
-            now, from,
-            target->take(message, with_.objects, frames.object_bytes_max, uncovered_.changed_by(from)));
+        acknowledge(now, from,
+                    target->take(message, with_.objects, frames.object_bytes_max, uncovered_.changed_by(from),
+                                 &with_.buffers));
     }
 }
 

@@ -35,6 +35,7 @@ struct joined_batches {
         for (const codec::frame& each : batch.frames) {
             batch.bytes += each.bytes().size();
         }
+        batch.bytes += batch.large != nullptr ? batch.large->bytes() : 0;
         if (joined == 0) {
             sources.add_origin(origin);
         }

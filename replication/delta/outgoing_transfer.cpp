@@ -121,12 +121,13 @@ bool outgoing_transfer::serve() {
     // Unlike batches, these objects are not forwarded, so only the limits of this peer matter.
     const codec::limits accepted =
         with_.options.filled(with_.reports.members().limits_for(to_.peer.node, with_.options.frames));
-    while (has_room()) {
+    for (const std::size_t before = source_->in_flight();
+         has_room() && source_->in_flight() - before < with_.options.step_bytes;) {
         with_.out.send(to_.id, source_->next(with_.objects, accepted, with_.out, with_.is_corrupt));
     }
     check();
     if (!source_->is_over() || !brings_.leq(to_.has)) {
-        return false;
+        return has_room();
     }
     source_.reset();
     interrupted_.erase(to_.peer.node);

@@ -81,7 +81,8 @@ public:
     /// and report these batches, since the peer must know which batches cover the transferred objects.
     [[nodiscard]] bool has_room() const noexcept;
 
-    /// Sends objects within the limit of the window. Returns true if the transfer has ended.
+    /// Sends objects within the limits of the window and of one step (delta_options::step_bytes). Returns true if
+    /// another tick is due at once, because more can be sent or because the transfer has ended.
     bool serve();
 
     /// Saves the progress of the active transfer, so that the next transfer to this peer can resume from there.

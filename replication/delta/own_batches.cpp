@@ -80,7 +80,7 @@ std::uint64_t own_batches::close(net::monotonic_time now) {
     }
     with_.objects.sweep_pending();
     if (delta_.capacity() > writer_kept_bytes) {
-        delta_ = {};
+        delta_ = crdt::byte_writer(crdt::large_strings::shared);
     }
     open_since_ = net::no_deadline;
     check();
@@ -102,6 +102,7 @@ void own_batches::add(net::monotonic_time now, closing& run, std::size_t place) 
                       "a change is not sent: " + describe_too_large(object, delta_.size(), with_.lowest),
                       {{"key", std::string(key)}, {"bytes", delta_.size()}});
         run.too_large.push_back(place);
+        delta_.clear();
         return;
     }
     bool fits = writer_.fits(key.size(), delta_.size());
@@ -110,6 +111,7 @@ void own_batches::add(net::monotonic_time now, closing& run, std::size_t place) 
         fits = writer_.fits(key.size(), delta_.size());
     }
     if (fits) {
+        delta_.flatten();
         writer_.add(type, key_bytes_of(key), delta_.bytes());
     } else {
         add_large(now, run, type, place);
@@ -139,11 +141,30 @@ void own_batches::add_large(net::monotonic_time now, closing& run, std::uint64_t
         const std::size_t parts =
             delta_.size() / codec::part_bytes_max(key.size(), with_.options.filled(with_.lowest)) + 1;
         const std::size_t bytes = delta_.size() + parts * (key.size() + frame_overhead);
-        return add_to_group(now, run, {{}, type, key, {delta_.bytes().begin(), delta_.bytes().end()}}, bytes);
+        return add_to_group(now, run, {{}, type, key, delta_.split_off()}, bytes);
     }
-    const codec::batch_head head = next_head();
-    log(now, head.first, head.last, parts_of(head, type, key, delta_.bytes()));
+    log_parts(now, type, key, delta_.split_off());
     settle(run, place + 1);
+}
+
+void own_batches::log_parts(net::monotonic_time now, std::uint64_t type, std::string_view key,
+                            crdt::byte_rope delta) {
+    const codec::batch_head head = next_head();
+    if (delta.size() <= with_.options.step_bytes) {
+        return log(now, head.first, head.last, parts_of(head, type, key, delta));
+    }
+    const std::size_t part_bytes = codec::part_bytes_max(key.size(), with_.options.filled(with_.lowest));
+    auto made = std::make_shared<large_batch>(head, type, key, std::move(delta), part_bytes);
+    unchecked_.push_back(made);
+    log(now, head.first, head.last, {}, std::move(made));
+}
+
+bool own_batches::checksum_first() {
+    const std::shared_ptr<large_batch> first = unchecked_.front().lock();
+    if (first == nullptr || first->extend_checksum(with_.options.step_bytes)) {
+        unchecked_.erase(unchecked_.begin());
+    }
+    return !unchecked_.empty();
 }
 
 void own_batches::add_to_group(net::monotonic_time now, closing& run, group_member added, std::size_t bytes) {
@@ -163,6 +184,10 @@ void own_batches::end_group(net::monotonic_time now, closing& run) {
     const std::uint64_t last = first + run.group.size() - 1;
     std::vector<codec::frame> all;
     for (std::size_t index = 0; index < run.group.size(); ++index) {
+        if (group_member& member = run.group[index]; !is_group && !member.entries) {
+            log_parts(now, member.type, member.key, std::move(member.delta));
+            continue;
+        }
         codec::batch_head head = next_head(is_group ? index : 0);
         head.group_last = is_group ? last : 0;
         std::vector<codec::frame> frames = frames_of(run.group[index], head);
@@ -209,12 +234,12 @@ std::vector<codec::frame> own_batches::frames_of(group_member& member, const cod
 }
 
 std::vector<codec::frame> own_batches::parts_of(const codec::batch_head& head, std::uint64_t type,
-                                                std::string_view key,
-                                                std::span<const std::byte> delta) const {
+                                                std::string_view key, const crdt::byte_rope& delta) const {
     const std::size_t part_max = codec::part_bytes_max(key.size(), with_.options.filled(with_.lowest));
     std::vector<codec::frame> frames;
+    std::vector<std::byte> scratch;
     for (std::size_t offset = 0; offset < delta.size(); offset += part_max) {
-        const auto bytes = delta.subspan(offset, std::min(part_max, delta.size() - offset));
+        const auto bytes = delta.read(offset, std::min(part_max, delta.size() - offset), scratch);
         codec::batch_part part;
         part.head = head;
         part.part = {type, key_bytes_of(key), offset, delta.size(), bytes};
@@ -224,9 +249,9 @@ std::vector<codec::frame> own_batches::parts_of(const codec::batch_head& head, s
 }
 
 void own_batches::log(net::monotonic_time now, std::uint64_t first, std::uint64_t last,
-                      std::vector<codec::frame> frames) {
+                      std::vector<codec::frame> frames, std::shared_ptr<large_batch> large) {
     const crdt::replica_id& self = with_.objects.self();
-    with_.joined.append(self, {first, last, std::move(frames), 0, now, self.node});
+    with_.joined.append(self, {first, last, std::move(frames), 0, now, self.node, std::move(large)});
     last_made_ = now;
     ++with_.counters.batches_made;
     // The next report tells peers that this node has the batch. They also learn that from the batch itself,

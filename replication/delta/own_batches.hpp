@@ -21,6 +21,7 @@
 
 #include <cstddef>
 #include <cstdint>
+#include <memory>
 #include <optional>
 #include <set>
 #include <span>
@@ -53,6 +54,9 @@ public:
     /// an error is logged, and they are held back until the object changes again or the members' limits change.
     std::uint64_t close(net::monotonic_time now);
 
+    /// Continues to compute the checksums of large batches. Returns true if there is more to do.
+    [[nodiscard]] bool checksum_some() { return !unchecked_.empty() && checksum_first(); }
+
     /// Must be called when delta_context::lowest has changed.
     void update_limits();
 
@@ -65,7 +69,7 @@ private:
         std::optional<codec::entries_writer> entries;
         std::uint64_t type = 0;
         std::string_view key;
-        std::vector<std::byte> delta;
+        crdt::byte_rope delta;
     };
 
     /// The progress of close(). If an exception is thrown, changes that are not in the batch log yet stay pending.
@@ -101,15 +105,20 @@ private:
                                                       const codec::batch_head& head) const;
     [[nodiscard]] std::vector<codec::frame> parts_of(const codec::batch_head& head, std::uint64_t type,
                                                      std::string_view key,
-                                                     std::span<const std::byte> delta) const;
+                                                     const crdt::byte_rope& delta) const;
+    /// Appends a batch that consists of one change in several frames, and that belongs to no group.
+    void log_parts(net::monotonic_time now, std::uint64_t type, std::string_view key, crdt::byte_rope delta);
+    [[nodiscard]] bool checksum_first();
     void log(net::monotonic_time now, std::uint64_t first, std::uint64_t last,
-             std::vector<codec::frame> frames);
+             std::vector<codec::frame> frames, std::shared_ptr<large_batch> large = nullptr);
     void check() const noexcept;
 
     delta_context& with_;
     /// The writer and the buffer are used only by close(). They are members so that their memory is reused.
     codec::entries_writer writer_;
-    crdt::byte_writer delta_;
+    crdt::byte_writer delta_{crdt::large_strings::shared};
+    /// The large batches whose checksums may be incomplete.
+    std::vector<std::weak_ptr<large_batch>> unchecked_;
     /// Store indexes of the objects whose changes were set aside because they were too large.
     std::set<std::size_t> set_aside_;
     /// The time at which the first of the pending changes was seen.

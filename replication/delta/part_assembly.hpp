@@ -5,6 +5,8 @@
 
 #include <phoenix/codec/limits.hpp>
 #include <phoenix/codec/object_part.hpp>
+#include <phoenix/crdt/buffer_builder.hpp>
+#include <phoenix/crdt/byte_rope.hpp>
 #include <phoenix/replication/store/stored_object.hpp>
 
 #include <cstddef>
@@ -22,7 +24,9 @@ class part_assembly {
 public:
     /// Adds the next part. Returns true if it was the last one. Throws errc::protocol_violation for a part
     /// that is too small or out of order, and errc::limit_exceeded for an object of more than `bytes_max`.
-    bool take(const codec::object_part& part, std::size_t bytes_max);
+    /// The memory of a large object comes from `buffers`, if that is not null.
+    bool take(const codec::object_part& part, std::size_t bytes_max,
+              crdt::buffer_allocator* buffers = nullptr);
 
     [[nodiscard]] bool empty() const noexcept { return total_ == 0; }
 
@@ -30,13 +34,20 @@ public:
 
     [[nodiscard]] const std::string& key() const noexcept { return key_; }
 
-    [[nodiscard]] std::span<const std::byte> bytes() const noexcept { return bytes_; }
+    /// The bytes that have arrived.
+    [[nodiscard]] std::span<const std::byte> bytes() const noexcept;
+
+    /// The object, whose large strings the store can share. Empty until the last part has arrived.
+    [[nodiscard]] const crdt::byte_rope& whole() const noexcept { return whole_; }
 
 private:
     std::uint64_t type_ = 0;
     std::uint64_t total_ = 0;
     std::string key_;
-    std::vector<std::byte> bytes_;
+    /// An incomplete object is in `small_` or in `large_`, depending on its total size.
+    std::vector<std::byte> small_;
+    crdt::buffer_builder large_;
+    crdt::byte_rope whole_;
 };
 
 /// Returns true if a receiver accepts an object of this size. `filled` holds the receiver's limits, as returned by

@@ -39,7 +39,7 @@ codec::frame transfer_source::next(const object_store& objects, const codec::lim
         return next_part(limits);
     }
     codec::entries_writer writer(limits);
-    crdt::byte_writer states;
+    crdt::byte_writer states(crdt::large_strings::shared);
     std::vector<picked> all;
     std::size_t key_bytes = 0;
     while (find_next(objects)) {
@@ -66,19 +66,21 @@ codec::frame transfer_source::next(const object_store& objects, const codec::lim
             continue;
         }
         const bool fits = writer.fits(object.key().size(), states.size() - begin);
-        if (!fits || !writer.has_room(all.size() + 1, key_bytes + object.key().size(), states.size())) {
-            if (!fits) {
-                begin_parts(type, object, states.bytes().subspan(begin));
-                if (all.empty()) {
-                    return next_part(limits);
-                }
-            }
+        if (!fits) {
+            begin_parts(type, object, states.split_off(begin));
+            break;
+        }
+        states.flatten();
+        if (!writer.has_room(all.size() + 1, key_bytes + object.key().size(), states.size())) {
             break;
         }
         all.push_back({type, object.key(), begin, states.size()});
         key_bytes += object.key().size();
         ++place_;
         ++objects_;
+    }
+    if (all.empty() && large_key_) {
+        return next_part(limits);
     }
     if (all.empty()) {
         is_over_ = true;
@@ -96,19 +98,20 @@ codec::frame transfer_source::next(const object_store& objects, const codec::lim
     return count(writer.finish(id_, messages_));
 }
 
-void transfer_source::begin_parts(std::uint64_t type, const stored_object& object,
-                                  std::span<const std::byte> state) {
+void transfer_source::begin_parts(std::uint64_t type, const stored_object& object, crdt::byte_rope state) {
     large_key_ = object.key();
     large_type_ = type;
-    large_bytes_.assign(state.begin(), state.end());
+    large_bytes_ = std::move(state);
     large_sent_ = 0;
     ++place_;
     ++objects_;
 }
 
 codec::frame transfer_source::next_part(const codec::limits& limits) {
-    const auto rest = std::span(large_bytes_).subspan(large_sent_);
-    const auto part = rest.first(std::min(rest.size(), codec::part_bytes_max(large_key_->size(), limits)));
+    const std::size_t part_max = codec::part_bytes_max(large_key_->size(), limits);
+    std::vector<std::byte> scratch;
+    const auto part =
+        large_bytes_.read(large_sent_, std::min(part_max, large_bytes_.size() - large_sent_), scratch);
     codec::transfer_part made;
     made.transfer = id_;
     made.part = {large_type_, key_bytes_of(*large_key_), large_sent_, large_bytes_.size(), part};
@@ -117,7 +120,7 @@ codec::frame transfer_source::next_part(const codec::limits& limits) {
     large_sent_ += part.size();
     if (large_sent_ == large_bytes_.size()) {
         large_key_.reset();
-        std::vector<std::byte>().swap(large_bytes_);
+        large_bytes_ = {};
     }
     return count(std::move(encoded));
 }

@@ -81,7 +81,7 @@ private:
     };
 
     /// Keeps the state of an object that is too large for a frame. Its parts are sent after the current frame.
-    void begin_parts(std::uint64_t type, const stored_object& object, std::span<const std::byte> state);
+    void begin_parts(std::uint64_t type, const stored_object& object, crdt::byte_rope state);
     [[nodiscard]] codec::frame next_part(const codec::limits& limits);
     [[nodiscard]] codec::frame count(codec::frame made);
     [[nodiscard]] bool find_next(const object_store& objects);
@@ -106,7 +106,7 @@ private:
     /// The state of an object that is sent in parts, and the number of bytes that were sent.
     std::optional<std::string> large_key_;
     std::uint64_t large_type_ = 0;
-    std::vector<std::byte> large_bytes_;
+    crdt::byte_rope large_bytes_;
     std::size_t large_sent_ = 0;
 
     struct flight {

@@ -36,7 +36,7 @@ void transfer_target::expect_next(std::uint64_t sequence) const {
 }
 
 void transfer_target::join(object_store& objects, std::uint64_t type, std::string_view key,
-                           std::span<const std::byte> state, std::vector<std::size_t>& changed) {
+                           const crdt::byte_source& state, std::vector<std::size_t>& changed) {
     if (const auto place = objects.join_state(type, key, state)) {
         changed.push_back(*place);
     }
@@ -59,11 +59,12 @@ std::uint64_t transfer_target::take(const codec::transfer_objects_view& message,
 }
 
 std::uint64_t transfer_target::take(const codec::transfer_part& message, object_store& objects,
-                                    std::size_t bytes_max, std::vector<std::size_t>& changed) {
+                                    std::size_t bytes_max, std::vector<std::size_t>& changed,
+                                    crdt::buffer_allocator* buffers) {
     expect_next(message.sequence);
-    if (part_.take(message.part, bytes_max)) {
-        const part_assembly whole = std::exchange(part_, {});
-        join(objects, whole.type(), whole.key(), whole.bytes(), changed);
+    if (part_.take(message.part, bytes_max, buffers)) {
+        const part_assembly parts = std::exchange(part_, {});
+        join(objects, parts.type(), parts.key(), parts.whole(), changed);
     }
     return ++messages_;
 }

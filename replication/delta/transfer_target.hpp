@@ -36,9 +36,9 @@ public:
                        std::vector<std::size_t>& changed);
 
     /// Like the overload above, for one part of an object. The object is joined when its last part has arrived. Objects
-    /// of more than `bytes_max` are refused.
+    /// of more than `bytes_max` are refused. For `buffers`, see part_assembly::take().
     std::uint64_t take(const codec::transfer_part& message, object_store& objects, std::size_t bytes_max,
-                       std::vector<std::size_t>& changed);
+                       std::vector<std::size_t>& changed, crdt::buffer_allocator* buffers = nullptr);
 
     /// Returns has() if the transfer is complete. Throws errc::protocol_violation if frames or objects are missing.
     [[nodiscard]] const crdt::version_vector& finish(const codec::transfer_end& message) const;
@@ -61,8 +61,8 @@ public:
 private:
     void expect_begun() const;
     void expect_next(std::uint64_t sequence) const;
-    void join(object_store& objects, std::uint64_t type, std::string_view key,
-              std::span<const std::byte> state, std::vector<std::size_t>& changed);
+    void join(object_store& objects, std::uint64_t type, std::string_view key, const crdt::byte_source& state,
+              std::vector<std::size_t>& changed);
 
     std::uint64_t id_;
     link_id from_;

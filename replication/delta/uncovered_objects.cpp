@@ -149,7 +149,7 @@ std::size_t uncovered_objects::publish(std::size_t place) {
     const std::unique_ptr<stored_object> part = writers ? found->part_of(*writers) : nullptr;
     const stored_object& object = part ? *part : *found;
     with_.counters.stale_handovers += writers ? 1 : 0;
-    crdt::byte_writer state;
+    crdt::byte_writer state(crdt::large_strings::shared);
     with_.objects.write_state(object, state);
     const codec::limits accepted = with_.options.filled(with_.lowest);
     if (!is_accepted(object.key().size(), state.size(), accepted)) {

@@ -60,6 +60,8 @@ public:
 
     [[nodiscard]] object_store& objects() noexcept { return objects_; }
 
+    [[nodiscard]] crdt::buffer_allocator& buffers() noexcept { return delta_.buffers(); }
+
     [[nodiscard]] change_feed& changes() noexcept { return subscribers_.changes(); }
 
     [[nodiscard]] peer_feed& peer_events() noexcept { return subscribers_.peers(); }

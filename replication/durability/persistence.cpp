@@ -6,6 +6,7 @@
 #include <phoenix/net/error.hpp>
 #include <phoenix/replication/core/error.hpp>
 #include <phoenix/replication/core/type_id.hpp>
+#include <phoenix/replication/durability/batch_payload.hpp>
 #include <phoenix/replication/durability/data_directory.hpp>
 #include <phoenix/replication/durability/recovery.hpp>
 
@@ -126,7 +127,11 @@ void persistence::batch_joined(const crdt::replica_id& origin, const logged_batc
         for (const codec::frame& each : batch.frames) {
             pieces_.push_back(each.bytes());
         }
-        const journaled_batch added{journal_->append(batch_record, pieces_), origin, batch.last};
+        const std::uint64_t record =
+            batch.large != nullptr
+                ? journal_->append(batch_record, std::make_unique<batch_payload>(batch.large))
+                : journal_->append(batch_record, pieces_);
+        const journaled_batch added{record, origin, batch.last};
         present_.add(added, batch.first);
         if (next_) {
             next_->add(added, batch.first);

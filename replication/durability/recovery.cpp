@@ -56,7 +56,7 @@ net::task<recovered_data> recovery::run() {
 
 net::task<> recovery::restore_snapshot(const snapshot_head& head) {
     const std::string path = snapshot_path(directory_, head.id);
-    snapshot_content content = co_await read_snapshot(path, head, objects_);
+    snapshot_content content = co_await read_snapshot(path, head, objects_, &delta_.buffers());
     if (content.is_complete) {
         delta_.restore_vector(content.has);
         for (crdt::version_vector& each : content.watermarks) {

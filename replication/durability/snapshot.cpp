@@ -215,8 +215,9 @@ namespace {
 /// Reads the frames of a snapshot, and joins their objects into the store.
 class snapshot_reader {
 public:
-    snapshot_reader(object_store& objects, const codec::limits& limits, std::uint64_t id)
-        : objects_(objects), limits_(limits), target_(id, link_id{}, {}) {}
+    snapshot_reader(object_store& objects, const codec::limits& limits, std::uint64_t id,
+                    crdt::buffer_allocator* buffers)
+        : objects_(objects), limits_(limits), buffers_(buffers), target_(id, link_id{}, {}) {}
 
     void take(const codec::received_frame& frame) {
         switch (frame.kind()) {
@@ -247,7 +248,7 @@ public:
         case codec::frame_kind::transfer_part: {
             const auto part = codec::decode<codec::transfer_part>(frame, limits_);
             expect_known(part.part.type);
-            target_.take(part, objects_, limits_.object_bytes_max, changed_);
+            target_.take(part, objects_, limits_.object_bytes_max, changed_, buffers_);
             break;
         }
         case codec::frame_kind::transfer_end:
@@ -293,6 +294,7 @@ private:
 
     object_store& objects_;
     const codec::limits& limits_;
+    crdt::buffer_allocator* buffers_;
     transfer_target target_;
     std::uint64_t total_ = 0;
     bool continues_watermark_ = false;
@@ -347,11 +349,12 @@ net::task<bool> visit_frames(std::string path, snapshot_head head, frame_visitor
     co_return is_intact;
 }
 
-net::task<snapshot_content> read_snapshot(std::string path, snapshot_head head, object_store& objects) {
+net::task<snapshot_content> read_snapshot(std::string path, snapshot_head head, object_store& objects,
+                                          crdt::buffer_allocator* buffers) {
     const codec::limits limits = any_limits();
     net::loop& here = co_await net::this_loop();
     net::monotonic_time next_report = net::later(here.now(), between_reports);
-    snapshot_reader reader(objects, limits, head.id);
+    snapshot_reader reader(objects, limits, head.id, buffers);
     const frame_visitor visit = [&](const codec::received_frame& frame) {
         reader.take(frame);
         if (here.now() >= next_report) {

@@ -16,6 +16,7 @@
 #include <phoenix/codec/frame_reader.hpp>
 #include <phoenix/codec/limits.hpp>
 #include <phoenix/codec/member_messages.hpp>
+#include <phoenix/crdt/buffer_builder.hpp>
 #include <phoenix/crdt/hybrid_clock.hpp>
 #include <phoenix/crdt/version_vector.hpp>
 #include <phoenix/net/file.hpp>
@@ -95,7 +96,9 @@ enum class on_damage : std::uint8_t { stop, skip };
                                            on_damage how);
 
 /// Joins the objects of a snapshot into a store. Throws errc::unknown_type if the store does not know a type.
+/// The memory of large objects comes from `buffers`, if that is not null.
 [[nodiscard]] net::task<snapshot_content> read_snapshot(std::string path, snapshot_head head,
-                                                        object_store& objects);
+                                                        object_store& objects,
+                                                        crdt::buffer_allocator* buffers = nullptr);
 
 } // namespace phoenix::replication

@@ -107,10 +107,10 @@ bool collector::search(net::monotonic_time now) {
         }
         const stored_object& object = all.at(search_place_);
         if (!object.is_removed() && object.has_garbage()) {
-            crdt::byte_writer state;
+            crdt::byte_writer state(crdt::large_strings::shared);
             object.write_state(state);
             copied_bytes_ += sizeof(copied_state) + state.size();
-            copies_.push_back({search_place_, {state.bytes().begin(), state.bytes().end()}});
+            copies_.push_back({search_place_, state.split_off()});
         }
     }
     search_time_ += spent;

@@ -10,6 +10,7 @@
 // first barrier, and later forgets only the removal records that are in the copy. Not thread-safe.
 #pragma once
 
+#include <phoenix/crdt/byte_rope.hpp>
 #include <phoenix/crdt/version_vector.hpp>
 #include <phoenix/net/time.hpp>
 #include <phoenix/replication/forgetting/forgetting_context.hpp>
@@ -40,7 +41,7 @@ private:
 
     struct copied_state {
         std::size_t place;
-        std::vector<std::byte> state;
+        crdt::byte_rope state;
     };
 
     net::monotonic_time begin_if_due(net::monotonic_time now);

@@ -1,7 +1,9 @@
 #include <phoenix/replication/journal/journal.hpp>
 
+#include <phoenix/codec/crc32c.hpp>
 #include <phoenix/config.hpp>
 #include <phoenix/net/error.hpp>
+#include <phoenix/net/turn_budget.hpp>
 #include <phoenix/net/with_scope.hpp>
 #include <phoenix/replication/core/error.hpp>
 
@@ -54,23 +56,43 @@ journal::~journal() = default;
 // --- Appending.
 
 std::uint64_t journal::append(record_kind kind, std::span<const std::span<const std::byte>> pieces) {
-    const std::size_t bytes_max = options_.backlog_bytes_max + repeated_bytes_;
-    if (queued_bytes_ > 0 && queued_bytes_ + record_bytes(size_of(pieces)) > bytes_max) {
+    limit_backlog(record_bytes(size_of(pieces)));
+    return enqueue(kind, pieces);
+}
+
+std::uint64_t journal::append(record_kind kind, std::unique_ptr<large_payload> payload) {
+    const std::size_t bytes = record_bytes(payload->size());
+    limit_backlog(bytes);
+    chunk& to = chunk_for(bytes);
+    to.large = std::move(payload);
+    to.large_head = {kind, next_, durable_, generation_};
+    return count_record(bytes);
+}
+
+void journal::limit_backlog(std::size_t bytes) {
+    if (queued_bytes_ > 0 && queued_bytes_ + bytes > options_.backlog_bytes_max + repeated_bytes_) {
         interrupt("more than " + std::to_string(options_.backlog_bytes_max) + " bytes wait to be written");
     }
-    return enqueue(kind, pieces);
 }
 
 std::uint64_t journal::enqueue(record_kind kind, std::span<const std::span<const std::byte>> pieces) {
     const std::size_t bytes = record_bytes(size_of(pieces));
+    chunk& to = chunk_for(bytes);
+    append_record(to.bytes, {kind, next_, durable_, generation_}, pieces);
+    return count_record(bytes);
+}
+
+journal::chunk& journal::chunk_for(std::size_t bytes) {
     if (room_ < bytes) {
         begin_segment(bytes);
-    } else if (queue_.empty()) {
+    } else if (queue_.empty() || queue_.back().large != nullptr) {
         queue_.emplace_back();
     }
-    chunk& to = queue_.back();
-    append_record(to.bytes, {kind, next_, durable_, generation_}, pieces);
-    to.last = next_;
+    return queue_.back();
+}
+
+std::uint64_t journal::count_record(std::size_t bytes) {
+    queue_.back().last = next_;
     room_ -= bytes;
     queued_bytes_ += bytes;
     work_.set();
@@ -211,9 +233,15 @@ net::task<> journal::write_queue() {
                 }
             }
         }
-        const chunk next = std::move(queue_.front());
+        chunk next = std::move(queue_.front());
         queue_.pop_front();
         queued_bytes_ -= next.bytes.size();
+        if (next.large != nullptr) {
+            queued_bytes_ -= record_bytes(next.large->size());
+            co_await write_large(next);
+            written_ = next.last;
+            continue;
+        }
         if (queue_.empty() && written_ == durable_ && wanted_ > durable_) {
             co_await file_->append_durably(next.bytes);
             written_ = next.last;
@@ -226,6 +254,39 @@ net::task<> journal::write_queue() {
     const bool is_due = net::later(synchronized_, options_.sync_interval) <= loop_.now();
     if (written_ > durable_ && (wanted_ > durable_ || is_due)) {
         co_await synchronize();
+    }
+}
+
+net::task<> journal::write_large(chunk& next) {
+    constexpr std::size_t step_bytes = 512UL * 1024;
+    large_payload& payload = *next.large;
+    net::turn_budget budget(loop_, step_bytes);
+    std::uint32_t checksum = 0;
+    for (auto piece = payload.next(); !piece.empty(); piece = payload.next()) {
+        checksum = codec::crc32c(piece, checksum);
+        if (budget.spend(piece.size())) {
+            co_await net::next_turn();
+        }
+    }
+    std::vector<std::byte>& buffer = next.bytes;
+    const std::uint64_t end = file_->size() + buffer.size() + record_bytes(payload.size());
+    append_record_header(buffer, next.large_head, payload.size(), checksum);
+    payload.rewind();
+    for (auto piece = payload.next(); !piece.empty(); piece = payload.next()) {
+        buffer.insert(buffer.end(), piece.begin(), piece.end());
+        if (buffer.size() >= step_bytes) {
+            co_await file_->append(buffer);
+            buffer.clear();
+        }
+        if (budget.spend(piece.size())) {
+            co_await net::next_turn();
+        }
+    }
+    const std::uint64_t unpadded = file_->size() + buffer.size();
+    PHOENIX_ASSERT(unpadded <= end && end - unpadded < 8, "a payload has its announced size", unpadded, end);
+    buffer.resize(end - file_->size());
+    if (!buffer.empty()) {
+        co_await file_->append(buffer);
     }
 }
 

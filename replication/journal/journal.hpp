@@ -27,6 +27,7 @@
 #include <phoenix/net/task.hpp>
 #include <phoenix/replication/journal/journal_options.hpp>
 #include <phoenix/replication/journal/journal_reader.hpp>
+#include <phoenix/replication/journal/large_payload.hpp>
 #include <phoenix/replication/journal/segment_pool.hpp>
 #include <phoenix/replication/journal/segment_writer.hpp>
 
@@ -34,6 +35,7 @@
 #include <cstdint>
 #include <deque>
 #include <functional>
+#include <memory>
 #include <optional>
 #include <span>
 #include <string>
@@ -57,6 +59,9 @@ public:
 
     /// Appends a record, whose payload consists of `pieces`. Returns its number.
     std::uint64_t append(record_kind kind, std::span<const std::span<const std::byte>> pieces);
+
+    /// Like the overload above, but does not copy the payload: run() reads and writes it in steps.
+    std::uint64_t append(record_kind kind, std::unique_ptr<large_payload> payload);
 
     /// The number of the last record; 0 if there has never been one.
     [[nodiscard]] std::uint64_t last() const noexcept { return next_ - 1; }
@@ -115,17 +120,28 @@ private:
         std::uint64_t last = 0;
         /// The size of the segment that this chunk begins; 0 if it continues the current one.
         std::uint64_t segment_bytes = 0;
+        /// If not null, the payload of the record `large_head`, which follows `bytes` and ends the chunk.
+        std::unique_ptr<large_payload> large;
+        record_head large_head;
     };
 
     [[nodiscard]] static net::task<> run_both(net::scope& children, journal* self);
     [[nodiscard]] net::task<> write();
     [[nodiscard]] net::task<> write_queue();
+    /// Writes a chunk that ends with a large record.
+    [[nodiscard]] net::task<> write_large(chunk& next);
     [[nodiscard]] net::task<> synchronize();
     /// Marks all records written so far as durable.
     void note_durable();
     /// True if the last record is durable, but no `all_durable` record says so yet.
     [[nodiscard]] bool needs_mark() const noexcept;
     void append_mark();
+    /// Interrupts the journal if the backlog has no room for a record of `bytes` bytes.
+    void limit_backlog(std::size_t bytes);
+    /// Returns the chunk for the next record, which has `bytes` bytes.
+    [[nodiscard]] chunk& chunk_for(std::size_t bytes);
+    /// Counts the record that was added to the last chunk. Returns its number.
+    std::uint64_t count_record(std::size_t bytes);
     /// Appends a record even if the backlog is full.
     std::uint64_t enqueue(record_kind kind, std::span<const std::span<const std::byte>> pieces);
     void begin_segment(std::size_t record);

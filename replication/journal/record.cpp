@@ -35,6 +35,20 @@ constexpr std::uint32_t all_pending = std::numeric_limits<std::uint32_t>::max();
     return codec::crc32c(std::as_bytes(std::span(&of, 1)));
 }
 
+[[nodiscard]] header header_of(const record_head& head, std::size_t length, std::uint32_t crc) noexcept {
+    PHOENIX_ASSERT(length <= std::numeric_limits<std::uint32_t>::max(), "a record has less than 4 GiB",
+                   length);
+    header made{crc,
+                static_cast<std::uint32_t>(length),
+                static_cast<std::uint32_t>(head.kind),
+                0,
+                head.number,
+                head.generation,
+                static_cast<std::uint32_t>(std::min<std::uint64_t>(head.number - head.durable, all_pending))};
+    made.header_crc = crc_of(made);
+    return made;
+}
+
 } // namespace
 
 void append_record(std::vector<std::byte>& to, const record_head& head,
@@ -47,18 +61,16 @@ void append_record(std::vector<std::byte>& to, const record_head& head,
         to.insert(to.end(), each.begin(), each.end());
     }
     const std::size_t length = to.size() - begin - record_header_bytes;
-    PHOENIX_ASSERT(length <= std::numeric_limits<std::uint32_t>::max(), "a record has less than 4 GiB",
-                   length);
     to.resize(begin + record_bytes(length));
-    header made{crc,
-                static_cast<std::uint32_t>(length),
-                static_cast<std::uint32_t>(head.kind),
-                0,
-                head.number,
-                head.generation,
-                static_cast<std::uint32_t>(std::min<std::uint64_t>(head.number - head.durable, all_pending))};
-    made.header_crc = crc_of(made);
+    const header made = header_of(head, length, crc);
     std::memcpy(to.data() + begin, &made, sizeof(made));
+}
+
+void append_record_header(std::vector<std::byte>& to, const record_head& head, std::size_t payload_bytes,
+                          std::uint32_t checksum) {
+    const header made = header_of(head, payload_bytes, checksum);
+    to.resize(to.size() + sizeof(made));
+    std::memcpy(to.data() + to.size() - sizeof(made), &made, sizeof(made));
 }
 
 std::optional<std::size_t> record_size(std::span<const std::byte> header_bytes) noexcept {

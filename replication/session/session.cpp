@@ -5,6 +5,7 @@
 #include <phoenix/config.hpp>
 #include <phoenix/net/loop.hpp>
 #include <phoenix/net/sleep.hpp>
+#include <phoenix/net/turn_budget.hpp>
 #include <phoenix/net/with_scope.hpp>
 
 #include <algorithm>
@@ -19,6 +20,9 @@ namespace {
 
 /// After a compressed block of at least this size, the session lets other tasks run.
 constexpr std::size_t long_block_bytes = 32 * 1024;
+
+/// Number of bytes that a session reads, and that it writes, in one turn of the loop.
+constexpr std::size_t bytes_a_turn = 256 * 1024;
 
 /// Minimum size of a sample that shows how well a method compresses.
 constexpr std::size_t sample_bytes_min = 16 * 1024;
@@ -117,6 +121,7 @@ net::task<> session::serve(net::scope& children, session* self, session_receiver
 }
 
 net::task<> session::read(session_receiver& receiver) {
+    net::turn_budget budget(loop_, bytes_a_turn);
     for (;;) {
         std::optional<codec::received_frame> received = frames_.next();
         if (!received) {
@@ -132,7 +137,9 @@ net::task<> session::read(session_receiver& receiver) {
         } catch (const std::exception& e) {
             end(session_closed(close_reason::protocol_violation, e.what()));
         }
-        if (frames_.unpacked_bytes() - yielded_at_ >= long_block_bytes) {
+        if (budget.spend(received->header().length)) [[unlikely]] {
+            co_await net::next_turn();
+        } else if (frames_.unpacked_bytes() - yielded_at_ >= long_block_bytes) {
             // A few compressed bytes can expand into many frames, so yield to other tasks after each large block.
             yielded_at_ = frames_.unpacked_bytes();
             co_await net::yield();
@@ -218,6 +225,7 @@ codec::frame session::pack_block(codec::compression method) {
 }
 
 net::task<> session::write() {
+    net::turn_budget budget(loop_, bytes_a_turn);
     for (;;) {
         while (queued_bytes() > 0) {
             if (choice_.is_due(loop_.now(), raw_bytes_)) {
@@ -232,9 +240,11 @@ net::task<> session::write() {
                 write_time_ += loop_.now() - begun;
             }
             raw_bytes_ += next.header().raw_length;
-            if (next.header().raw_length >= long_block_bytes && next.kind() == codec::frame_kind::packed) {
-                // Compressing a block takes up to a millisecond, so yield to other tasks before the next block.
-                co_await net::yield();
+            // Compressing a long block takes about a millisecond, so it uses up the turn.
+            const bool is_long_block =
+                next.header().raw_length >= long_block_bytes && next.kind() == codec::frame_kind::packed;
+            if (budget.spend(is_long_block ? bytes_a_turn : next.header().raw_length)) [[unlikely]] {
+                co_await net::next_turn();
             }
         }
         if (ending_) {

@@ -26,7 +26,7 @@ std::string type_text(std::uint64_t id) {
 
 /// A delta or state in the latest version of its type, converted if it arrived in the previous version.
 struct latest_version {
-    latest_version(const object_type& type, std::uint64_t id, std::span<const std::byte> received)
+    latest_version(const object_type& type, std::uint64_t id, const crdt::byte_source& received)
         : bytes(received) {
         if (id != type.id()) [[unlikely]] {
             bytes = converted = type.from_previous(received);
@@ -34,7 +34,7 @@ struct latest_version {
     }
 
     std::vector<std::byte> converted;
-    std::span<const std::byte> bytes;
+    crdt::byte_source bytes;
 };
 
 } // namespace
@@ -125,13 +125,24 @@ std::optional<std::size_t> object_store::join(std::uint64_t id, std::string_view
     }
     const latest_version latest(*type, id, delta);
     return notify_elsewhere(change_from_bytes(*type, key, [&](stored_object& object) {
-        object.join(latest.bytes, news_of(object));
+        object.join(latest.bytes.base, news_of(object));
         return true;
     }));
 }
 
+std::optional<std::size_t> object_store::join(std::uint64_t id, std::string_view key,
+                                              const crdt::byte_rope& delta) {
+    const std::optional<std::size_t> place = join_state(id, key, delta);
+    const object_type* const type = types_.find(id);
+    if (place || type == nullptr) {
+        return place;
+    }
+    // Unlike a state, a delta counts as a change even if it contains nothing new.
+    return notify_elsewhere(change_from_bytes(*type, key, [](stored_object&) { return true; }));
+}
+
 std::optional<std::size_t> object_store::join_state(std::uint64_t id, std::string_view key,
-                                                    std::span<const std::byte> state) {
+                                                    const crdt::byte_source& state) {
     const object_type* const type = find_or_skip(id);
     if (type == nullptr) [[unlikely]] {
         return std::nullopt;
@@ -150,7 +161,7 @@ std::size_t object_store::restore(std::uint64_t id, std::string_view key, std::s
     }
     const latest_version latest(*type, id, state);
     return *notify_elsewhere(change_from_bytes(*type, key, [&](stored_object& object) {
-        object.restore(latest.bytes, self_);
+        object.restore(latest.bytes.base, self_);
         return true;
     }));
 }

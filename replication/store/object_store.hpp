@@ -101,10 +101,12 @@ public:
     /// adds the type to skipped_types() and returns nothing. Throws crdt::decode_error without changing any object.
     std::optional<std::size_t> join(std::uint64_t type, std::string_view key,
                                     std::span<const std::byte> delta);
+    /// Like the overload above, but the object shares large strings with `delta`.
+    std::optional<std::size_t> join(std::uint64_t type, std::string_view key, const crdt::byte_rope& delta);
 
     /// Like join(), but for a whole state. Returns the object's place if the state contained anything new.
     std::optional<std::size_t> join_state(std::uint64_t type, std::string_view key,
-                                          std::span<const std::byte> state);
+                                          const crdt::byte_source& state);
 
     /// Replaces an object's state with one from a snapshot or a peer. Creates the object if needed. This counts as a
     /// change made elsewhere, but subscribers get no delta. Pending changes are kept. Returns the object's place.
@@ -254,13 +256,13 @@ public:
 
     /// Drops the object's tombstones. If `stable` is empty and nothing is left of the object, also erases it and
     /// returns true. If `stable` is empty, the object's last change must be earlier than first_change_in_use().
-    bool forget(std::size_t place, std::span<const std::byte> stable = {});
+    bool forget(std::size_t place, const crdt::byte_source& stable = {});
 
     [[nodiscard]] std::uint64_t first_change_in_use() const noexcept;
 
     /// retire() and fold() make a change that readers cannot see, without notifying observers. They return false if
     /// there is nothing to change, or if the object cannot be changed now.
-    bool retire(std::size_t place, std::span<const std::byte> stable = {});
+    bool retire(std::size_t place, const crdt::byte_source& stable = {});
     bool fold(std::size_t place, fold_step step);
 
     /// Frees memory after many objects were erased.
@@ -382,7 +384,6 @@ private:
     bool has_strict_changes_ = false;
     /// The maximum key length that is acceptable to this node and to all members.
     std::size_t key_bytes_max_;
-
     wire_versions versions_;
     std::vector<std::uint64_t> skipped_types_;
     /// The types whose objects find_unsent() checks, and the place from which it continues.

@@ -35,7 +35,7 @@ bool object_store::fold(std::size_t place, fold_step step) {
     });
 }
 
-bool object_store::retire(std::size_t place, std::span<const std::byte> stable) {
+bool object_store::retire(std::size_t place, const crdt::byte_source& stable) {
     return write_invisibly(place, [&](stored_object& object) { return object.retire(self_, stable); });
 }
 
@@ -48,7 +48,7 @@ void object_store::remove(std::size_t place) {
     object.remove_all(self_, news_of(object));
 }
 
-bool object_store::forget(std::size_t place, std::span<const std::byte> stable) {
+bool object_store::forget(std::size_t place, const crdt::byte_source& stable) {
     stored_object& object = objects_.at(place);
     const bool is_bottom = object.forget(stable, self_);
     if (!stable.empty()) {

@@ -46,7 +46,7 @@ public:
     virtual void join(std::span<const std::byte> delta, object_news* news) = 0;
 
     /// Joins a state unless all of it is known already. Returns true if it was joined.
-    virtual bool join_if_new(std::span<const std::byte> state, object_news* news) = 0;
+    virtual bool join_if_new(const crdt::byte_source& state, object_news* news) = 0;
 
     /// Replaces the state with the join of `state` and the pending changes, which stay pending. Later writes by the
     /// replica `here` never reuse a dot or a counter total of the replaced state.
@@ -92,10 +92,10 @@ public:
     [[nodiscard]] virtual bool has_garbage() const = 0;
 
     /// Returns true if the state is bottom afterwards.
-    virtual bool forget(std::span<const std::byte> stable, const crdt::replica_id& here) = 0;
+    virtual bool forget(const crdt::byte_source& stable, const crdt::replica_id& here) = 0;
 
     /// retire() and fold() return true if they have made a change, which is then pending.
-    virtual bool retire(const crdt::replica_id& here, std::span<const std::byte> stable) = 0;
+    virtual bool retire(const crdt::replica_id& here, const crdt::byte_source& stable) = 0;
     virtual bool fold(const crdt::replica_id& here, fold_step step) = 0;
 
     /// Adds the change to `news` if that is not null.

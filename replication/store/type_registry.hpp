@@ -80,7 +80,7 @@ public:
     [[nodiscard]] std::uint64_t fingerprint() const noexcept { return fingerprint_; }
 
     /// Converts an encoded delta or state from the previous version, which must exist. Throws crdt::decode_error.
-    [[nodiscard]] virtual std::vector<std::byte> from_previous(std::span<const std::byte> previous) const = 0;
+    [[nodiscard]] virtual std::vector<std::byte> from_previous(const crdt::byte_source& previous) const = 0;
     /// Converts to the previous version, which must exist. Throws crdt::decode_error.
     [[nodiscard]] virtual std::vector<std::byte> to_previous(std::span<const std::byte> current) const = 0;
 
@@ -159,8 +159,7 @@ private:
                           {&tag<T>, sizeof(typed_object<T>), has_previous, crdt::foldable<T>, expirable<T>}) {
         }
 
-        [[nodiscard]] std::vector<std::byte>
-        from_previous(std::span<const std::byte> previous) const override {
+        [[nodiscard]] std::vector<std::byte> from_previous(const crdt::byte_source& previous) const override {
             return convert<Previous, T>(previous);
         }
 
@@ -187,9 +186,9 @@ private:
     };
 
     template <class From, class To>
-    [[nodiscard]] static std::vector<std::byte> convert(std::span<const std::byte> bytes) {
+    [[nodiscard]] static std::vector<std::byte> convert(const crdt::byte_source& bytes) {
         if constexpr (std::is_void_v<From> || std::is_void_v<To>) {
-            return {bytes.begin(), bytes.end()};
+            return {bytes.base.begin(), bytes.base.end()};
         } else {
             return crdt::encode(static_cast<To>(crdt::decode<From>(bytes)));
         }

@@ -72,7 +72,7 @@ public:
         join_state(crdt::decode<T>(delta), news);
     }
 
-    bool join_if_new(std::span<const std::byte> state, object_news* news) override {
+    bool join_if_new(const crdt::byte_source& state, object_news* news) override {
         T theirs = crdt::decode<T>(state);
         if (theirs.leq(state_)) {
             return false;
@@ -181,14 +181,14 @@ public:
         return false;
     }
 
-    bool forget(std::span<const std::byte> stable, const crdt::replica_id& here) override {
+    bool forget(const crdt::byte_source& stable, const crdt::replica_id& here) override {
         if constexpr (crdt::forgetful<T>) {
             with_state(stable, [&](const T& earlier) { state_.forget(earlier, here); });
         }
         return crdt::is_bottom(state_);
     }
 
-    bool retire(const crdt::replica_id& here, std::span<const std::byte> stable) override {
+    bool retire(const crdt::replica_id& here, const crdt::byte_source& stable) override {
         if constexpr (crdt::retiring<T>) {
             return with_state(stable,
                               [&](const T& earlier) { return add_pending(state_.retire(here, earlier)); });
@@ -253,7 +253,7 @@ private:
 
     /// Calls `use` with the decoded state, or with the current state if `encoded` is empty.
     template <class Use>
-    auto with_state(std::span<const std::byte> encoded, Use&& use) {
+    auto with_state(const crdt::byte_source& encoded, Use&& use) {
         return encoded.empty() ? use(state_) : use(crdt::decode<T>(encoded));
     }
 

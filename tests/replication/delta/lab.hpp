@@ -80,6 +80,9 @@ public:
 
     [[nodiscard]] std::size_t held(std::size_t from, std::size_t to) const;
 
+    /// Calls tick() on one machine, and queues its frames.
+    void tick(std::size_t node);
+
     /// Advances the time by `length`. Meanwhile, calls tick() on all machines and delivers their frames.
     void pass(net::nanoseconds length);
 
@@ -138,7 +141,6 @@ private:
     };
 
     [[nodiscard]] node make(std::size_t index);
-    void tick(std::size_t node);
     bool deliver(const way& between, line& on);
 
     delta_options how_;

@@ -10,13 +10,16 @@
 
 #include <boost/test/unit_test.hpp>
 
+#include <algorithm>
 #include <array>
 #include <chrono>
 #include <cstdint>
 #include <functional>
+#include <memory>
 #include <string>
 #include <string_view>
 #include <system_error>
+#include <utility>
 #include <vector>
 
 namespace phoenix::replication::testing {
@@ -124,6 +127,43 @@ private:
 };
 
 using texts = std::vector<std::string>;
+
+/// A text in pieces of 100,000 bytes. Records the largest number of bytes that were read in one turn of the loop.
+class text_payload final : public large_payload {
+public:
+    text_payload(std::string_view text, const net::loop& here, std::size_t& most)
+        : text_(text), loop_(here), most_(most) {}
+
+    [[nodiscard]] std::size_t size() const noexcept override { return text_.size(); }
+
+    [[nodiscard]] std::span<const std::byte> next() override {
+        const std::uint64_t turn = loop_.statistics().turns;
+        const std::string_view piece = text_.substr(read_, 100'000);
+        in_turn_ = (std::exchange(turn_, turn) == turn ? in_turn_ : 0) + piece.size();
+        most_ = std::max(most_, in_turn_);
+        read_ += piece.size();
+        return std::as_bytes(std::span(piece));
+    }
+
+    void rewind() override { read_ = 0; }
+
+private:
+    std::string_view text_;
+    const net::loop& loop_;
+    std::size_t& most_;
+    std::size_t read_ = 0;
+    std::uint64_t turn_ = 0;
+    std::size_t in_turn_ = 0;
+};
+
+net::task<> append_large_between_small(journal& log, const std::string* text, std::size_t* most) {
+    const net::loop& here = co_await net::this_loop();
+    append(log, "before");
+    log.append(text_record, std::make_unique<text_payload>(*text, here, *most));
+    append(log, "after");
+    co_await log.until_durable(log.last());
+    BOOST_TEST(log.backlog_bytes() == 0U);
+}
 
 net::task<> append_after_restart(journal& log, std::uint64_t* interruptions) {
     co_await log.until_durable(log.last());
@@ -254,6 +294,24 @@ BOOST_AUTO_TEST_CASE(a_record_larger_than_a_segment_gets_a_larger_segment) {
     here.lose_power();
     BOOST_TEST(here.read().size() == 3U);
     BOOST_TEST(here.found[1].size() == 20'000U);
+}
+
+BOOST_AUTO_TEST_CASE(a_large_payload_is_written_in_steps_and_in_its_place) {
+    std::string text;
+    while (text.size() < 1'500'000) {
+        text += std::to_string(text.size()) + std::string(1000, '.');
+    }
+    text.resize(1'500'003);
+    // The record either gets a segment of its own, or shares one.
+    for (const std::uint64_t segment_bytes : {4096, 2'000'000}) {
+        journal_lab here;
+        here.options.segment_bytes = segment_bytes;
+        std::size_t most = 0;
+        here.start([&](journal& log) { return append_large_between_small(log, &text, &most); });
+        here.lose_power();
+        BOOST_TEST((here.read() == texts{"before", text, "after"}));
+        BOOST_TEST(most < 700'000U);
+    }
 }
 
 BOOST_AUTO_TEST_SUITE_END()

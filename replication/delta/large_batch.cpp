@@ -1,0 +1,89 @@
+#include <phoenix/replication/delta/large_batch.hpp>
+
+#include <phoenix/codec/crc32c.hpp>
+#include <phoenix/codec/object_part.hpp>
+#include <phoenix/config.hpp>
+#include <phoenix/replication/core/identity.hpp>
+
+#include <algorithm>
+#include <array>
+#include <limits>
+#include <utility>
+
+namespace phoenix::replication {
+
+large_batch::large_batch(const codec::batch_head& head, std::uint64_t type, std::string_view key,
+                         crdt::byte_rope delta, std::size_t part_bytes)
+    : head_(head), type_(type), key_(key), delta_(std::move(delta)), part_bytes_(part_bytes),
+      head_checksum_(head_checksum()) {
+    PHOENIX_ASSERT(delta_.size() > 0 && part_bytes_ > 0, "a part has at least one byte", delta_.size(),
+                   part_bytes_);
+    // The first frame differs from the others, since it omits its offset.
+    const std::size_t frames = (delta_.size() + part_bytes_ - 1) / part_bytes_;
+    count_frames(0, 1);
+    if (frames > 1) {
+        count_frames(part_bytes_, frames - 2);
+        count_frames((frames - 1) * part_bytes_, 1);
+    }
+}
+
+void large_batch::count_frames(std::size_t offset, std::size_t count) {
+    // Whole words of a part do not change the padding, so a frame with a short part gives the exact size.
+    constexpr std::array<std::byte, 8> word{};
+    const std::size_t part = std::min(part_bytes_, delta_.size() - offset);
+    const std::size_t rest = (part - 1) % word.size() + 1;
+    const std::size_t payload = encode(offset, std::span(word).first(rest)).header().length + part - rest;
+    bytes_ += count * codec::frame_bytes(payload);
+    payload_bytes_max_ = std::max(payload_bytes_max_, count > 0 ? payload : 0);
+}
+
+codec::frame large_batch::encode(std::size_t offset, std::span<const std::byte> part) const {
+    // The maker of the batch has checked it against the limits, and its sender checks those of each peer.
+    constexpr codec::limits any{.frame_bytes_max = std::numeric_limits<std::uint32_t>::max(),
+                                .key_bytes_max = std::numeric_limits<std::uint32_t>::max(),
+                                .object_bytes_max = std::numeric_limits<std::uint64_t>::max()};
+    return codec::encode(codec::batch_part{head_, {type_, key_bytes_of(key_), offset, delta_.size(), part}},
+                         any);
+}
+
+std::uint32_t large_batch::head_checksum() const noexcept {
+    const std::array<std::uint64_t, 8> fields{
+        head_.origin.node,    head_.origin.incarnation, head_.first,      head_.last,
+        head_.latest.wall_us, head_.latest.logical,     head_.group_last, type_};
+    return codec::crc32c(key_bytes_of(key_), codec::crc32c(std::as_bytes(std::span(fields))));
+}
+
+bool large_batch::extend_checksum(std::size_t bytes) noexcept {
+    while (bytes > 0 && checked_ < delta_.size()) {
+        const std::span<const std::byte> next = delta_.piece(checked_, bytes);
+        checksum_ = codec::crc32c(next, checksum_);
+        checked_ += next.size();
+        bytes -= next.size();
+    }
+    return checked_ == delta_.size();
+}
+
+void large_batch::set_checksum(std::uint32_t of_delta) noexcept {
+    checksum_ = of_delta;
+    checked_ = delta_.size();
+}
+
+codec::frame large_batch::reader::next() {
+    large_batch& batch = *batch_;
+    PHOENIX_ASSERT(!is_done(), "a batch is read only up to its last frame", offset_);
+    const std::size_t end = std::min(offset_ + batch.part_bytes_, batch.delta_.size());
+    batch.extend_checksum(end - std::min(end, batch.checked_));
+    const std::span<const std::byte> part = batch.delta_.read(offset_, end - offset_, scratch_);
+    const std::uint32_t checksum = codec::crc32c(part, checksum_);
+    batch.is_damaged_ = batch.is_damaged_ || (end == batch.delta_.size() && checksum != batch.checksum_) ||
+                        batch.head_checksum() != batch.head_checksum_;
+    if (batch.is_damaged_) {
+        return {};
+    }
+    codec::frame made = batch.encode(offset_, part);
+    offset_ = end;
+    checksum_ = checksum;
+    return made;
+}
+
+} // namespace phoenix::replication

@@ -1,0 +1,246 @@
+// Large values are encoded, sent, hashed and freed in steps, and reach other nodes in the order of their batches.
+#include <phoenix/codec/messages.hpp>
+#include <phoenix/crdt/shared_string.hpp>
+#include <phoenix/replication/anti_entropy/state_index.hpp>
+#include <phoenix/replication/core/identity.hpp>
+#include <phoenix/replication/delta/large_batch.hpp>
+
+#include "lab.hpp"
+
+#include <boost/test/unit_test.hpp>
+
+#include <algorithm>
+#include <chrono>
+#include <cstddef>
+#include <memory>
+#include <string>
+#include <string_view>
+#include <vector>
+
+namespace phoenix::replication::testing {
+
+BOOST_AUTO_TEST_SUITE(large_values_test)
+
+namespace {
+
+using namespace std::chrono_literals;
+using codec::frame_kind;
+using picture = crdt::causal_register<crdt::shared_string>;
+
+constexpr std::size_t picture_bytes = 3UL * 1024 * 1024;
+
+const type_registry& picture_types() {
+    static const type_registry made = [] {
+        type_registry all;
+        all.add<picture>("picture");
+        all.add<text_set>("set");
+        return all;
+    }();
+    return made;
+}
+
+delta_options narrow_window() {
+    delta_options how;
+    how.window_bytes = how.frames.frame_bytes_max;
+    return how;
+}
+
+crdt::shared_string pixels(std::size_t seed) {
+    std::string text;
+    while (text.size() < picture_bytes) {
+        text += std::to_string(seed++) + std::string(1000, '.');
+    }
+    return crdt::shared_string(text);
+}
+
+void paint(object_store& objects, const crdt::shared_string& value) {
+    objects.edit<picture>("wall", [&](auto&& wall) { wall.set(value, {1, 0}); });
+}
+
+bool shows(object_store& objects, const crdt::shared_string& value) {
+    const crdt::shared_string* const found = objects.read<picture>("wall").value();
+    return found != nullptr && *found == value;
+}
+
+bool are_same(const codec::frame& a, const codec::frame& b) {
+    return std::ranges::equal(a.bytes(), b.bytes());
+}
+
+/// Ticks node 0 and delivers its frames until node 1 shows `value`. Returns the most bytes that one tick has sent.
+std::size_t largest_step(lab& bench, const crdt::shared_string& value) {
+    std::size_t largest = 0;
+    for (int step = 0; step < 1000 && !shows(bench.objects(1), value); ++step) {
+        const std::uint64_t before = bench.machine(0).counters().bytes_sent;
+        bench.tick(0);
+        largest = std::max<std::size_t>(largest, bench.machine(0).counters().bytes_sent - before);
+        bench.let_through(0, 1, 1000);
+        bench.tick(1);
+        bench.let_through(1, 0, 1000);
+    }
+    BOOST_TEST(shows(bench.objects(1), value));
+    return largest;
+}
+
+std::size_t step_max() {
+    return delta_options().step_bytes + delta_options().filled_frame_bytes;
+}
+
+} // namespace
+
+BOOST_AUTO_TEST_CASE(a_large_batch_knows_the_size_of_its_frames_without_encoding_them) {
+    for (std::size_t total = 100; total < 450; ++total) {
+        const std::size_t part = 128 + total % 11;
+        const auto batch = std::make_shared<large_batch>(
+            codec::batch_head{{1, 1}, 2, 2, {total % 2, 0}, 0}, 7, std::string(total % 9, 'k'),
+            crdt::byte_rope(crdt::shared_bytes(std::vector<std::byte>(total))), part);
+        std::size_t bytes = 0;
+        std::size_t longest = 0;
+        for (large_batch::reader frames(batch); !frames.is_done();) {
+            const codec::frame next = frames.next();
+            bytes += next.bytes().size();
+            longest = std::max(longest, next.payload().size());
+        }
+        BOOST_TEST_REQUIRE(batch->bytes() == bytes);
+        BOOST_TEST_REQUIRE(batch->payload_bytes_max() == longest);
+    }
+}
+
+BOOST_AUTO_TEST_CASE(a_batch_is_closed_without_a_copy_and_sent_in_steps) {
+    lab bench(2, {}, picture_types());
+    bench.connect(0, 1);
+    bench.settle();
+    const crdt::shared_string value = pixels(0);
+    paint(bench.objects(0), value);
+    BOOST_TEST(bench.machine(0).close_batch(bench.now()) == 1U);
+    BOOST_TEST(bench.machine(0).log().find(bench.replica(0), 1)->large->delta().base().size() < 100U);
+    BOOST_TEST(bench.machine(0).log().bytes() > picture_bytes);
+    BOOST_TEST(largest_step(bench, value) < step_max());
+    // The receiver's object and its log share the buffer in which the parts were assembled.
+    const std::string_view received =
+        bench.machine(1).log().find(bench.replica(0), 1)->large->delta().base().text();
+    const std::string_view stored = *bench.objects(1).read<picture>("wall").value();
+    BOOST_TEST((stored.data() == received.data() + received.find("0...")));
+}
+
+BOOST_AUTO_TEST_CASE(the_frames_are_those_of_a_batch_that_is_encoded_at_once_even_if_they_are_forwarded) {
+    delta_options at_once;
+    at_once.step_bytes = 2 * picture_bytes;
+    lab reference(2, at_once, picture_types());
+    lab line(3, {}, picture_types());
+    line.connect(1, 2);
+    for (lab* const bench : {&reference, &line}) {
+        bench->connect(0, 1);
+        paint(bench->objects(0), pixels(0));
+        bench->settle();
+    }
+    const std::vector<codec::frame> expected = reference.sent(0, 1, frame_kind::batch_part);
+    BOOST_TEST(expected.size() > 20U);
+    BOOST_TEST(std::ranges::equal(line.sent(0, 1, frame_kind::batch_part), expected, are_same));
+    BOOST_TEST(std::ranges::equal(line.sent(1, 2, frame_kind::batch_part), expected, are_same));
+}
+
+BOOST_AUTO_TEST_CASE(later_batches_and_the_request_for_a_report_wait_for_the_last_part) {
+    lab bench(2, narrow_window(), picture_types());
+    bench.connect(0, 1);
+    bench.settle();
+    bench.hold(1, 0);
+    paint(bench.objects(0), pixels(0));
+    bench.pass(10ms);
+    add(bench, 0, "basket", "tea");
+    bench.machine(0).request_reports();
+    bench.pass(100ms);
+    BOOST_TEST(bench.sent(0, 1, frame_kind::batch_part).size() == 8U); // one window
+    BOOST_TEST(bench.sent(0, 1, frame_kind::batch).empty());
+    BOOST_TEST(bench.sent(0, 1, frame_kind::report_request).empty());
+    BOOST_TEST(bench.holders(0, 1) == 0U);
+    bench.hold(1, 0, false);
+    bench.pass(1ms);
+    BOOST_TEST(shows(bench.objects(1), pixels(0)));
+    BOOST_TEST(bench.holders(0, 2) == 1U);
+}
+
+BOOST_AUTO_TEST_CASE(a_batch_is_completed_even_if_the_peer_gets_it_elsewhere_meanwhile) {
+    lab bench(3, narrow_window(), picture_types());
+    bench.connect_all();
+    bench.settle();
+    bench.hold(0, 2);
+    paint(bench.objects(0), pixels(0));
+    bench.settle();
+    BOOST_TEST(shows(bench.objects(2), pixels(0)));
+    bench.disconnect(1, 2);
+    add(bench, 0, "basket", "tea");
+    bench.hold(0, 2, false);
+    bench.settle();
+    BOOST_TEST(bench.set(2, "basket").contains("tea"));
+    BOOST_TEST(bench.failures().empty());
+}
+
+BOOST_AUTO_TEST_CASE(a_value_that_was_damaged_in_memory_is_not_delivered_in_a_batch) {
+    lab bench(2, {}, picture_types());
+    const crdt::shared_string damaged = pixels(0);
+    paint(bench.objects(0), damaged);
+    bench.settle();
+    paint(bench.objects(0), pixels(1));
+    const_cast<char&>(std::string_view(damaged)[picture_bytes / 2]) ^= 1;
+    bench.connect(0, 1);
+    bench.settle();
+    BOOST_TEST(bench.failures().size() == 1U);
+    BOOST_TEST(bench.objects(1).size() == 0U);
+    bench.connect(0, 1);
+    bench.settle();
+    BOOST_TEST(shows(bench.objects(1), pixels(1)));
+    BOOST_TEST(bench.machine(1).counters().transfers_joined == 1U);
+}
+
+BOOST_AUTO_TEST_CASE(a_state_transfer_is_sent_in_steps_and_an_overwritten_value_is_freed) {
+    delta_options how;
+    how.buffer_batches_max = 1;
+    lab bench(2, how, picture_types());
+    const crdt::shared_string value = pixels(0);
+    paint(bench.objects(0), value);
+    bench.settle();
+    add(bench, 0, "basket", "tea");
+    bench.settle();
+    bench.connect(0, 1);
+    BOOST_TEST(largest_step(bench, value) < step_max());
+    bench.settle();
+    BOOST_TEST(bench.machine(1).counters().transfers_joined == 1U);
+    paint(bench.objects(1), crdt::shared_string("white"));
+    bench.tick(1);
+    BOOST_TEST(bench.machine(1).buffers().bytes() > picture_bytes / 2);
+    bench.pass(1ms);
+    BOOST_TEST(bench.machine(1).buffers().bytes() == 0U);
+}
+
+BOOST_AUTO_TEST_CASE(a_value_is_hashed_in_steps_even_if_it_changes_meanwhile) {
+    constexpr std::size_t step = 64UL * 1024;
+    object_store objects(picture_types(), {1, 1});
+    state_index index(objects, {});
+    paint(objects, pixels(0));
+    BOOST_TEST(!index.update(step));
+    paint(objects, pixels(1));
+    std::size_t steps = 1;
+    for (bool is_done = false; !is_done; ++steps) {
+        const std::uint64_t before = index.work();
+        is_done = index.update(step);
+        BOOST_TEST_REQUIRE(index.work() - before <= step + 1024);
+    }
+    BOOST_TEST(steps > 2 * picture_bytes / step);
+    BOOST_TEST(!index.is_corrupt(0));
+
+    // A node whose type of this name holds a std::string hashes at once, and gets the same result.
+    type_registry plain_types;
+    plain_types.add<text_register>("picture");
+    plain_types.add<text_set>("set");
+    object_store plain(plain_types, {2, 1});
+    crdt::byte_writer state;
+    const std::uint64_t type = objects.write_state(objects.at(0), state);
+    plain.join_state(type, "wall", state.bytes());
+    state_index reference(plain, {});
+    BOOST_TEST(reference.update());
+    BOOST_TEST((index.summary() == reference.summary()));
+}
+
+BOOST_AUTO_TEST_SUITE_END()
+
+} // namespace phoenix::replication::testing
