@@ -374,6 +374,24 @@ void run_phoenix_repair(call& c) {
     c.reply.ok();
 }
 
+void run_phoenix_turns(call& c) {
+    if (c.is(1, "start")) {
+        c.owner.start_measuring();
+        c.reply.ok();
+    } else if (c.is(1, "stop")) {
+        const net::histogram_snapshot times = c.owner.stop_measuring();
+        pairs(c.reply.protocol())
+            .add("turns", times.count())
+            .add("total_ns", times.sum())
+            .add("median_ns", times.percentile(50))
+            .add("p999_ns", times.percentile(99.9))
+            .add("longest_ns", times.max())
+            .write_to(c.reply);
+    } else {
+        refuse("ERR expected START or STOP, found '" + std::string(c[1]) + "'");
+    }
+}
+
 void run_phoenix_link(call& c) {
     const std::uint64_t node = peer_argument(c[2]);
     const replication::node_status status = c.owner.peers().status();

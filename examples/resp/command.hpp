@@ -42,6 +42,24 @@ struct call {
     /// Returns null if the key does not exist. Throws a WRONGTYPE error if the key has another type.
     [[nodiscard]] const redis_value* find(std::string_view key, redis_value::type type) const;
 
+    /// Returns the buffer that holds a large argument, so that a key can share it; null if there is none.
+    [[nodiscard]] const crdt::shared_bytes* owner_of(std::string_view argument) const noexcept {
+        if (argument.size() >= crdt::large_value_bytes && client.large != nullptr) [[unlikely]] {
+            return client.large->find(argument);
+        }
+        return nullptr;
+    }
+
+    /// Replies with a string or a field that exists.
+    void reply_with(const scalar& value) const {
+        if (const crdt::shared_bytes* const large = value.shared()) [[unlikely]] {
+            reply.bulk(*large);
+            return;
+        }
+        scalar::digits room;
+        reply.bulk(value.text(room));
+    }
+
     /// Runs a long command up to its first pause, in which other clients are served. executor::resume() continues it.
     void begin(steps work);
 
@@ -224,6 +242,7 @@ void run_phoenix_peer(call& c);
 void run_phoenix_raft(call& c);
 void run_phoenix_repair(call& c);
 void run_phoenix_status(call& c);
+void run_phoenix_turns(call& c);
 void run_wait(call& c);
 void run_waitaof(call& c);
 

@@ -104,6 +104,8 @@ constexpr std::array commands{
             "Compares all keys with those of all linked peers, or of one, and repairs differences."},
     command{"phoenix.status", 1, administrative, 0, 0, 0, run_phoenix_status, "cluster",
             "Returns the state of this peer, its links and other peers."},
+    command{"phoenix.turns", 2, administrative, 0, 0, 0, run_phoenix_turns, "cluster",
+            "Measures the CPU time of each turn of the event loop: START|STOP."},
     command{"ping", -1, quick, 0, 0, 0, run_ping, "connection", "Returns PONG, or its argument."},
     command{"psetex", 4, adding, 1, 1, 1, run_psetex, "string",
             "Sets a key with a time to live in milliseconds."},
@@ -260,6 +262,23 @@ namespace {
 }
 
 } // namespace
+
+executor::~executor() {
+    if (turn_times_ != nullptr) {
+        peers_.measure_turns(nullptr);
+    }
+}
+
+void executor::start_measuring() {
+    turn_times_ = std::make_unique<net::histogram>();
+    peers_.measure_turns(turn_times_.get());
+}
+
+net::histogram_snapshot executor::stop_measuring() {
+    peers_.measure_turns(nullptr);
+    const std::unique_ptr<net::histogram> measured = std::move(turn_times_);
+    return measured != nullptr ? measured->snapshot() : net::histogram_snapshot();
+}
 
 void executor::add(client_state& client) {
     client.id = ++connections_;

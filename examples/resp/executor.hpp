@@ -7,6 +7,7 @@
 // execute() appends the reply to `reply`. The outcome tells the caller what to do next, such as closing the connection.
 #pragma once
 
+#include <phoenix/net/metrics.hpp>
 #include <phoenix/net/time.hpp>
 #include <phoenix/replication/node.hpp>
 #include <phoenix/replication/node_status.hpp>
@@ -61,6 +62,9 @@ public:
     /// Returns the number of bytes that the process has allocated. The value may be some milliseconds old.
     [[nodiscard]] virtual std::size_t used_memory() = 0;
 
+    /// Calls net::loop::measure_turns() for this peer's loop. Null ends the measurement.
+    virtual void measure_turns(net::histogram* /*into*/) {}
+
     /// Returns the Raft section of the reply to INFO.
     [[nodiscard]] virtual std::string describe_group() const { return {}; }
 };
@@ -96,6 +100,8 @@ struct client_state {
     /// A command that has paused, and the offset of its reply in the reply buffer.
     steps under_way;
     std::size_t reply_begin = 0;
+    /// The buffers of the current request's large arguments. If null, commands copy such arguments.
+    const large_arguments* large = nullptr;
 };
 
 struct outcome {
@@ -135,6 +141,7 @@ public:
 
     executor(const executor&) = delete;
     executor& operator=(const executor&) = delete;
+    ~executor();
 
     /// Lists a connection in clients() until remove() is called. `client` must not move meanwhile.
     void add(client_state& client);
@@ -165,6 +172,12 @@ public:
 
     [[nodiscard]] std::uint64_t connections() const noexcept { return connections_; }
 
+    /// Begins to measure the turns of the loop, or begins again.
+    void start_measuring();
+
+    /// Ends the measurement, and returns the CPU times of the turns in nanoseconds; none if there was no measurement.
+    net::histogram_snapshot stop_measuring();
+
     [[nodiscard]] std::uint64_t executed() const noexcept { return executed_; }
 
 private:
@@ -188,6 +201,8 @@ private:
     std::map<std::uint64_t, client_state*> clients_;
     std::uint64_t connections_ = 0;
     std::uint64_t executed_ = 0;
+    /// Null unless turns are being measured.
+    std::unique_ptr<net::histogram> turn_times_;
 };
 
 } // namespace resp

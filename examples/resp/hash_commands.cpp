@@ -15,8 +15,7 @@ void reply_with(call& c, const scalar& field) {
         c.reply.null();
         return;
     }
-    scalar::digits room;
-    c.reply.bulk(field.text(room));
+    c.reply_with(field);
 }
 
 scalar field_of(const redis_value* found, std::string_view name) {
@@ -34,7 +33,7 @@ void set_fields(call& c, std::string_view name, Finish finish) {
         on.keys().edit(on[1], [&](redis_value::editor& value) {
             for (; from < to; from += 2) {
                 on.found += value.value().field(on[from]).exists() ? 0 : 1;
-                value.set_field(on[from], on[from + 1], on.keys().stamp());
+                value.set_field(on[from], on[from + 1], on.keys().stamp(), on.owner_of(on[from + 1]));
             }
         });
     };

@@ -1,6 +1,7 @@
 #include "heap.hpp"
 
 #include <phoenix/net/sleep.hpp>
+#include <phoenix/net/turn_budget.hpp>
 
 #include "command.hpp"
 #include "redis_value.hpp"
@@ -39,13 +40,13 @@ using namespace std::chrono_literals;
 }
 
 /// Returns the number of resident bytes that are neither allocated nor backed by a file; 0 if it is unknown.
-[[nodiscard]] std::size_t wasted_bytes() {
+[[nodiscard]] std::size_t wasted_bytes(const crdt::buffer_allocator& buffers) {
     std::size_t size = 0;
     std::size_t resident = 0;
     std::size_t of_files = 0;
     std::ifstream("/proc/self/statm") >> size >> resident >> of_files;
     const std::size_t anonymous = (resident - of_files) * static_cast<std::size_t>(::sysconf(_SC_PAGESIZE));
-    return anonymous - std::min(anonymous, allocated_bytes());
+    return anonymous - std::min(anonymous, allocated_bytes() + buffers.bytes());
 }
 
 /// True if copying the value takes only microseconds.
@@ -101,10 +102,11 @@ using namespace std::chrono_literals;
 
 /// Moves all small keys, and repeats this until a pass frees less than 1 % of the allocated memory. Gives up if many keys
 /// are created or deleted meanwhile. Takes a tenth of the loop's time while it runs. Returns the CPU time that it took.
-net::task<net::nanoseconds> defragment(replication::object_store* objects) {
+net::task<net::nanoseconds> defragment(replication::object_store* objects,
+                                       const crdt::buffer_allocator* buffers) {
     const std::size_t keys = objects->size();
     net::nanoseconds spent{0};
-    std::size_t wasted = wasted_bytes();
+    std::size_t wasted = wasted_bytes(*buffers);
     for (bool has_gained = true; has_gained;) {
         for (std::size_t place = 0; place != replication::no_place;) {
             if (!is_steady(keys, objects->size())) {
@@ -117,7 +119,7 @@ net::task<net::nanoseconds> defragment(replication::object_store* objects) {
             co_await net::sleep_for(9 * took);
         }
         ::malloc_trim(0);
-        const std::size_t before = std::exchange(wasted, wasted_bytes());
+        const std::size_t before = std::exchange(wasted, wasted_bytes(*buffers));
         has_gained = wasted + allocated_bytes() / 100 < before;
     }
     co_return spent;
@@ -138,10 +140,11 @@ std::size_t heap_gauge::used() {
         used_ = allocated_bytes();
         due_ = loop_.now() + std::max<net::nanoseconds>(100 * (thread_time() - began), 1ms);
     }
-    return used_;
+    return used_ + buffers_.bytes();
 }
 
-net::task<> release_free_memory(net::loop* here, replication::object_store* objects) {
+net::task<> release_free_memory(net::loop* here, replication::object_store* objects,
+                                crdt::buffer_allocator* buffers) {
     // If keys are constantly created and deleted, any released memory would be needed again at once. So memory is
     // released only after many keys were forgotten or have shrunk, and only once that activity has died down.
     constexpr std::size_t objects_min = 1024;
@@ -154,6 +157,10 @@ net::task<> release_free_memory(net::loop* here, replication::object_store* obje
         const std::uint64_t rebuilds = all.rebuilds();
         const std::size_t keys = all.size();
         co_await net::sleep_for(500ms);
+        // An idle node does not notice if a client leaves in the middle of a large request.
+        while (buffers->release_some()) {
+            co_await net::next_turn();
+        }
         peak = std::max(peak, all.size());
         const std::size_t few = all.size() / 16;
         if (all.removed() > few || all.rebuilds() != rebuilds || !is_steady(keys, all.size())) {
@@ -167,8 +174,8 @@ net::task<> release_free_memory(net::loop* here, replication::object_store* obje
             ::malloc_trim(0);
         }
         if (here->now() >= rest_until && std::exchange(may_have_gaps, false) &&
-            wasted_bytes() > allocated_bytes() / 16) {
-            const net::nanoseconds spent = co_await defragment(objects);
+            wasted_bytes(*buffers) > allocated_bytes() / 16) {
+            const net::nanoseconds spent = co_await defragment(objects, buffers);
             may_have_gaps = !is_steady(keys, all.size());
             // This pause limits defragmentation to 1 % of the loop's time on average.
             rest_until = here->now() + 90 * spent;

@@ -5,6 +5,7 @@
 // active defragmentation.
 #pragma once
 
+#include <phoenix/crdt/buffer_builder.hpp>
 #include <phoenix/net/loop.hpp>
 #include <phoenix/net/task.hpp>
 #include <phoenix/net/time.hpp>
@@ -16,7 +17,9 @@ namespace resp {
 
 class heap_gauge {
 public:
-    explicit heap_gauge(phoenix::net::loop& here) noexcept : loop_(here) {}
+    /// `buffers` holds the large values, which are not on the heap. They are counted, too.
+    heap_gauge(phoenix::net::loop& here, const phoenix::crdt::buffer_allocator& buffers) noexcept
+        : loop_(here), buffers_(buffers) {}
 
     /// Returns the number of allocated bytes. A measurement is slow because it visits all free blocks. So the result is
     /// cached for 100 times the CPU time that the measurement took, and for at least a millisecond.
@@ -24,6 +27,7 @@ public:
 
 private:
     phoenix::net::loop& loop_;
+    const phoenix::crdt::buffer_allocator& buffers_;
     std::size_t used_ = 0;
     phoenix::net::monotonic_time due_{};
 };
@@ -33,6 +37,7 @@ private:
 
 /// Returns free memory to the system whenever the node has forgotten many keys. Runs until it is stopped.
 [[nodiscard]] phoenix::net::task<> release_free_memory(phoenix::net::loop* here,
-                                                       phoenix::replication::object_store* objects);
+                                                       phoenix::replication::object_store* objects,
+                                                       phoenix::crdt::buffer_allocator* buffers);
 
 } // namespace resp

@@ -45,7 +45,7 @@ using namespace resp;
 class node_cluster final : public cluster {
 public:
     node_cluster(net::loop& here, replication::node& self, const agreement& agreed)
-        : loop_(here), self_(self), agreed_(agreed), heap_(here), started_(here.now()) {}
+        : loop_(here), self_(self), agreed_(agreed), heap_(here, self.buffers()), started_(here.now()) {}
 
     [[nodiscard]] replication::node_status status() const override { return self_.status(); }
 
@@ -72,6 +72,8 @@ public:
     [[nodiscard]] bool is_loading() const noexcept override { return self_.is_loading(); }
 
     [[nodiscard]] std::size_t used_memory() override { return heap_.used(); }
+
+    void measure_turns(net::histogram* into) override { loop_.measure_turns(into); }
 
     [[nodiscard]] std::string describe_group() const override { return agreed_.describe(); }
 
@@ -151,7 +153,7 @@ net::task<> run_all(net::scope& children, replication::node* self, std::vector<n
                     server_options clients) {
     children.spawn(self->run());
     children.spawn(agree(here, service));
-    children.spawn(release_free_memory(here, &self->objects()));
+    children.spawn(release_free_memory(here, &self->objects(), &self->buffers()));
     children.spawn(sweep_expired(&run->keys()));
     children.spawn(serve_until_stopped(doors, run, self, agreed, clients));
     co_await children.join();

@@ -109,6 +109,9 @@ std::optional<std::int64_t> parse_integer(std::string_view text) noexcept {
 }
 
 void request_parser::feed(std::string_view bytes) {
+    if (large_.is_receiving()) [[unlikely]] {
+        bytes.remove_prefix(large_.take(bytes));
+    }
     if (held_.empty()) {
         input_ = bytes;
         return;
@@ -128,6 +131,7 @@ request_parser::outcome request_parser::next() {
     }
     if (!error_.empty()) {
         give_back(held_);
+        large_ = large_arguments(nullptr);
         input_ = {};
         begin_ = position_ = 0;
         return outcome::error;
@@ -139,6 +143,7 @@ request_parser::outcome request_parser::next() {
 
 void request_parser::read_requests() {
     constexpr std::size_t read_at_once = 16;
+    large_.release();
     arguments_.clear();
     ends_.clear();
     requests_.clear();
@@ -186,7 +191,9 @@ void request_parser::hold() {
     }
     position_ -= begin_;
     begin_ = 0;
-    if (in_bulk_) {
+    if (in_bulk_ && bulk_size_ >= crdt::large_value_bytes && held_.size() - position_ >= kept_bytes) {
+        begin_large();
+    } else if (in_bulk_) {
         // Each reallocation copies `held_`, so the capacity grows by a large factor. Reserving the full announced size
         // at once could waste memory on bytes that never arrive.
         constexpr std::size_t growth = 8;
@@ -195,9 +202,15 @@ void request_parser::hold() {
     input_ = held_;
 }
 
+void request_parser::begin_large() {
+    large_.begin(pieces_.size(), bulk_size_);
+    held_.erase(position_, large_.take(std::string_view(held_).substr(position_)));
+    bulk_size_ = 0;
+}
+
 bool request_parser::read_request() {
     const bool is_whole = in_array_ || input_[begin_] == '*' ? read_array() : read_inline();
-    if (!is_whole && error_.empty() && input_.size() - begin_ > limits_.request_bytes_max) {
+    if (!is_whole && error_.empty() && input_.size() - begin_ + large_.bytes() > limits_.request_bytes_max) {
         fail("too big request");
     }
     return is_whole && error_.empty();
@@ -228,6 +241,9 @@ bool request_parser::read_array() {
     for (const piece& each : pieces_) {
         arguments_.push_back(input_.substr(begin_ + each.at, each.size));
     }
+    if (large_.bytes() > 0) [[unlikely]] {
+        large_.complete(std::span(arguments_).last(pieces_.size()));
+    }
     return true;
 }
 
@@ -254,7 +270,7 @@ bool request_parser::read_bulk() {
         }
         in_bulk_ = true;
         bulk_size_ = static_cast<std::size_t>(*size);
-        if (position_ - begin_ + bulk_size_ > limits_.request_bytes_max) {
+        if (position_ - begin_ + large_.bytes() + bulk_size_ > limits_.request_bytes_max) {
             fail("too big request");
             return false;
         }
@@ -389,6 +405,25 @@ void reply_writer::bulk(std::string_view bytes) {
     bytes_ += "\r\n";
 }
 
+void reply_writer::bulk(const crdt::shared_bytes& bytes) {
+    if (!shares_) {
+        return bulk(bytes.text());
+    }
+    expect_room(bytes.size());
+    head('$', static_cast<std::int64_t>(bytes.size()));
+    insertions_.push_back({bytes_.size(), bytes});
+    inserted_bytes_ += bytes.size();
+    bytes_ += "\r\n";
+}
+
+void reply_writer::cut_back(std::size_t size) {
+    while (!insertions_.empty() && insertions_.back().at + inserted_bytes_ > size) {
+        inserted_bytes_ -= insertions_.back().bytes.size();
+        insertions_.pop_back();
+    }
+    bytes_.resize(size - inserted_bytes_);
+}
+
 void reply_writer::text(std::string_view lines) {
     if (protocol_ < 3) {
         bulk(lines);
@@ -444,6 +479,8 @@ void reply_writer::map(std::size_t pairs) {
 }
 
 void reply_writer::clear() {
+    insertions_.clear();
+    inserted_bytes_ = 0;
     if (bytes_.capacity() > kept_bytes) {
         give_back(bytes_);
     } else {

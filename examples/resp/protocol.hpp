@@ -12,6 +12,11 @@
 // connection.
 #pragma once
 
+#include <phoenix/crdt/byte_rope.hpp>
+#include <phoenix/crdt/shared_bytes.hpp>
+
+#include "large_arguments.hpp"
+
 #include <cstddef>
 #include <cstdint>
 #include <limits>
@@ -43,7 +48,9 @@ public:
         error,   ///< error() has the reason; nothing more is read
     };
 
-    explicit request_parser(const request_limits& limits = {}) : limits_(limits) {}
+    /// The memory of large arguments comes from `buffers`, if that is not null.
+    explicit request_parser(const request_limits& limits = {}, crdt::buffer_allocator* buffers = nullptr)
+        : limits_(limits), large_(buffers) {}
 
     /// Adds input. Until next() returns `more` or hold() is called, `bytes` must stay in place and no more may be fed.
     void feed(std::string_view bytes);
@@ -67,7 +74,10 @@ public:
     /// The text of the error reply, without the "-ERR " at its beginning.
     [[nodiscard]] const std::string& error() const noexcept { return error_; }
 
-    [[nodiscard]] std::size_t held_bytes() const noexcept { return held_.size(); }
+    [[nodiscard]] std::size_t held_bytes() const noexcept { return held_.size() + large_.bytes(); }
+
+    /// The buffers of those large arguments that did not arrive in one feed.
+    [[nodiscard]] const large_arguments& large() const noexcept { return large_; }
 
 private:
     struct piece {
@@ -88,6 +98,8 @@ private:
     void finish();
     /// Puts back the requests that next() has not returned.
     void go_back();
+    /// Moves the string that is being read from held_ to a buffer of its own.
+    void begin_large();
     void fail(std::string text);
 
     request_limits limits_;
@@ -119,6 +131,8 @@ private:
     std::vector<std::string> unquoted_;
     std::string held_;
     std::string error_;
+    /// In `held_`, each of these arguments looks like an empty string.
+    large_arguments large_;
 };
 
 /// Appends replies to one buffer. Aggregates are arrays, sets and maps: after array(2), write two elements,
@@ -136,6 +150,9 @@ public:
 
     [[nodiscard]] int protocol() const noexcept { return protocol_; }
 
+    /// Lets bulk() refer to shared bytes. The user of this writer must then send insertions(), too.
+    void share_large_values() noexcept { shares_ = true; }
+
     /// Returns an empty writer with the same protocol and limit, for the elements of an aggregate.
     [[nodiscard]] reply_writer for_elements() const noexcept { return reply_writer(protocol_, bytes_max_); }
 
@@ -146,6 +163,8 @@ public:
     void integer(std::int64_t value) { head(':', value); }
 
     void bulk(std::string_view bytes);
+    /// Like the overload above. After share_large_values(), only refers to the bytes.
+    void bulk(const crdt::shared_bytes& bytes);
     /// Writes human-readable text: a verbatim string in version 3.
     void text(std::string_view lines);
     void real(double value);
@@ -174,12 +193,19 @@ public:
         bytes_ += others.bytes_;
     }
 
+    /// The replies, without insertions().
     [[nodiscard]] const std::string& bytes() const noexcept { return bytes_; }
 
-    [[nodiscard]] std::size_t size() const noexcept { return bytes_.size(); }
+    /// The shared values, and their positions in bytes().
+    [[nodiscard]] std::span<const crdt::byte_rope::insertion> insertions() const noexcept {
+        return insertions_;
+    }
+
+    /// The size of the replies, including insertions().
+    [[nodiscard]] std::size_t size() const noexcept { return bytes_.size() + inserted_bytes_; }
 
     /// Drops everything after the first `size` bytes, so that an error can replace a partial reply.
-    void cut_back(std::size_t size) { bytes_.resize(size); }
+    void cut_back(std::size_t size);
 
     /// Drops all replies. Releases the memory if they were large.
     void clear();
@@ -188,7 +214,7 @@ private:
     void head(char kind, std::int64_t value);
 
     void expect_room(std::size_t bytes) const {
-        if (bytes_.size() + bytes > bytes_max_) [[unlikely]] {
+        if (size() + bytes > bytes_max_) [[unlikely]] {
             refuse_bytes();
         }
     }
@@ -198,6 +224,10 @@ private:
     int protocol_;
     std::size_t bytes_max_;
     std::string bytes_;
+    /// The total size of `insertions_`.
+    std::size_t inserted_bytes_ = 0;
+    std::vector<crdt::byte_rope::insertion> insertions_;
+    bool shares_ = false;
 };
 
 } // namespace resp

@@ -43,7 +43,7 @@ std::optional<std::int64_t> scalar::number() const noexcept {
 }
 
 std::string_view scalar::text(digits& room) const noexcept {
-    if (counted_ != nullptr) {
+    if (counted_ != nullptr && shared() == nullptr) {
         if (const auto sum = number()) {
             const char* const end = std::to_chars(room.data(), room.data() + room.size(), *sum).ptr;
             return {room.data(), static_cast<std::size_t>(end - room.data())};
@@ -339,7 +339,8 @@ void redis_value::editor::start_anew() {
     set_deadline(never);
 }
 
-void redis_value::editor::set_string(std::string_view text, const crdt::timestamp& time) {
+void redis_value::editor::set_string(std::string_view text, const crdt::timestamp& time,
+                                     const crdt::shared_bytes* owner) {
     change([&](auto&& open) {
         if (mine_.set().size() > 0) {
             open.at(&slots::set).clear();
@@ -347,16 +348,17 @@ void redis_value::editor::set_string(std::string_view text, const crdt::timestam
         if (!mine_.content_.at(&slots::hash).empty()) {
             open.at(&slots::hash).clear();
         }
-        open.at(&slots::string).set(std::string(text), time);
+        open.at(&slots::string).set(crdt::shared_string(text, owner), time);
     });
     mine_.counted_.reset(delta_.counted_);
     mine_.counted_.replace_deadlines(delta_.counted_);
     mine_.fields_counted_.reset(delta_.fields_counted_);
 }
 
-void redis_value::editor::rewrite_string(std::string_view text, const crdt::timestamp& time) {
+void redis_value::editor::rewrite_string(std::string_view text, const crdt::timestamp& time,
+                                         const crdt::shared_bytes* owner) {
     const unix_milliseconds at = mine_.deadline();
-    set_string(text, time);
+    set_string(text, time, owner);
     if (at != never) {
         set_deadline(at);
     }
@@ -397,10 +399,12 @@ void redis_value::editor::remove_content() {
     mine_.fields_counted_.reset(delta_.fields_counted_);
 }
 
-void redis_value::editor::set_field(std::string_view name, std::string_view text,
-                                    const crdt::timestamp& time) {
+void redis_value::editor::set_field(std::string_view name, std::string_view text, const crdt::timestamp& time,
+                                    const crdt::shared_bytes* owner) {
     change([&](auto&& open) {
-        open.at(&slots::hash).update(name, [&](auto&& field) { field.set(std::string(text), time); });
+        open.at(&slots::hash).update(name, [&](auto&& field) {
+            field.set(crdt::shared_string(text, owner), time);
+        });
     });
     mine_.fields_counted_.reset(name, delta_.fields_counted_);
 }

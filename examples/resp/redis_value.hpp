@@ -32,6 +32,7 @@
 #include <phoenix/crdt/or_map.hpp>
 #include <phoenix/crdt/or_set.hpp>
 #include <phoenix/crdt/register.hpp>
+#include <phoenix/crdt/shared_string.hpp>
 #include <phoenix/crdt/short_string.hpp>
 #include <phoenix/replication/store/type_registry.hpp>
 
@@ -58,7 +59,7 @@ class scalar {
 public:
     using digits = std::array<char, 24>;
 
-    scalar(const std::string* written, const counter_totals* counted) noexcept
+    scalar(const crdt::shared_string* written, const counter_totals* counted) noexcept
         : written_(written), counted_(counted != nullptr && counted->is_present() ? counted : nullptr) {}
 
     [[nodiscard]] bool exists() const noexcept { return written_ != nullptr || counted_ != nullptr; }
@@ -70,14 +71,19 @@ public:
     /// Returns the value as text: a view of the register, or of `room` if a sum had to be written there.
     [[nodiscard]] std::string_view text(digits& room) const noexcept;
 
+    /// The text of a large value, which a reply can share; null for other values. No integer is that long.
+    [[nodiscard]] const crdt::shared_bytes* shared() const noexcept {
+        return written_ != nullptr ? written_->shared() : nullptr;
+    }
+
 private:
-    const std::string* written_;
+    const crdt::shared_string* written_;
     const counter_totals* counted_;
 };
 
 /// The contents of the slots, except for the counters. New slots are appended to fields().
 struct redis_slots {
-    using text_store = crdt::causal_register_store<std::string>;
+    using text_store = crdt::causal_register_store<crdt::shared_string>;
 
     // Members that every command reads are adjacent, to save cache misses. fields() sets the order of the encoding.
     crdt::boxed_store<crdt::or_set_store<crdt::short_string>> set;
@@ -200,10 +206,12 @@ public:
     /// Removes all contents and the deadline. Call this before the first change of a key that is new, deleted or
     /// expired, unless that change is set_string() or remove().
     void start_anew();
-    /// SET: replaces all contents, and removes the deadline.
-    void set_string(std::string_view text, const crdt::timestamp& time);
+    /// SET: replaces all contents, and removes the deadline. If `owner` is not null, it holds `text` and is shared.
+    void set_string(std::string_view text, const crdt::timestamp& time,
+                    const crdt::shared_bytes* owner = nullptr);
     /// APPEND, and SET with KEEPTTL: replaces all contents, but keeps the deadline.
-    void rewrite_string(std::string_view text, const crdt::timestamp& time);
+    void rewrite_string(std::string_view text, const crdt::timestamp& time,
+                        const crdt::shared_bytes* owner = nullptr);
     /// EXPIRE and PERSIST: sets a deadline of at most `last_deadline`, or removes the deadline if `at` is `never`.
     void set_deadline(unix_milliseconds at);
     /// INCR: adds `amount`. Changes nothing and returns false if this writer's total, up or down, would exceed 64 bits.
@@ -219,7 +227,8 @@ public:
         change([&](auto&& open) { open.at(&slots::set).remove(member); });
     }
 
-    void set_field(std::string_view name, std::string_view text, const crdt::timestamp& time);
+    void set_field(std::string_view name, std::string_view text, const crdt::timestamp& time,
+                   const crdt::shared_bytes* owner = nullptr);
     [[nodiscard]] bool count_field(std::string_view name, std::int64_t amount);
     void remove_field(std::string_view name);
 

@@ -30,7 +30,7 @@ reply_backlog::~reply_backlog() {
 
 void reply_backlog::push(std::string_view replies) {
     while (!replies.empty()) {
-        const std::size_t end = begin_ + bytes_;
+        const std::size_t end = begin_ + copied_;
         if (end == blocks_.size() * block_bytes) {
             void* const memory =
                 ::mmap(nullptr, block_bytes, PROT_READ | PROT_WRITE, MAP_PRIVATE | MAP_ANONYMOUS, -1, 0);
@@ -44,22 +44,50 @@ void reply_backlog::push(std::string_view replies) {
         const std::size_t size = std::min(replies.size(), block_bytes - used);
         std::memcpy(blocks_.back().get() + used, replies.data(), size);
         replies.remove_prefix(size);
+        copied_ += size;
         bytes_ += size;
         pool_.bytes_ += size;
     }
 }
 
+void reply_backlog::push(std::string_view replies,
+                         std::span<const phoenix::crdt::byte_rope::insertion> values) {
+    std::size_t from = 0;
+    for (const auto& [at, value] : values) {
+        push(replies.substr(from, at - from));
+        from = at;
+        values_.push_back({popped_ + copied_, value});
+        bytes_ += value.size();
+        pool_.bytes_ += value.size();
+    }
+    push(replies.substr(from));
+}
+
 std::string_view reply_backlog::front() const noexcept {
     PHOENIX_ASSERT(!empty(), "expected a backlog that is not empty");
-    return {blocks_.front().get() + begin_, std::min(bytes_, block_bytes - begin_)};
+    if (is_value_next()) {
+        return values_.front().bytes.text().substr(values_.front().sent, block_bytes);
+    }
+    const std::size_t before_value = values_.empty() ? copied_ : values_.front().after - popped_;
+    return {blocks_.front().get() + begin_, std::min(before_value, block_bytes - begin_)};
 }
 
 void reply_backlog::pop(std::size_t bytes) noexcept {
     PHOENIX_ASSERT(bytes <= front().size(), "expected to drop no more than front() has");
-    begin_ += bytes;
     bytes_ -= bytes;
     pool_.bytes_ -= bytes;
-    if (begin_ == block_bytes || bytes_ == 0) {
+    if (is_value_next()) {
+        shared_value& value = values_.front();
+        value.sent += bytes;
+        if (value.sent == value.bytes.size()) {
+            values_.pop_front();
+        }
+        return;
+    }
+    begin_ += bytes;
+    copied_ -= bytes;
+    popped_ += bytes;
+    if (begin_ == block_bytes || copied_ == 0) {
         blocks_.pop_front();
         begin_ = 0;
     }

@@ -14,10 +14,13 @@
 // sent. Not thread-safe.
 #pragma once
 
+#include <phoenix/crdt/byte_rope.hpp>
+
 #include <cstddef>
 #include <deque>
 #include <list>
 #include <memory>
+#include <span>
 #include <string_view>
 
 namespace resp {
@@ -61,6 +64,9 @@ public:
     /// Appends a copy of `replies`, even if the backlog then exceeds a limit. Throws std::bad_alloc.
     void push(std::string_view replies);
 
+    /// Like the overload above, for replies with large values. These are shared, but count as if they were copied.
+    void push(std::string_view replies, std::span<const phoenix::crdt::byte_rope::insertion> values);
+
     /// The next bytes to be sent, at most `block_bytes`; valid until they are popped. Precondition: not empty.
     [[nodiscard]] std::string_view front() const noexcept;
 
@@ -81,6 +87,17 @@ private:
         void operator()(char* block) const noexcept;
     };
 
+    struct shared_value {
+        /// The value is sent once `popped_` has reached this number.
+        std::size_t after;
+        phoenix::crdt::shared_bytes bytes;
+        std::size_t sent = 0;
+    };
+
+    [[nodiscard]] bool is_value_next() const noexcept {
+        return !values_.empty() && values_.front().after == popped_;
+    }
+
     backlog_pool& pool_;
     const std::size_t bytes_max_;
     const std::list<reply_backlog*>::iterator place_;
@@ -88,6 +105,10 @@ private:
     std::deque<std::unique_ptr<char, unmap>> blocks_;
     /// Position of the first byte in the first block.
     std::size_t begin_ = 0;
+    /// The number of bytes in the blocks, and the number of bytes that have left them.
+    std::size_t copied_ = 0;
+    std::size_t popped_ = 0;
+    std::list<shared_value> values_;
 };
 
 } // namespace resp

@@ -5,6 +5,7 @@
 #include <phoenix/net/serve.hpp>
 #include <phoenix/net/sleep.hpp>
 #include <phoenix/net/stream.hpp>
+#include <phoenix/net/turn_budget.hpp>
 #include <phoenix/net/when_any.hpp>
 #include <phoenix/net/with_scope.hpp>
 #include <phoenix/replication/telemetry/registry.hpp>
@@ -30,6 +31,7 @@ constexpr std::size_t flush_bytes = 32UL * 1024;
 
 /// Replies go directly to the stream if its queue stays within this size. Otherwise, the replies wait in the backlog.
 constexpr std::size_t queued_bytes_max = 128UL * 1024;
+static_assert(queued_bytes_max < crdt::large_value_bytes, "only the backlog can send a shared value");
 
 /// Replies are written to the queue in parts of this size. The stream copies such small parts immediately.
 /// Writing a larger part might have to wait for a slow client.
@@ -39,6 +41,9 @@ constexpr std::size_t copied_at_once = 8UL * 1024;
 /// of a request, or `bytes_a_unit` bytes of replies.
 constexpr std::size_t slice_units = 1024;
 constexpr std::size_t bytes_a_unit = 2048;
+
+/// Number of bytes that are read from a client, and sent from its backlog, in one turn of the loop.
+constexpr std::size_t bytes_a_turn = 256UL * 1024;
 
 /// The delay before each -LOADING reply, since many clients retry immediately.
 constexpr net::nanoseconds loading_pause = 100ms;
@@ -64,11 +69,6 @@ struct linger {
 /// 1 GiB lets a client finish sending a value that this server refuses but Redis would accept (up to 512 MiB).
 constexpr linger after_error{5s, 60s, 1024UL * 1024 * 1024};
 constexpr linger after_refusal{1s, 2s, 64UL * 1024};
-
-/// Resumes after the loop has polled its sockets. net::yield() would only run tasks that are already ready.
-net::sleep_awaiter after_others() noexcept {
-    return net::sleep_for(net::nanoseconds(1));
-}
 
 /// State shared by all connections of all ports.
 struct service {
@@ -140,7 +140,9 @@ class connection final : private reply_backlog {
 public:
     connection(service& all, net::loop& here, net::stream& peer)
         : reply_backlog(all.backlogs, all.options.backlog_bytes_max), all_(all), loop_(here), peer_(peer),
-          requests_(all.options.requests), reply_(2, all.options.backlog_bytes_max) {
+          requests_(all.options.requests, &all.self.buffers()), reply_(2, all.options.backlog_bytes_max) {
+        reply_.share_large_values();
+        state_.large = &requests_.large();
         state_.address = peer.peer_endpoint().to_string();
         all_.run.add(state_);
     }
@@ -203,6 +205,7 @@ private:
 
 net::task<> connection::talk(net::scope& senders) {
     senders_ = &senders;
+    net::turn_budget budget(loop_, bytes_a_turn);
     for (;;) {
         std::span<const std::byte> data;
         if (met_loading_) [[unlikely]] {
@@ -220,6 +223,9 @@ net::task<> connection::talk(net::scope& senders) {
         const bool goes_on = co_await execute();
         if (!goes_on) {
             break;
+        }
+        if (budget.spend(data.size())) [[unlikely]] {
+            co_await net::next_turn();
         }
     }
     if (state_.needs_commit && all_.options.commits_writes) {
@@ -270,13 +276,13 @@ net::task<bool> connection::execute() {
         }
         if (slice_ >= slice_units) {
             slice_ = 0;
-            co_await after_others();
+            co_await net::next_turn();
         }
         slice_ += requests_.arguments().size();
         all_.run.prefetch(requests_.fresh());
         outcome done = all_.run.execute(state_, requests_.arguments(), reply_);
         while (done.what == outcome::kind::pause) {
-            co_await after_others();
+            co_await net::next_turn();
             done = all_.run.resume(state_, reply_);
         }
         if (done.what == outcome::kind::close) {
@@ -453,7 +459,7 @@ net::task<bool> connection::flush() {
 }
 
 bool connection::let_replies_wait() {
-    push(reply_.bytes());
+    push(reply_.bytes(), reply_.insertions());
     reply_.clear();
     start_sending();
     connection* const largest =
@@ -490,11 +496,15 @@ void connection::start_sending() {
 }
 
 net::task<> connection::send_backlog() {
+    net::turn_budget budget(loop_, bytes_a_turn);
     while (!empty()) {
         const std::string_view part = front();
         co_await peer_.write(part);
         sent_bytes_ += part.size();
         pop(part.size());
+        if (budget.spend(part.size())) {
+            co_await net::next_turn();
+        }
     }
     if (is_closing_) {
         co_await peer_.shutdown_send();
@@ -503,7 +513,7 @@ net::task<> connection::send_backlog() {
 }
 
 net::task<> connection::close() {
-    push(reply_.bytes());
+    push(reply_.bytes(), reply_.insertions());
     reply_.clear();
     is_closing_ = true;
     start_sending();

@@ -11,8 +11,7 @@ void reply_with(call& c, const redis_value* found) {
         c.reply.null();
         return;
     }
-    scalar::digits room;
-    c.reply.bulk(found->string().text(room));
+    c.reply_with(found->string());
 }
 
 void set(call& c, std::string_view key, std::string_view text, unix_milliseconds deadline = never) {
@@ -21,7 +20,7 @@ void set(call& c, std::string_view key, std::string_view text, unix_milliseconds
         return;
     }
     c.keys().replace(key, [&](redis_value::editor& value) {
-        value.set_string(text, c.keys().stamp());
+        value.set_string(text, c.keys().stamp(), c.owner_of(text));
         if (deadline != never) {
             value.set_deadline(deadline);
         }
@@ -30,7 +29,9 @@ void set(call& c, std::string_view key, std::string_view text, unix_milliseconds
 
 /// Replaces the text of a key and leaves its deadline alone.
 void rewrite(call& c, std::string_view key, std::string_view text) {
-    c.keys().edit(key, [&](redis_value::editor& value) { value.rewrite_string(text, c.keys().stamp()); });
+    c.keys().edit(key, [&](redis_value::editor& value) {
+        value.rewrite_string(text, c.keys().stamp(), c.owner_of(text));
+    });
 }
 
 void add(call& c, std::string_view key, std::int64_t amount) {

@@ -390,6 +390,12 @@ BOOST_AUTO_TEST_CASE(phoenix_forget_removes_a_node_from_the_members) {
     BOOST_TEST(run({"PHOENIX.FORGET", "0"}) == "-ERR the id of a peer is at least 1\r\n");
 }
 
+BOOST_AUTO_TEST_CASE(phoenix_turns_reports_no_turns_without_a_measurement) {
+    bench run;
+    BOOST_TEST(run({"PHOENIX.TURNS", "stop"}).starts_with("*10\r\n$5\r\nturns\r\n:0\r\n"));
+    BOOST_TEST(run({"PHOENIX.TURNS", "on"}) == "-ERR expected START or STOP, found 'on'\r\n");
+}
+
 BOOST_AUTO_TEST_CASE(phoenix_repair_starts_a_comparison) {
     bench run;
     BOOST_TEST(run({"PHOENIX.REPAIR"}) == ok);
