@@ -14,7 +14,7 @@ namespace phoenix::crdt {
 
 namespace detail {
 
-/// Memory that comes directly from the kernel. With malloc, a later free() could return many buffers at once.
+/// Memory mapped directly from the kernel. With malloc, one free() could release many buffers and block the thread.
 class mapped_pages {
 public:
     explicit mapped_pages(std::size_t size) : size_(size) {
@@ -38,7 +38,7 @@ public:
     [[nodiscard]] std::size_t room() const noexcept { return size_ - used_; }
 
     void append(std::span<const std::byte> part) noexcept {
-        // One call is four times as fast as a fault for each page. If the kernel lacks it, the faults do its work.
+        // Populating the pages in one call is four times as fast as faulting them in. A failure is harmless.
         const std::size_t begin = used_ / alignment * alignment;
         ::madvise(data_ + begin, used_ + part.size() - begin, MADV_POPULATE_WRITE);
         std::memcpy(data_ + used_, part.data(), part.size());

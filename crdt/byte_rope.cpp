@@ -27,7 +27,7 @@ const shared_bytes* byte_rope::inserted_at(std::size_t position) const noexcept 
 std::span<const std::byte> byte_rope::piece(std::size_t offset, std::size_t size_max) const noexcept {
     PHOENIX_ASSERT(offset < size() && size_max > 0, "a piece has at least one byte", offset, size(),
                    size_max);
-    // Each case takes the last bytes before a known end: that of the rope, of an insertion, or of the base before it.
+    // `offset` lies after the last insertion, inside the next insertion, or in the base before that insertion.
     const auto next = static_cast<std::size_t>(std::ranges::upper_bound(ends_, offset) - ends_.begin());
     std::span<const std::byte> rest;
     if (next == ends_.size()) {

@@ -45,6 +45,11 @@ constexpr std::size_t bytes_a_unit = 2048;
 /// Number of bytes that are read from a client, and sent from its backlog, in one turn of the loop.
 constexpr std::size_t bytes_a_turn = 256UL * 1024;
 
+/// Once this many bytes of a request have arrived, the rest is handled within a limit that all clients share. The limit is
+/// below the amount of large values that a link sends in one turn, so that many writers cannot outrun the links.
+constexpr std::size_t long_request_bytes = 32UL * 1024;
+constexpr std::size_t long_request_bytes_a_turn = 128UL * 1024;
+
 /// The delay before each -LOADING reply, since many clients retry immediately.
 constexpr net::nanoseconds loading_pause = 100ms;
 /// Maximum time for which the reply to a write is delayed when the disk cannot keep up.
@@ -79,6 +84,7 @@ struct service {
     const server_options& options;
     /// Until this time, a request that arrives during loading waits, instead of being refused.
     net::monotonic_time opening_until;
+    net::turn_budget long_requests;
     backlog_pool backlogs{options.total_backlog_bytes_max};
     /// The size of the incomplete requests of all clients.
     std::size_t request_bytes = 0;
@@ -161,6 +167,8 @@ public:
 private:
     /// Reads from a client that was refused during loading. Returns no bytes if the client has left or stays silent.
     net::task<std::span<const std::byte>> read_refused();
+    /// Waits until the limit for long requests allows this client to handle `bytes` more bytes in the current turn.
+    net::task<> wait_for_share(std::size_t bytes);
     /// Executes the requests that have arrived completely. Returns false if the connection must be closed.
     net::task<bool> execute();
     /// Adds this client's incomplete request to the memory total. Returns false if the total exceeds its limit.
@@ -218,6 +226,9 @@ net::task<> connection::talk(net::scope& senders) {
             co_await senders.join();
             co_return;
         }
+        if (requests_.held_bytes() >= long_request_bytes) [[unlikely]] {
+            co_await wait_for_share(data.size());
+        }
         state_.heard = all_.run.peers().uptime();
         requests_.feed({reinterpret_cast<const char*>(data.data()), data.size()});
         const bool goes_on = co_await execute();
@@ -250,6 +261,13 @@ net::task<std::span<const std::byte>> connection::read_refused() {
         }
     }
     co_return std::span<const std::byte>();
+}
+
+net::task<> connection::wait_for_share(std::size_t bytes) {
+    while (all_.long_requests.spend(0)) {
+        co_await net::next_turn();
+    }
+    static_cast<void>(all_.long_requests.spend(bytes));
 }
 
 net::task<bool> connection::execute() {
@@ -582,7 +600,12 @@ net::listener_options client_listener_options(std::chrono::seconds keepalive) {
 net::task<> serve_clients(std::span<net::listener> doors, executor& run, replication::node& self,
                           server_options options, agreement* agreed) {
     net::loop& here = co_await net::this_loop();
-    service all{run, self, agreed, options, here.now() + options.opening_max};
+    service all{run,
+                self,
+                agreed,
+                options,
+                here.now() + options.opening_max,
+                net::turn_budget(here, long_request_bytes_a_turn)};
     const replication::telemetry::registration metrics = self.metrics().add_collector(
         [&all](replication::telemetry::metric_writer& out) { all.write_metrics(out); });
     co_await net::with_scope(&serve_doors, doors, &all);

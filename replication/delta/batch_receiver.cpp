@@ -12,6 +12,13 @@
 
 namespace phoenix::replication {
 
+namespace {
+
+/// Upper bound for the size of a `batch_part` frame without its key and its part of the delta.
+constexpr std::size_t part_overhead_bytes = 256;
+
+} // namespace
+
 // --- Whole batches.
 
 void batch_receiver::receive_batch(net::monotonic_time now, const codec::received_frame& frame) {
@@ -122,8 +129,12 @@ batch_receiver::incoming_batch& batch_receiver::find_or_begin_parts(net::monoton
     const codec::object_part& first = message.part;
     const bool is_large =
         !group_ && first.total > with_.options.step_bytes && first.total > first.bytes.size();
-    // Another implementation may fill its frames further than this one could when it encodes them again.
-    if (is_large && first.bytes.size() <= codec::part_bytes_max(first.key.size(), with_.options.frames)) {
+    // A large batch is encoded again in parts of this size. Another implementation may send parts that are too large for
+    // that, or so small that the repeated keys and heads would multiply the size. Its frames are then kept as they are.
+    const bool has_usual_size =
+        first.bytes.size() >= first.key.size() + part_overhead_bytes &&
+        first.bytes.size() <= codec::part_bytes_max(first.key.size(), with_.options.frames);
+    if (is_large && has_usual_size) {
         parts_->part_bytes = first.bytes.size();
     }
     return *parts_;

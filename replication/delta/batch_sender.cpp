@@ -65,7 +65,8 @@ net::monotonic_time batch_sender::serve(net::monotonic_time now) {
     }
     is_window_full_ = !has_room;
     if (large_) [[unlikely]] {
-        // The next calls send its frames. A report is requested after the last one.
+        // The next calls send the remaining frames. A report is requested after the last one.
+        send_parts();
         due = now;
     } else {
         request_report_if_due(has_room);

@@ -28,7 +28,7 @@ large_batch::large_batch(const codec::batch_head& head, std::uint64_t type, std:
 }
 
 void large_batch::count_frames(std::size_t offset, std::size_t count) {
-    // Whole words of a part do not change the padding, so a frame with a short part gives the exact size.
+    // Removing multiples of 8 bytes from a part does not change the padding, so a frame with 1 to 8 bytes gives the size.
     constexpr std::array<std::byte, 8> word{};
     const std::size_t part = std::min(part_bytes_, delta_.size() - offset);
     const std::size_t rest = (part - 1) % word.size() + 1;
@@ -38,7 +38,7 @@ void large_batch::count_frames(std::size_t offset, std::size_t count) {
 }
 
 codec::frame large_batch::encode(std::size_t offset, std::span<const std::byte> part) const {
-    // The maker of the batch has checked it against the limits, and its sender checks those of each peer.
+    // No limits apply here: they were checked when the batch was made, and batch_sender checks each peer's limits.
     constexpr codec::limits any{.frame_bytes_max = std::numeric_limits<std::uint32_t>::max(),
                                 .key_bytes_max = std::numeric_limits<std::uint32_t>::max(),
                                 .object_bytes_max = std::numeric_limits<std::uint64_t>::max()};

@@ -258,7 +258,9 @@ net::task<> journal::write_queue() {
 }
 
 net::task<> journal::write_large(chunk& next) {
-    constexpr std::size_t step_bytes = 512UL * 1024;
+    // The steps grow with the backlog, since longer turns are better than an interrupted journal.
+    const std::size_t step_bytes =
+        std::clamp<std::size_t>(queued_bytes_ / 16, 512UL * 1024, 4UL * 1024 * 1024);
     large_payload& payload = *next.large;
     net::turn_budget budget(loop_, step_bytes);
     std::uint32_t checksum = 0;

@@ -21,8 +21,13 @@ namespace {
 /// After a compressed block of at least this size, the session lets other tasks run.
 constexpr std::size_t long_block_bytes = 32 * 1024;
 
-/// Number of bytes that a session reads, and that it writes, in one turn of the loop.
-constexpr std::size_t bytes_a_turn = 256 * 1024;
+/// Number of bytes of large objects that a session reads, and that it writes, in one turn of the loop. Other frames are
+/// not limited: a node can make megabytes of them in one turn, and its links must keep up with that.
+constexpr std::size_t part_bytes_a_turn = 512 * 1024;
+
+[[nodiscard]] bool is_object_part(codec::frame_kind kind) noexcept {
+    return kind == codec::frame_kind::batch_part || kind == codec::frame_kind::transfer_part;
+}
 
 /// Minimum size of a sample that shows how well a method compresses.
 constexpr std::size_t sample_bytes_min = 16 * 1024;
@@ -121,7 +126,7 @@ net::task<> session::serve(net::scope& children, session* self, session_receiver
 }
 
 net::task<> session::read(session_receiver& receiver) {
-    net::turn_budget budget(loop_, bytes_a_turn);
+    net::turn_budget budget(loop_, part_bytes_a_turn);
     for (;;) {
         std::optional<codec::received_frame> received = frames_.next();
         if (!received) {
@@ -137,7 +142,7 @@ net::task<> session::read(session_receiver& receiver) {
         } catch (const std::exception& e) {
             end(session_closed(close_reason::protocol_violation, e.what()));
         }
-        if (budget.spend(received->header().length)) [[unlikely]] {
+        if (is_object_part(received->kind()) && budget.spend(received->header().length)) [[unlikely]] {
             co_await net::next_turn();
         } else if (frames_.unpacked_bytes() - yielded_at_ >= long_block_bytes) {
             // A few compressed bytes can expand into many frames, so yield to other tasks after each large block.
@@ -225,11 +230,15 @@ codec::frame session::pack_block(codec::compression method) {
 }
 
 net::task<> session::write() {
-    net::turn_budget budget(loop_, bytes_a_turn);
+    net::turn_budget budget(loop_, part_bytes_a_turn);
+    bool is_sending_parts = false;
     for (;;) {
         while (queued_bytes() > 0) {
             if (choice_.is_due(loop_.now(), raw_bytes_)) {
                 update_choice();
+            }
+            if (!bulk_.frames.empty()) {
+                is_sending_parts = is_object_part(bulk_.frames.front().kind());
             }
             const codec::frame next = next_output();
             if (!frames_.try_write(next)) {
@@ -240,11 +249,13 @@ net::task<> session::write() {
                 write_time_ += loop_.now() - begun;
             }
             raw_bytes_ += next.header().raw_length;
-            // Compressing a long block takes about a millisecond, so it uses up the turn.
-            const bool is_long_block =
-                next.header().raw_length >= long_block_bytes && next.kind() == codec::frame_kind::packed;
-            if (budget.spend(is_long_block ? bytes_a_turn : next.header().raw_length)) [[unlikely]] {
+            // Compressing a long block takes up to a millisecond, so it counts twice, and other tasks run after it.
+            const std::size_t bytes = next.header().raw_length;
+            const bool is_long_block = bytes >= long_block_bytes && next.kind() == codec::frame_kind::packed;
+            if (is_sending_parts && budget.spend(is_long_block ? 2 * bytes : bytes)) [[unlikely]] {
                 co_await net::next_turn();
+            } else if (is_long_block) {
+                co_await net::yield();
             }
         }
         if (ending_) {
