@@ -86,6 +86,23 @@ void byte_writer::drop_insertions(std::size_t size) noexcept {
     }
 }
 
+byte_writer::byte_writer(const byte_writer& other) = default;
+byte_writer& byte_writer::operator=(const byte_writer& other) = default;
+byte_writer::~byte_writer() = default;
+
+byte_writer::byte_writer(byte_writer&& other) noexcept {
+    *this = std::move(other);
+}
+
+byte_writer& byte_writer::operator=(byte_writer&& other) noexcept {
+    buffer_ = std::exchange(other.buffer_, {});
+    size_ = std::exchange(other.size_, 0);
+    inserted_bytes_ = std::exchange(other.inserted_bytes_, 0);
+    insertions_ = std::exchange(other.insertions_, {});
+    large_strings_ = other.large_strings_;
+    return *this;
+}
+
 void byte_writer::write_long_varint(std::uint64_t value) {
     std::array<std::byte, varint_bytes_max> spare;
     const bool has_room = room() >= varint_bytes_max;

@@ -23,7 +23,7 @@ class shared_string {
 public:
     shared_string() = default;
 
-    /// Copies `text`. If `text` is large and `owner` is not null, shares it instead. It must then lie within `owner`.
+    /// Copies `text`, or shares it if it is large and `owner` is not null. In that case, `text` must lie within `owner`.
     explicit shared_string(std::string_view text, const shared_bytes* owner = nullptr)
         : small_(text.size() < large_value_bytes ? text : std::string_view()) {
         if (text.size() >= large_value_bytes) [[unlikely]] {

@@ -27,7 +27,6 @@
 // waiting itself, even if a handler throws: see examples/embed-node.cpp.
 #pragma once
 
-#include <phoenix/crdt/buffer_builder.hpp>
 #include <phoenix/net/endpoint.hpp>
 #include <phoenix/net/task.hpp>
 #include <phoenix/net/time.hpp>
@@ -54,6 +53,10 @@
 #include <string_view>
 #include <utility>
 #include <vector>
+
+namespace phoenix::crdt {
+class buffer_allocator;
+}
 
 namespace phoenix::net {
 class loop;

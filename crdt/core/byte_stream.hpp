@@ -18,7 +18,7 @@
 
 namespace phoenix::crdt {
 
-/// The way in which a byte_writer takes the characters of a large shared_string.
+/// Selects whether a byte_writer copies a large shared_string or refers to it.
 enum class large_strings : std::uint8_t {
     copied,
     /// The writer only refers to them. The result is available from split_off(), or from bytes() after flatten().
@@ -31,24 +31,12 @@ public:
 
     explicit byte_writer(large_strings how) noexcept : large_strings_(how) {}
 
-    byte_writer(const byte_writer&) = default;
-    byte_writer& operator=(const byte_writer&) = default;
-
-    byte_writer(byte_writer&& other) noexcept
-        : buffer_(std::move(other.buffer_)), size_(std::exchange(other.size_, 0)),
-          inserted_bytes_(std::exchange(other.inserted_bytes_, 0)), insertions_(std::move(other.insertions_)),
-          large_strings_(other.large_strings_) {}
-
-    byte_writer& operator=(byte_writer&& other) noexcept {
-        buffer_ = std::exchange(other.buffer_, {});
-        size_ = std::exchange(other.size_, 0);
-        inserted_bytes_ = std::exchange(other.inserted_bytes_, 0);
-        insertions_ = std::exchange(other.insertions_, {});
-        large_strings_ = other.large_strings_;
-        return *this;
-    }
-
-    ~byte_writer() = default;
+    // Defined out of line, because their code is slow to compile.
+    byte_writer(const byte_writer& other);
+    byte_writer& operator=(const byte_writer& other);
+    byte_writer(byte_writer&& other) noexcept;
+    byte_writer& operator=(byte_writer&& other) noexcept;
+    ~byte_writer();
 
     void write_byte(std::uint8_t value) {
         if (room() == 0) [[unlikely]] {

@@ -7,10 +7,6 @@
 #include <cstdint>
 #include <limits>
 
-#if defined(__SSE2__)
-#include <emmintrin.h>
-#endif
-
 namespace phoenix::crdt::detail {
 
 class alignas(16) hash_group {
@@ -36,9 +32,12 @@ public:
 
     [[nodiscard]] slot_mask matching(fingerprint sought) const noexcept {
 #if defined(__SSE2__)
-        const __m128i copies = _mm_set1_epi32(static_cast<int>(static_cast<unsigned>(sought) * 0x0101'0101U));
-        const __m128i equal = _mm_cmpeq_epi8(std::bit_cast<__m128i>(*this), copies);
-        return static_cast<slot_mask>(_mm_movemask_epi8(equal)) & all_slots;
+        // The compiler's vector types are used, since <emmintrin.h> would make every user's build slower.
+        using bytes = char __attribute__((vector_size(16)));
+        using words = unsigned __attribute__((vector_size(16)));
+        const words copies = words{} + static_cast<unsigned>(sought) * 0x0101'0101U;
+        const bytes equal = std::bit_cast<bytes>(*this) == std::bit_cast<bytes>(copies);
+        return static_cast<slot_mask>(__builtin_ia32_pmovmskb128(equal)) & all_slots;
 #else
         return matching_without_simd(sought);
 #endif

@@ -71,7 +71,7 @@ public:
     /// Returns the value as text: a view of the register, or of `room` if a sum had to be written there.
     [[nodiscard]] std::string_view text(digits& room) const noexcept;
 
-    /// The text of a large value, which a reply can share; null for other values. No integer is that long.
+    /// The text of a large value, which a reply can share; null for other values. Counters never affect such a value.
     [[nodiscard]] const crdt::shared_bytes* shared() const noexcept {
         return written_ != nullptr ? written_->shared() : nullptr;
     }

@@ -99,7 +99,8 @@ private:
     io_uring_buf_ring* entries_ = nullptr;
     /// The ids of the buffers that neither the kernel nor a reader has. Has enough capacity for all ids.
     std::vector<std::uint32_t> spare_;
-    /// The stream that has last needed a buffer, and a bit for each recent demand: 1 if the stream has changed.
+    /// The last stream that needed a buffer, and a bit for each of the last 16 demands: 1 if its stream differed from
+    /// that of the demand before it.
     const void* last_stream_ = nullptr;
     std::uint16_t stream_changes_ = 0;
     /// True from shrink() until the ring grows again.

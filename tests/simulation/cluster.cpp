@@ -72,6 +72,7 @@ cluster_shape cluster_shape::drawn_from(net::sim::random_source& random) {
         // With small frames, large objects are sent in parts.
         const auto frame = static_cast<std::uint32_t>(random.between(1'024, 16'384) / 8 * 8);
         drawn.delta.frames.frame_bytes_max = frame;
+        drawn.delta.step_bytes = 2 * std::size_t{frame};
         drawn.delta.frames.key_bytes_max = 64;
         drawn.delta.frames.entries_max = static_cast<std::uint32_t>(random.between(1, 64));
         drawn.delta.buffer_bytes_max = frame * random.between(1, 20);

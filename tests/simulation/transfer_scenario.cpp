@@ -25,6 +25,7 @@ cluster_shape draw_shape(net::sim::random_source& random) {
     // Each key has a string and up to ten fields. Limit the number of keys, so that a transfer takes only seconds.
     drawn.keys = random.between(10, std::max<std::uint64_t>(20, state_bytes_max / (10 * drawn.value_bytes)));
     drawn.delta.frames.frame_bytes_max = frame;
+    drawn.delta.step_bytes = 2 * std::size_t{frame};
     drawn.delta.frames.key_bytes_max = 64;
     drawn.delta.frames.entries_max = static_cast<std::uint32_t>(random.between(1, 16));
     drawn.delta.buffer_bytes_max = frame * random.between(1, 4);
