@@ -48,7 +48,7 @@ target_compile_options(phoenix_warnings INTERFACE
   $<$<COMPILE_LANG_AND_ID:CXX,GNU>:-Wshadow=local>
   $<$<AND:$<NOT:$<BOOL:${CMAKE_UNITY_BUILD}>>,$<COMPILE_LANG_AND_ID:CXX,Clang>>:-Wshadow>
   # g++ 12.2 reports false positives in inlined standard and Boost containers.
-  $<$<COMPILE_LANG_AND_ID:CXX,GNU>:-Wno-array-bounds -Wno-stringop-overflow>
+  $<$<COMPILE_LANG_AND_ID:CXX,GNU>:-Wno-array-bounds -Wno-stringop-overflow -Wno-stringop-overread>
   # At -O3, g++ also reports false positives in code that concatenates strings.
   $<$<AND:$<CONFIG:Release>,$<COMPILE_LANG_AND_ID:CXX,GNU>>:-Wno-restrict -Wno-stringop-overread -Wno-maybe-uninitialized>
   # A unity build #includes all sources, and g++ warns about anonymous namespaces in included files.
