@@ -36,6 +36,11 @@ constexpr std::uint32_t first_buffers = 16;
     throw_error(make_error(error), std::string(step) + ": " + explain_ring_refusal(error));
 }
 
+[[nodiscard]] std::size_t stride_for(std::size_t buffer_bytes) noexcept {
+    const auto page = static_cast<std::size_t>(::sysconf(_SC_PAGESIZE));
+    return buffer_bytes < page ? buffer_bytes : ((buffer_bytes + page - 1) / page | 1) * page;
+}
+
 std::byte* map_anonymous(std::size_t bytes) {
     void* const mapped = ::mmap(nullptr, bytes, PROT_READ | PROT_WRITE, MAP_PRIVATE | MAP_ANONYMOUS, -1, 0);
     if (mapped == MAP_FAILED) {
@@ -134,9 +139,9 @@ void ring::enable() {
 }
 
 buffer_ring::buffer_ring(ring& owner, std::uint32_t count, std::uint32_t bytes_each)
-    : owner_(owner), count_(count), bytes_each_(bytes_each) {
+    : owner_(owner), count_(count), bytes_each_(bytes_each), stride_(stride_for(bytes_each)) {
     spare_.reserve(count);
-    const std::size_t bytes = std::size_t{count} * bytes_each;
+    const std::size_t bytes = count * stride_;
     memory_ = map_anonymous(bytes);
     try {
         entries_ =
@@ -169,13 +174,13 @@ buffer_ring::~buffer_ring() {
     if (!owner_.is_lost()) {
         ::io_uring_unregister_buf_ring(&owner_.native(), group);
     }
-    ::munmap(memory_, std::size_t{count_} * bytes_each_);
+    ::munmap(memory_, count_ * stride_);
     ::munmap(entries_, std::size_t{count_} * sizeof(io_uring_buf));
 }
 
 void buffer_ring::grow() noexcept {
     is_shrinking_ = false;
-    if (const std::size_t bytes = std::size_t{count_} * bytes_each_; bytes >= huge_page_bytes) {
+    if (const std::size_t bytes = count_ * stride_; bytes >= huge_page_bytes) {
         // With small pages, each buffer would cause a TLB miss.
         static_cast<void>(::madvise(memory_, bytes, MADV_HUGEPAGE));
     }
@@ -188,7 +193,7 @@ void buffer_ring::grow() noexcept {
 void buffer_ring::shrink() noexcept {
     if (free_ > 0) {
         is_shrinking_ = true;
-        static_cast<void>(::madvise(memory_, std::size_t{count_} * bytes_each_, MADV_NOHUGEPAGE));
+        static_cast<void>(::madvise(memory_, count_ * stride_, MADV_NOHUGEPAGE));
     }
 }
 

@@ -66,9 +66,7 @@ public:
 
     static constexpr std::uint16_t group = 1;
 
-    [[nodiscard]] std::byte* data(std::uint32_t id) const noexcept {
-        return memory_ + std::size_t{id} * bytes_each_;
-    }
+    [[nodiscard]] std::byte* data(std::uint32_t id) const noexcept { return memory_ + id * stride_; }
 
     /// False if all buffers have been taken.
     [[nodiscard]] bool has_free() const noexcept { return free_ > 0; }
@@ -95,6 +93,9 @@ private:
     ring& owner_;
     const std::uint32_t count_;
     const std::uint32_t bytes_each_;
+    /// The distance between two buffers: an odd number of pages. Most messages fill only the beginning of a buffer. If
+    /// the distance were a power of two, these beginnings would compete for the same few sets of the CPU caches.
+    const std::size_t stride_;
     std::byte* memory_ = nullptr;
     io_uring_buf_ring* entries_ = nullptr;
     /// The ids of the buffers that neither the kernel nor a reader has. Has enough capacity for all ids.
