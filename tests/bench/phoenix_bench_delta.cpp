@@ -21,6 +21,7 @@
 
 #include "crdt/measure.hpp"
 #include "far_process.hpp"
+#include "program_options.hpp"
 
 #include <algorithm>
 #include <atomic>
@@ -67,16 +68,6 @@ struct options {
     timespec now{};
     clock_gettime(clock, &now);
     return static_cast<std::uint64_t>(now.tv_sec) * 1'000'000'000 + static_cast<std::uint64_t>(now.tv_nsec);
-}
-
-void pin_to(int cpu) {
-    if (cpu < 0) {
-        return;
-    }
-    cpu_set_t only;
-    CPU_ZERO(&only);
-    CPU_SET(static_cast<std::size_t>(cpu), &only);
-    sched_setaffinity(0, sizeof only, &only);
 }
 
 /// Memory shared by both processes.
@@ -224,7 +215,7 @@ private:
 };
 
 void run_far_side(blackboard& board, const scene& what, const options& how) {
-    pin_to(how.far_cpu);
+    bench::pin_to(how.far_cpu);
     while (board.port == 0) {
         usleep(100);
     }
@@ -433,12 +424,7 @@ void measure_newcomer(std::size_t entries, const options& how) {
 
 [[nodiscard]] std::optional<options> read_options(std::span<char*> words) {
     options made;
-    for (std::size_t at = 1; at < words.size(); at += 2) {
-        const std::string_view name = words[at];
-        if (at + 1 == words.size()) {
-            return std::nullopt;
-        }
-        const std::string value = words[at + 1];
+    const auto take = [&](std::string_view name, const std::string& value) {
         if (name == "--cpu") {
             made.cpu = std::atoi(value.c_str());
         } else if (name == "--far-cpu") {
@@ -454,10 +440,11 @@ void measure_newcomer(std::size_t entries, const options& how) {
                           : value == "uring" ? net::driver_kind::uring
                                              : net::driver_kind::asio;
         } else {
-            return std::nullopt;
+            return false;
         }
-    }
-    return made;
+        return true;
+    };
+    return bench::for_each_option(words, take) ? std::optional(made) : std::nullopt;
 }
 
 } // namespace
@@ -471,7 +458,7 @@ int main(int count, char** words) try {
             "[--only WORDS] [--scrapes PER_SECOND]\n");
         return 2;
     }
-    pin_to(how->cpu);
+    bench::pin_to(how->cpu);
     for (const std::size_t keys : {1, 100, 100'000}) {
         measure_rate(keys, *how);
     }

@@ -13,6 +13,7 @@
 
 #include "crdt/measure.hpp"
 #include "far_process.hpp"
+#include "program_options.hpp"
 
 #include <algorithm>
 #include <array>
@@ -319,12 +320,7 @@ void measure(const std::string& name, const scene& what, const options& how) {
 
 [[nodiscard]] std::optional<options> read_options(std::span<char*> words) {
     options made;
-    for (std::size_t at = 1; at < words.size(); at += 2) {
-        const std::string_view name = words[at];
-        if (at + 1 == words.size()) {
-            return std::nullopt;
-        }
-        const std::string value = words[at + 1];
+    const auto take = [&](std::string_view name, const std::string& value) {
         if (name == "--cpu") {
             made.cpu = static_cast<unsigned>(std::stoul(value));
         } else if (name == "--far-cpu") {
@@ -334,10 +330,11 @@ void measure(const std::string& name, const scene& what, const options& how) {
         } else if (name == "--only") {
             made.only = value;
         } else {
-            return std::nullopt;
+            return false;
         }
-    }
-    return made;
+        return true;
+    };
+    return bench::for_each_option(words, take) ? std::optional(made) : std::nullopt;
 }
 
 } // namespace

@@ -17,6 +17,7 @@
 
 #include "crdt/measure.hpp"
 #include "far_process.hpp"
+#include "program_options.hpp"
 
 #include <array>
 #include <atomic>
@@ -61,15 +62,6 @@ struct options {
     timespec now{};
     clock_gettime(CLOCK_MONOTONIC, &now);
     return static_cast<double>(now.tv_sec) + static_cast<double>(now.tv_nsec) / 1e9;
-}
-
-void pin_to(int cpu) {
-    if (cpu >= 0) {
-        cpu_set_t only;
-        CPU_ZERO(&only);
-        CPU_SET(static_cast<std::size_t>(cpu), &only);
-        sched_setaffinity(0, sizeof only, &only);
-    }
 }
 
 void run_command(const std::string& command) {
@@ -167,7 +159,7 @@ constexpr std::array<std::string_view, 16> notes{"call",   "back",  "on",    "Mo
 // --- The far side, in a separate process.
 
 void run_far_side(blackboard& board, const options& how) {
-    pin_to(how.far_cpu);
+    bench::pin_to(how.far_cpu);
     enter_network();
     board.stage = 1;
     while (board.stage < 2) {
@@ -321,12 +313,7 @@ void measure(const std::string& scene, const options& how) {
 
 [[nodiscard]] std::optional<options> read_options(std::span<char*> words) {
     options made;
-    for (std::size_t at = 1; at < words.size(); at += 2) {
-        const std::string_view name = words[at];
-        if (at + 1 == words.size()) {
-            return std::nullopt;
-        }
-        const std::string value = words[at + 1];
+    const auto take = [&](std::string_view name, const std::string& value) {
         if (name == "--mbit") {
             made.mbit = std::atoi(value.c_str());
         } else if (name == "--compression" && replication::link_compression_of(value)) {
@@ -340,10 +327,11 @@ void measure(const std::string& scene, const options& how) {
         } else if (name == "--far-cpu") {
             made.far_cpu = std::atoi(value.c_str());
         } else {
-            return std::nullopt;
+            return false;
         }
-    }
-    return made;
+        return true;
+    };
+    return bench::for_each_option(words, take) ? std::optional(made) : std::nullopt;
 }
 
 } // namespace
@@ -356,7 +344,7 @@ int main(int count, char** words) try {
                      "[--only delta|join] [--seconds S] [--cpu N] [--far-cpu N]\n");
         return 2;
     }
-    pin_to(how->cpu);
+    bench::pin_to(how->cpu);
     for (const char* const scene : {"delta", "join"}) {
         if (how->only.empty() || how->only == scene) {
             enter_network();

@@ -15,6 +15,7 @@
 
 #include "crdt/measure.hpp"
 #include "far_process.hpp"
+#include "program_options.hpp"
 
 #include <algorithm>
 #include <array>
@@ -52,15 +53,6 @@ struct options {
     int cpu = -1;
     int far_cpu = -1;
 };
-
-void pin_to(int cpu) {
-    if (cpu >= 0) {
-        cpu_set_t chosen;
-        CPU_ZERO(&chosen);
-        CPU_SET(static_cast<std::size_t>(cpu), &chosen);
-        sched_setaffinity(0, sizeof(chosen), &chosen);
-    }
-}
 
 // --- The algorithm alone.
 
@@ -310,7 +302,7 @@ void measure_idle(const options& how) {
     std::deque<bench::far_process<board>> others;
     for (std::uint64_t id = 2; id <= nodes; ++id) {
         others.emplace_back([&](board&) {
-            pin_to(how.far_cpu);
+            bench::pin_to(how.far_cpu);
             run_node({.id = id, .first_port = first_port, .idle = groups});
         });
     }
@@ -329,7 +321,7 @@ void measure_group(const options& how, bool has_disk, std::size_t clients) {
     std::deque<bench::far_process<board>> others;
     for (std::uint64_t id = 2; id <= nodes; ++id) {
         others.emplace_back([&](board&) {
-            pin_to(how.far_cpu);
+            bench::pin_to(how.far_cpu);
             run_node({.id = id, .first_port = first_port, .directory = folder.of(id)});
         });
     }
@@ -356,12 +348,7 @@ void measure_group(const options& how, bool has_disk, std::size_t clients) {
 
 [[nodiscard]] std::optional<options> read_options(std::span<char*> words) {
     options made;
-    for (std::size_t at = 1; at < words.size(); at += 2) {
-        const std::string_view name = words[at];
-        if (at + 1 == words.size()) {
-            return std::nullopt;
-        }
-        const std::string value = words[at + 1];
+    const auto take = [&](std::string_view name, const std::string& value) {
         if (name == "--cpu") {
             made.cpu = std::atoi(value.c_str());
         } else if (name == "--far-cpu") {
@@ -373,10 +360,11 @@ void measure_group(const options& how, bool has_disk, std::size_t clients) {
         } else if (name == "--only") {
             made.only = value;
         } else {
-            return std::nullopt;
+            return false;
         }
-    }
-    return made;
+        return true;
+    };
+    return bench::for_each_option(words, take) ? std::optional(made) : std::nullopt;
 }
 
 } // namespace
@@ -390,7 +378,7 @@ int main(int count, char** words) try {
             "[--far-cpu N]\n");
         return 2;
     }
-    pin_to(how->cpu);
+    bench::pin_to(how->cpu);
     if (how->only.empty() || how->only == "core") {
         measure_core(*how);
     }
