@@ -304,9 +304,12 @@ def compare_session(redis_port, peer_port, requests, protocol):
     for client in ours, theirs:
         client.ask(["FLUSHALL"])
         client.ask(["HELLO", protocol])
-    sent, queued = [], []
+    sent, queued, in_block = [], [], False
     for _ in range(150):
         words = requests.draw()
+        if in_block and words[0] == "PEXPIRE" and words[-1] == "1":
+            continue # redis-server may delete the key at once: see findings/redis-key-expires-inside-multi.sh
+        in_block = words == ["MULTI"] or (in_block and words not in (["EXEC"], ["DISCARD"]))
         sent.append(" ".join(words))
         compare_reply(ours, theirs, queued, words, sent)
         if words[-1] == "1" or words == ["EXEC"]:
