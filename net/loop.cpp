@@ -1,7 +1,7 @@
 #include <phoenix/net/loop.hpp>
 
+#include <phoenix/net/cpu_set.hpp>
 #include <phoenix/net/default_driver.hpp>
-#include <phoenix/net/detail/cpu_set.hpp>
 #include <phoenix/net/detail/machine.hpp>
 #include <phoenix/net/error.hpp>
 #include <phoenix/net/metrics.hpp>
@@ -125,7 +125,7 @@ void loop::run_main(start_function start, void* branch, strand& main) {
     }
     PHOENIX_ASSERT(main_strand_ == nullptr && !polling_,
                    "loop::run was called while the loop runs: await the task, or spawn it");
-    const detail::cpu_pin pinned(options_.cpu);
+    const cpu_pin pinned(options_.cpu);
     polling_ = true;
     // If the driver cannot run here, this throws before any task has begun.
     try {

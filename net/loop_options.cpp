@@ -1,6 +1,6 @@
 #include <phoenix/net/loop_options.hpp>
 
-#include <phoenix/net/detail/cpu_set.hpp>
+#include <phoenix/net/cpu_set.hpp>
 #include <phoenix/net/detail/require_option.hpp>
 
 namespace phoenix::net {
@@ -18,7 +18,7 @@ void loop_options::validate() const {
     if (busy_poll < std::chrono::seconds(0) || busy_poll > std::chrono::hours(24)) {
         detail::refuse_option(owner, "busy_poll", std::to_string(busy_poll.count()) + " ns", "0 to 24 h");
     }
-    detail::require_option_in_range(owner, "cpu", cpu.value_or(0), 0, detail::cpu_set::cpu_max);
+    detail::require_option_in_range(owner, "cpu", cpu.value_or(0), 0, cpu_set::cpu_max);
 }
 
 } // namespace phoenix::net

@@ -5,11 +5,11 @@
 #if PHOENIX_HAS_PROMETHEUS
 
 #include <phoenix/net/listener.hpp>
+#include <phoenix/net/without_signals.hpp>
 #include <phoenix/replication/core/scope_exit.hpp>
 
 #include <chrono>
 #include <condition_variable>
-#include <csignal>
 #include <cstdint>
 #include <future>
 #include <mutex>
@@ -141,34 +141,12 @@ private:
     mutable std::shared_ptr<const families> answer_;
 };
 
-/// While this guard exists, new threads start with signals blocked, except for those that a thread causes itself.
-class signals_blocked {
-public:
-    signals_blocked() noexcept {
-        sigset_t blocked;
-        ::sigfillset(&blocked);
-        for (const int own : {SIGSEGV, SIGBUS, SIGFPE, SIGILL, SIGTRAP, SIGSYS, SIGABRT}) {
-            ::sigdelset(&blocked, own);
-        }
-        ::pthread_sigmask(SIG_BLOCK, &blocked, &before_);
-    }
-
-    signals_blocked(const signals_blocked&) = delete;
-    signals_blocked& operator=(const signals_blocked&) = delete;
-
-    ~signals_blocked() { ::pthread_sigmask(SIG_SETMASK, &before_, nullptr); }
-
-private:
-    sigset_t before_{};
-};
-
 [[nodiscard]] std::unique_ptr<prometheus::Exposer>
-start_exposer(net::loop& here, const net::endpoint& address, const cpu_set_t& cpus) {
+start_exposer(net::loop& here, const net::endpoint& address, const net::cpu_set& cpus) {
     // New threads inherit the signal mask and the CPUs of this thread.
-    const signals_blocked guard;
-    const phoenix::replication::scope_exit repin(
-        [own = allowed_cpus()] { ::sched_setaffinity(0, sizeof own, &own); });
-    ::sched_setaffinity(0, sizeof cpus, &cpus);
+    const net::without_signals masked;
+    const phoenix::replication::scope_exit repin([own = net::cpu_set::of_this_thread()] { own.apply(); });
+    cpus.apply();
     try {
         return std::make_unique<prometheus::Exposer>(std::vector<std::string>{
             "listening_ports", address.to_string(), "num_threads", std::to_string(http_threads),
@@ -209,7 +187,7 @@ void metrics_server::check(const net::endpoint& address) {
 }
 
 metrics_server::metrics_server(net::loop& here, telemetry::registry& metrics, const net::endpoint& address,
-                               const cpu_set_t& cpus)
+                               const net::cpu_set& cpus)
     : running_(std::make_unique<running>()) {
     check(address);
     running_->relay = std::make_shared<scrape_relay>(here, metrics);
@@ -223,7 +201,7 @@ metrics_server::~metrics_server() {
     // civetweb 1.15 notices a stop only when a client connects, or after two seconds. So this thread keeps connecting
     // while another one stops the server.
     try {
-        const signals_blocked guard;
+        const net::without_signals masked;
         const std::future<void> stopped =
             std::async(std::launch::async, [this] { running_->exposer.reset(); });
         while (stopped.wait_for(std::chrono::milliseconds(10)) != std::future_status::ready) {
@@ -250,7 +228,7 @@ void metrics_server::check(const phoenix::net::endpoint& /*address*/) {
 
 metrics_server::metrics_server(phoenix::net::loop& /*here*/,
                                phoenix::replication::telemetry::registry& /*metrics*/,
-                               const phoenix::net::endpoint& address, const cpu_set_t& /*cpus*/) {
+                               const phoenix::net::endpoint& address, const phoenix::net::cpu_set& /*cpus*/) {
     check(address);
 }
 

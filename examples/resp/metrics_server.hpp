@@ -7,22 +7,14 @@
 // answer within two seconds, the reply has `phoenix_loop_responsive 0` instead of the registry's metrics.
 #pragma once
 
+#include <phoenix/net/cpu_set.hpp>
 #include <phoenix/net/endpoint.hpp>
 #include <phoenix/net/loop.hpp>
 #include <phoenix/replication/telemetry/registry.hpp>
 
 #include <memory>
 
-#include <sched.h>
-
 namespace resp {
-
-/// Returns the CPUs on which the calling thread may run; an empty set if they are unknown.
-[[nodiscard]] inline cpu_set_t allowed_cpus() noexcept {
-    cpu_set_t cpus{};
-    static_cast<void>(::sched_getaffinity(0, sizeof cpus, &cpus));
-    return cpus;
-}
 
 /// Create and destroy it on the loop's thread.
 class metrics_server {
@@ -33,7 +25,7 @@ public:
     /// `here` and `metrics` must outlive the server. The threads run on `cpus`, so that they need not share the CPU of a
     /// pinned loop. Throws like check(), and std::system_error if the address is not available.
     metrics_server(phoenix::net::loop& here, phoenix::replication::telemetry::registry& metrics,
-                   const phoenix::net::endpoint& address, const cpu_set_t& cpus);
+                   const phoenix::net::endpoint& address, const phoenix::net::cpu_set& cpus);
 
     metrics_server(const metrics_server&) = delete;
     metrics_server& operator=(const metrics_server&) = delete;

@@ -161,7 +161,7 @@ net::task<> run_all(net::scope& children, replication::node* self, std::vector<n
 
 /// Starts `server` if --metrics was given.
 net::task<> serve_metrics(net::loop* here, replication::node* self, const peer_options* options,
-                          cpu_set_t cpus, std::optional<metrics_server>* server) {
+                          net::cpu_set cpus, std::optional<metrics_server>* server) {
     if (const std::optional<net::endpoint> address = options->metrics) {
         const auto open = [&] {
             const metrics_server& started = server->emplace(*here, self->metrics(), *address, cpus);
@@ -173,7 +173,7 @@ net::task<> serve_metrics(net::loop* here, replication::node* self, const peer_o
 }
 
 /// `cpus` are those of the process, without the effect of --cpu.
-net::task<> peer(net::loop& here, peer_options options, cpu_set_t cpus) {
+net::task<> peer(net::loop& here, peer_options options, net::cpu_set cpus) {
     replication::type_registry types;
     add_redis_value(types, options.durability);
     if (!options.data.empty()) {
@@ -260,7 +260,8 @@ int run_program(peer_options options) {
     std::uint64_t seed = 0;
     here.random_bytes(std::as_writable_bytes(std::span(&seed, 1)));
     crdt::seed_hashes(seed);
-    here.run(net::when_any(net::until_signal(), peer(here, std::move(options), allowed_cpus())));
+    here.run(
+        net::when_any(net::until_signal(), peer(here, std::move(options), net::cpu_set::of_this_thread())));
     return 0;
 }
 

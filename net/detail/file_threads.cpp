@@ -1,8 +1,8 @@
 #include <phoenix/net/detail/file_threads.hpp>
 
 #include <phoenix/net/detail/file_calls.hpp>
-#include <phoenix/net/detail/without_signals.hpp>
 #include <phoenix/net/driver.hpp>
+#include <phoenix/net/without_signals.hpp>
 
 #include <atomic>
 #include <cerrno>

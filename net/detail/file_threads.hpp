@@ -5,7 +5,7 @@
 // loop's thread may use this class.
 #pragma once
 
-#include <phoenix/net/detail/cpu_set.hpp>
+#include <phoenix/net/cpu_set.hpp>
 #include <phoenix/net/file_op.hpp>
 
 #include <memory>

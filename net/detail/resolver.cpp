@@ -1,8 +1,8 @@
 #include <phoenix/net/detail/resolver.hpp>
 
 #include <phoenix/net/detail/look_up.hpp>
-#include <phoenix/net/detail/without_signals.hpp>
 #include <phoenix/net/loop.hpp>
+#include <phoenix/net/without_signals.hpp>
 
 #include <atomic>
 #include <cerrno>

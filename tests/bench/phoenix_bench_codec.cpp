@@ -8,14 +8,13 @@
 #include <phoenix/codec/messages.hpp>
 
 #include "crdt/measure.hpp"
+#include "program_options.hpp"
 
 #include <algorithm>
 #include <cstdio>
 #include <cstdlib>
 #include <cstring>
 #include <string_view>
-
-#include <sched.h>
 
 namespace {
 
@@ -126,18 +125,11 @@ void measure_checksum(std::size_t size) {
     report(scene_name("crc32c", size, "bytes")).line("a KiB", "ns", 1024 * each.each_ns());
 }
 
-void pin_to(std::size_t cpu) {
-    cpu_set_t only;
-    CPU_ZERO(&only);
-    CPU_SET(cpu, &only);
-    sched_setaffinity(0, sizeof only, &only);
-}
-
 } // namespace
 
 int main(int count, char** words) {
     if (count == 3 && std::string_view(words[1]) == "--cpu") {
-        pin_to(std::strtoull(words[2], nullptr, 10));
+        phoenix::bench::pin_to(std::atoi(words[2]));
     } else if (count != 1) {
         std::fprintf(stderr, "usage: phoenix_bench_codec [--cpu N]\n");
         return 2;

@@ -6,14 +6,13 @@
 // leaves out the sizes above N. Phoenix and its rivals run in turn on the same random keys, and small sizes are
 // repeated. `--heap fresh` maps new memory for each large block, so that page faults are measured, too.
 #include "crdt/measure.hpp"
+#include "program_options.hpp"
 
 #include <algorithm>
 #include <cstdio>
 #include <cstdlib>
 #include <string>
 #include <string_view>
-
-#include <sched.h>
 
 namespace {
 
@@ -48,13 +47,6 @@ struct options {
     bench::heap heap = bench::heap::settled;
 };
 
-void pin_to(std::size_t cpu) {
-    cpu_set_t only;
-    CPU_ZERO(&only);
-    CPU_SET(cpu, &only);
-    sched_setaffinity(0, sizeof only, &only);
-}
-
 bool read(options& into, std::string_view name, const char* value) {
     if (name == "--only") {
         into.only = value;
@@ -65,7 +57,7 @@ bool read(options& into, std::string_view name, const char* value) {
     } else if (name == "--heap") {
         into.heap = std::string_view(value) == "fresh" ? bench::heap::fresh : bench::heap::settled;
     } else if (name == "--cpu") {
-        pin_to(std::strtoull(value, nullptr, 10));
+        phoenix::bench::pin_to(std::atoi(value));
     } else {
         return false;
     }

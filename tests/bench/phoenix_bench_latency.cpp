@@ -7,6 +7,7 @@
 // same two CPUs, and is measured directly before each scene. It is measured in two ways: back to back, so that the CPUs
 // have no time to fall asleep deeply, and at the rate of the scene's writes.
 #include <phoenix/crdt/lww_register.hpp>
+#include <phoenix/net/cpu_set.hpp>
 #include <phoenix/net/loop.hpp>
 #include <phoenix/net/sleep.hpp>
 #include <phoenix/replication/node.hpp>
@@ -32,7 +33,6 @@
 
 #include <netinet/in.h>
 #include <netinet/tcp.h>
-#include <sched.h>
 #include <sys/socket.h>
 #include <unistd.h>
 
@@ -139,25 +139,6 @@ private:
     int descriptor_;
 };
 
-/// Keeps the calling thread on one CPU while this object exists.
-class cpu_pin {
-public:
-    explicit cpu_pin(unsigned cpu) {
-        checked(::sched_getaffinity(0, sizeof before_, &before_), "sched_getaffinity");
-        cpu_set_t only{};
-        CPU_SET(cpu, &only);
-        checked(::sched_setaffinity(0, sizeof only, &only), "sched_setaffinity");
-    }
-
-    cpu_pin(const cpu_pin&) = delete;
-    cpu_pin& operator=(const cpu_pin&) = delete;
-
-    ~cpu_pin() { ::sched_setaffinity(0, sizeof before_, &before_); }
-
-private:
-    cpu_set_t before_{};
-};
-
 void set_no_delay(const owned_fd& socket) {
     const int on = 1;
     checked(::setsockopt(socket.get(), IPPROTO_TCP, TCP_NODELAY, &on, sizeof on), "setsockopt");
@@ -177,10 +158,10 @@ void echo(const blackboard& board) {
 /// Returns the round trips of `count` messages, with a pause of `interval` before each.
 [[nodiscard]] percentiles raw_round_trip(const options& how, net::nanoseconds interval, std::size_t count) {
     bench::far_process<blackboard> far([&](const blackboard& board) {
-        const cpu_pin pinned(how.far_cpu);
+        const net::cpu_pin pinned(how.far_cpu);
         echo(board);
     });
-    const cpu_pin pinned(how.cpu);
+    const net::cpu_pin pinned(how.cpu);
     const owned_fd door(checked(::socket(AF_INET, SOCK_STREAM, 0), "socket"));
     const net::endpoint any_port = net::endpoint::loopback_v4(0);
     checked(::bind(door.get(), any_port.data(), any_port.size()), "bind");

@@ -13,6 +13,7 @@
 #include <phoenix/replication/delta/delta_machine.hpp>
 
 #include "crdt/measure.hpp"
+#include "program_options.hpp"
 #include "range_reconciliation.hpp"
 
 #include <array>
@@ -24,8 +25,6 @@
 #include <string>
 #include <string_view>
 #include <vector>
-
-#include <sched.h>
 
 namespace {
 
@@ -237,10 +236,7 @@ int main(int count, char** words) {
         if (std::string_view(words[at]) == "--keys") {
             keys = number;
         } else if (std::string_view(words[at]) == "--cpu") {
-            cpu_set_t only;
-            CPU_ZERO(&only);
-            CPU_SET(number, &only);
-            sched_setaffinity(0, sizeof only, &only);
+            phoenix::bench::pin_to(static_cast<int>(number));
         }
     }
     if (count % 2 == 0 || keys < 1000) {

@@ -1,4 +1,4 @@
-// The command line of the benchmarks that run nodes, and the pinning that it asks for.
+// The command line of the benchmarks, and the pinning that it asks for.
 #pragma once
 
 #include <cstddef>

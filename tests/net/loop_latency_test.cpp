@@ -1,6 +1,6 @@
 // Tests the options that lower a loop's latency: busy polling, and pinning to a CPU.
 #include <phoenix/net/connect.hpp>
-#include <phoenix/net/detail/cpu_set.hpp>
+#include <phoenix/net/cpu_set.hpp>
 #include <phoenix/net/event.hpp>
 #include <phoenix/net/listener.hpp>
 #include <phoenix/net/loop.hpp>
@@ -26,7 +26,6 @@ namespace {
 using namespace phoenix::net;
 using namespace phoenix::net::testing;
 using namespace std::chrono_literals;
-using detail::cpu_set;
 
 [[nodiscard]] loop_options polling_for(nanoseconds time, driver_kind driver) {
     loop_options options = options_on(driver);

@@ -1,10 +1,13 @@
-// Blocks signals for threads that the library starts, so that the program's own threads handle them.
+// Blocks signals in helper threads, so that the program's main threads handle them.
+//
+//   const without_signals masked;
+//   worker = std::jthread(compress);    // inherits the mask
 #pragma once
 
 #include <csignal>
 #include <initializer_list>
 
-namespace phoenix::net::detail {
+namespace phoenix::net {
 
 /// While this object exists, new threads start with all signals blocked, except synchronous ones such as SIGSEGV.
 class without_signals {
@@ -28,4 +31,4 @@ private:
     sigset_t before_;
 };
 
-} // namespace phoenix::net::detail
+} // namespace phoenix::net

@@ -1,8 +1,8 @@
-#include <phoenix/net/detail/cpu_set.hpp>
+#include <phoenix/net/cpu_set.hpp>
 
 #include <phoenix/net/detail/require_option.hpp>
 
-namespace phoenix::net::detail {
+namespace phoenix::net {
 
 cpu_set cpu_set::of_this_thread() noexcept {
     cpu_set found;
@@ -42,8 +42,8 @@ cpu_pin::cpu_pin(std::optional<unsigned> cpu) {
     }
     before_ = cpu_set::of_this_thread();
     if (!cpu_set::of(*cpu).apply()) {
-        refuse_option("loop_options", "cpu", std::to_string(*cpu),
-                      "a CPU that this process may use, such as one of " + before_->to_text());
+        detail::refuse_option("loop_options", "cpu", std::to_string(*cpu),
+                              "a CPU that this process may use, such as one of " + before_->to_text());
     }
 }
 
@@ -53,4 +53,4 @@ cpu_pin::~cpu_pin() {
     }
 }
 
-} // namespace phoenix::net::detail
+} // namespace phoenix::net

@@ -1,4 +1,8 @@
-// The CPUs on which a thread may run.
+// The CPUs on which a thread may run. New threads inherit the CPUs of their creator, so a thread that is started from a
+// pinned loop (loop_options::cpu) shares the loop's CPU unless it moves away:
+//
+//   const cpu_set all = cpu_set::of_this_thread();              // before loop::run()
+//   std::jthread worker([all] { all.apply(); compress(); });    // in a task
 #pragma once
 
 #include <optional>
@@ -6,7 +10,7 @@
 
 #include <sched.h>
 
-namespace phoenix::net::detail {
+namespace phoenix::net {
 
 class cpu_set {
 public:
@@ -43,4 +47,4 @@ private:
     std::optional<cpu_set> before_;
 };
 
-} // namespace phoenix::net::detail
+} // namespace phoenix::net
