@@ -164,7 +164,7 @@ frame frame::copy_of(std::span<const std::byte> whole) {
 frame frame::seal(std::shared_ptr<std::uint64_t[]> words, frame_kind kind, codec::lane lane,
                   std::uint32_t length) {
     PHOENIX_ASSERT(is_optional(kind) || lane == lane_of(kind),
-                   "a frame of a required kind uses the lane of its kind", kind, lane);
+                   "a frame uses the lane assigned to its kind, unless the kind is optional", kind, lane);
     return finish(std::move(words), {.kind = kind, .lane = lane, .length = length, .raw_length = length});
 }
 

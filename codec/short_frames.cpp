@@ -73,7 +73,7 @@ constexpr std::size_t small_batch_bytes = 2048;
     return words;
 }
 
-/// Sets the words to zero that a field of `before` bytes used, and one of `now` bytes does not.
+/// Zeroes the words that become unused when a field shrinks from `before` bytes to `now` bytes.
 void clear_unused(field_words& words, std::size_t before, std::size_t now) noexcept {
     const std::size_t end = std::min(before, compared_bytes_max);
     for (std::size_t index = (now + word_bytes - 1) / word_bytes; index * word_bytes < end; ++index) {
@@ -119,8 +119,8 @@ void read_field(sparse_reader& in, std::size_t size, field_words& previous, std:
 
 using check_bytes = std::array<std::byte, 2>;
 
-/// Returns a checksum of a batch's origin and number. The receiver infers both from the previous batch. If the two sides
-/// disagreed about that batch, the receiver would otherwise join wrong data.
+/// Returns a checksum of a batch's origin and number. The receiver infers both from the previous batch. Without the
+/// checksum, it would join wrong data if the two sides disagreed about that batch.
 [[nodiscard]] check_bytes check_of(const batch_head& head) noexcept {
     const std::array fields{head.origin.node, head.origin.incarnation, head.first};
     return std::bit_cast<check_bytes>(static_cast<std::uint16_t>(crc32c(std::as_bytes(std::span(fields)))));
@@ -153,7 +153,7 @@ frame batch_shortener::shorten(const batch_head& head, const entries_view& entri
         content_bytes > std::max(small_batch_bytes, entries.size() * small_entry_bytes)) {
         return {};
     }
-    // The head takes less than three words. An entry has two, and up to two incomplete ones.
+    // The head takes less than three words. An entry adds two, plus a partial word each for its key and its delta.
     const std::size_t words_max = 3 + 4 * entries.size() + content_bytes / word_bytes;
     payload_.resize(std::max(payload_.size(), words_max * sparse_word_bytes_max));
     std::byte* out = std::ranges::copy(check_of(head), payload_.data()).out;

@@ -8,8 +8,8 @@
 //   const frame restored = expander.expand(received.payload());       // for a `short_batch`
 //
 // Neighbouring entries of a batch have much in common: a prefix of their keys, the writer's identity, and most bytes of
-// a timestamp. A `short_batch` contains only the bytes in which each entry differs from the one before it. Its first
-// entry refers to the previous batch on the connection. Unlike compression, this takes only a few nanoseconds per
+// a timestamp. A `short_batch` contains only the bytes in which each entry differs from the one before it. The first
+// entry refers to the previous batch on the connection. Unlike compression, shortening takes only a few nanoseconds per
 // entry, and also works for a batch with a single entry. The receiver restores the ordinary frame, so logs and journals
 // never contain short forms. WIRE.md specifies the formats.
 #pragma once
@@ -53,7 +53,7 @@ struct batch_reference {
 class batch_shortener {
 public:
     /// Returns the `short_batch` for a batch, relative to the batch of the previous call. Returns an empty frame if the
-    /// batch does not directly follow that batch, if it belongs to a group, or if its entries are too large to gain.
+    /// new batch is not the direct successor, belongs to a group, or has entries that are too large to benefit.
     [[nodiscard]] frame shorten(const batch_head& head, const entries_view& entries);
 
 private:
@@ -85,8 +85,8 @@ private:
     std::vector<std::byte> deltas_;
 };
 
-/// Returns the `short_report` for a report that `sender` sends to `receiver`. Returns an empty frame unless the report
-/// only says which batches of these two processes the sender has, and the sender is open.
+/// Returns the `short_report` for a report that `sender` sends to `receiver`. Returns an empty frame if the sender is
+/// not in node_phase::open, or if the report does more than acknowledge batches of these two processes.
 [[nodiscard]] frame shorten(const report& message, const identity& sender, const identity& receiver);
 
 /// Returns the report for the payload of a `short_report`. Throws std::system_error (errc::malformed_message).

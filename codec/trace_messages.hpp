@@ -18,7 +18,7 @@ namespace phoenix::codec {
 
 struct batch_trace {
     static constexpr frame_kind kind = frame_kind::batch_trace;
-    /// With a state of this size, the message still fits into the smallest frame that a node may be limited to.
+    /// With a `state` of this size, the message still fits within the lowest possible limit on the frame size.
     static constexpr std::size_t state_bytes_max = 512;
 
     identity origin = {};

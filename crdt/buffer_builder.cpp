@@ -45,7 +45,7 @@ public:
         used_ += part.size();
     }
 
-    /// Frees at least the last `bytes` of the used bytes, or all of them. Returns the number of freed bytes.
+    /// Frees at least `bytes` bytes from the end, or everything if fewer are in use. Returns the number of freed bytes.
     std::size_t shrink(std::size_t bytes) noexcept {
         const std::size_t kept = (used_ - std::min(used_, bytes)) / alignment * alignment;
         ::madvise(data_ + kept, used_ - kept, MADV_DONTNEED);
@@ -92,7 +92,7 @@ struct retired_pages {
 
     void pop() noexcept { delete std::exchange(taken, taken->next); }
 
-    /// Two lists: any thread adds to the first, and the allocator's thread moves it to the second.
+    /// Two lists: any thread may add to `added`, and the allocator's thread moves those elements to `taken`.
     std::atomic<mapped_pages*> added{nullptr};
     mapped_pages* taken = nullptr;
     /// See buffer_allocator::bytes(). Only for the allocator's thread.

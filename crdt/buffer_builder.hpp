@@ -25,7 +25,7 @@ class mapped_pages;
 struct retired_pages;
 } // namespace detail
 
-/// Counts the memory of buffers, and keeps the buffers that have no owner any more until they are released.
+/// Counts the memory of buffers. Keeps each buffer that has lost its last owner until release_some() frees it.
 class buffer_allocator {
 public:
     /// The number of bytes that release_some() frees by default. Freeing them takes about 0.1 ms.
@@ -53,8 +53,8 @@ public:
     /// An inactive builder.
     buffer_builder() noexcept;
 
-    /// Begins a buffer of `size` bytes, which must be positive. `from` must outlive the calls of append(). If it is null,
-    /// the last owner frees the buffer in one step. Throws std::bad_alloc.
+    /// Begins a buffer of `size` bytes, which must be positive. `from` must outlive the calls of append(). If `from` is
+    /// null, the last owner frees the buffer in one step. Throws std::bad_alloc.
     buffer_builder(std::size_t size, buffer_allocator* from);
 
     buffer_builder(buffer_builder&& other) noexcept;
@@ -69,7 +69,7 @@ public:
 
     [[nodiscard]] std::size_t missing() const noexcept;
 
-    /// Copies at most missing() bytes. Also releases as much unused memory, so that such memory cannot pile up.
+    /// Copies at most missing() bytes. Releases the same amount of unused memory, so that none piles up.
     void append(std::span<const std::byte> part) noexcept;
 
     /// Returns the buffer. Precondition: the builder is active, and nothing is missing.

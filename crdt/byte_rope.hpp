@@ -19,7 +19,7 @@ namespace phoenix::crdt {
 
 class byte_rope {
 public:
-    /// Shared bytes that belong before the byte with the index `at` of base().
+    /// Shared bytes that are inserted before position `at` of base().
     struct insertion {
         std::size_t at;
         shared_bytes bytes;
@@ -43,7 +43,7 @@ public:
     /// `offset < size()` and `size_max > 0`.
     [[nodiscard]] std::span<const std::byte> piece(std::size_t offset, std::size_t size_max) const noexcept;
 
-    /// Returns `size` bytes from `offset` on, which must exist. Copies them to `scratch` if they are not contiguous.
+    /// Returns `size` bytes starting at `offset`. They must exist, and are copied to `scratch` if they are not contiguous.
     [[nodiscard]] std::span<const std::byte> read(std::size_t offset, std::size_t size,
                                                   std::vector<std::byte>& scratch) const;
 

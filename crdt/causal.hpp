@@ -148,7 +148,7 @@ protected:
         return delta;
     }
 
-    /// A faster mutate() for the most common change, which gives `key` a new dot in place of its old ones. The store
+    /// A faster mutate() for the most common change: replacing the old dots of `key` with a new one. The store
     /// must have the members put_first() and replace(), as or_set_store does.
     template <class Key>
     [[nodiscard]] Derived put_new_dot(const replica_id& here, const Key& key) {

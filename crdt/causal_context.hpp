@@ -98,7 +98,7 @@ public:
 
     [[nodiscard]] std::size_t slot_count() const noexcept { return entries_.size(); }
 
-    /// True if the context has one slot, with one dot. May be false for such a context if it once had more.
+    /// True if the context has one slot, with one dot. May still be false if the context once held more.
     [[nodiscard]] bool is_one_dot() const noexcept {
         const entry* const only = entries_.only();
         return only != nullptr && only->known.is_one_dot();

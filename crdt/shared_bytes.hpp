@@ -17,7 +17,7 @@
 
 namespace phoenix::crdt {
 
-/// The size in bytes from which a value counts as large. Copying a smaller value takes less than 0.1 ms.
+/// The minimum size of a large value, in bytes. Copying a smaller value takes less than 0.1 ms.
 inline constexpr std::size_t large_value_bytes = 256UL * 1024;
 
 class shared_bytes {

@@ -17,7 +17,7 @@ shared_string shared_string::read_from_rope(byte_reader& in) {
         in = after_size;
         return shared_string(*inserted);
     }
-    // A slice keeps the whole encoding alive, so a string that is only a small part of it is copied.
+    // A slice keeps the whole encoding alive, so copy the string if it is only a small part of the encoding.
     constexpr std::size_t overhead_max = 8;
     const std::string_view text = in.read_string();
     const shared_bytes& whole = in.rope()->base();

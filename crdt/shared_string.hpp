@@ -6,8 +6,8 @@
 //
 // A large std::string is copied into the delta, into the encoding and out of it again, and each copy blocks the thread.
 // A large shared_string is never copied as a whole: a node encodes, hashes, sends and receives it in small steps. Below
-// `large_value_bytes`, a shared_string is a short_string. It has the size and the encoding of a std::string, so one can
-// replace the other without a new version of the type.
+// `large_value_bytes`, a shared_string is a short_string. A shared_string has the size and the encoding of a
+// std::string, so either can replace the other without a new version of the replicated type.
 #pragma once
 
 #include <phoenix/crdt/bytes.hpp>
@@ -23,7 +23,7 @@ class shared_string {
 public:
     shared_string() = default;
 
-    /// Copies `text`, or shares it if it is large and `owner` is not null. In that case, `text` must lie within `owner`.
+    /// Shares `text` if it is large and `owner` is not null; `text` must then lie within `owner`. Otherwise copies it.
     explicit shared_string(std::string_view text, const shared_bytes* owner = nullptr)
         : small_(text.size() < large_value_bytes ? text : std::string_view()) {
         if (text.size() >= large_value_bytes) [[unlikely]] {
@@ -76,7 +76,7 @@ private:
     void assign_large(std::string_view text, const shared_bytes* owner);
     [[nodiscard]] static shared_string read_from_rope(byte_reader& in);
 
-    /// At most one of the two is not empty.
+    /// At least one of `small_` and `large_` is empty.
     short_string small_;
     shared_bytes large_;
 };

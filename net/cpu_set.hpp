@@ -1,5 +1,5 @@
 // The CPUs on which a thread may run. New threads inherit the CPUs of their creator, so a thread that is started from a
-// pinned loop (loop_options::cpu) shares the loop's CPU unless it moves away:
+// pinned loop (loop_options::cpu) shares the loop's CPU unless the thread selects other CPUs:
 //
 //   const cpu_set all = cpu_set::of_this_thread();              // before loop::run()
 //   std::jthread worker([all] { all.apply(); compress(); });    // in a task
@@ -23,7 +23,7 @@ public:
     /// Precondition: `cpu <= cpu_max`.
     [[nodiscard]] static cpu_set of(unsigned cpu) noexcept;
 
-    /// Restricts the calling thread to these CPUs. Returns false, without any effect, if it may use none of them.
+    /// Restricts the calling thread to these CPUs. Does nothing and returns false if none of them is allowed.
     bool apply() const noexcept; // NOLINT(modernize-use-nodiscard)
 
     /// Returns the numbers of the CPUs, as in "0-3,8".

@@ -48,7 +48,7 @@ struct log_record {
     /// A name such as "link_down". Unlike the message, it stays the same from release to release.
     std::string_view event = {};
     std::span<const log_field> fields = {};
-    /// Number of messages with the same key that the rate limiter has dropped since it last passed one.
+    /// Number of messages with the same key that the rate limiter has dropped since it last let one through.
     std::uint64_t suppressed = 0;
 };
 
@@ -61,7 +61,7 @@ using log_sink = std::function<void(const log_record&)>;
 /// ignores failures. Drops the line if writing it would block. Thread-safe.
 void log_to_stderr(const log_record& record) noexcept;
 
-/// The longest line that a pipe never mixes with the output of other writers, including the line feed.
+/// Maximum size of a line, including the line feed. A pipe never mixes such a line with other writers' output.
 inline constexpr std::size_t log_line_bytes_max = 4096;
 
 /// Writes a line of at most log_line_bytes_max bytes to standard error, for sinks with a format of their own. Returns

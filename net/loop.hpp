@@ -177,9 +177,9 @@ public:
 
     [[nodiscard]] const loop_statistics& statistics() const noexcept { return statistics_; }
 
-    /// Records the CPU time of each turn in `into`, in nanoseconds, until it is called with null. Time in the kernel
-    /// counts, but time in which the thread sleeps or is preempted does not. A loop inside an asio::io_context does not
-    /// count the context's own work. Costs a system call per turn. `into` must stay alive while it is in use.
+    /// Records the CPU time of each turn in `into`, in nanoseconds. Pass null to stop recording. Time in the kernel
+    /// counts, but time spent asleep or preempted does not. A loop inside an asio::io_context does not count the
+    /// context's own work. Costs a system call per turn. `into` must stay alive until the recording stops.
     void measure_turns(histogram* into) noexcept;
 
     [[nodiscard]] const loop_options& options() const noexcept { return options_; }
@@ -359,7 +359,7 @@ private:
     void work() noexcept;
     void give_up_where_lost() noexcept;
     void wait();
-    /// Polls the driver for at most loop_options::busy_poll. Returns true if there is work, or `deadline` has passed.
+    /// Polls the driver for at most loop_options::busy_poll. Returns true if there is work or if `deadline` has passed.
     [[nodiscard]] bool poll_busily(monotonic_time deadline);
     void run_ready() noexcept;
     void drain_posts() noexcept;

@@ -20,7 +20,7 @@
 
 namespace phoenix::net {
 
-/// Resumes after the loop has polled its sockets. yield() only lets the coroutines run that are ready already.
+/// Resumes after the loop has polled its sockets. In contrast, yield() only runs coroutines that are already ready.
 [[nodiscard]] inline sleep_awaiter next_turn() noexcept {
     return sleep_for(nanoseconds(1));
 }

@@ -8,7 +8,7 @@
 
 namespace phoenix::replication {
 
-/// The reason why a node is sending no batches to a peer at this moment. If several apply, the last one is reported.
+/// The reason why a node is sending no batches to a peer at this moment. If several apply, the last in this list wins.
 enum class lag_reason : std::uint8_t {
     idle,          ///< the peer has acknowledged everything
     awaiting_ack,  ///< everything was sent, but not yet acknowledged
@@ -37,8 +37,8 @@ enum class lag_reason : std::uint8_t {
 /// Returns the enumerator's name.
 [[nodiscard]] std::string_view to_text(lag_reason reason) noexcept;
 
-/// The backlog of a peer: the batches that this node has, and that the peer has not acknowledged, whether or not they
-/// were sent. If there is no link to the peer, only the batches that this process has made are counted.
+/// The backlog of a peer: all batches at this node that the peer has not acknowledged, whether or not they were sent.
+/// If there is no link to the peer, only the batches that this process has made are counted.
 struct lag_status {
     lag_reason reason = lag_reason::idle;
     std::uint64_t batches = 0;

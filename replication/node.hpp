@@ -209,7 +209,7 @@ public:
 
     [[nodiscard]] const object_store& objects() const noexcept { return objects_; }
 
-    /// The allocator for large values (crdt/buffer_builder.hpp). While the node runs, it releases their memory in steps.
+    /// The allocator for large values (crdt/buffer_builder.hpp). A running node releases unused buffers in steps.
     [[nodiscard]] crdt::buffer_allocator& buffers() noexcept;
 
     /// Returns a timestamp later than any that this node has issued or accepted. Use it for types ordered by write
@@ -242,8 +242,8 @@ public:
         trace(context, [&change] { std::forward<Change>(change)(); });
     }
 
-    /// Calls `hook` for each step that a traced write takes on this node (telemetry/trace_event.hpp): from traced(), at
-    /// the end of a turn of the loop, and when the node stops. The hook may use the node. Its exceptions are logged.
+    /// Calls `hook` for each step of a traced write on this node (telemetry/trace_event.hpp). Calls come from traced(),
+    /// at the end of a turn, and when the node stops. The hook may use the node. If it throws, the exception is logged.
     [[nodiscard]] subscription on_trace(std::function<void(const trace_event&)> hook);
 
     /// Calls `told` for every object that changes, here or on another node.
@@ -269,9 +269,9 @@ public:
     /// larger than a member accepts, an error is logged, and no node ever counts as a holder of the mark.
     [[nodiscard]] write_mark mark();
 
-    /// Closes the open batch if it has at least delta_options::batch_objects_max objects. They are then encoded while
-    /// they are still in the CPU cache. This is only an optimization, for programs that change thousands of objects in
-    /// one turn of the loop. Call it between two requests, never within change_together().
+    /// Closes the open batch if it has at least delta_options::batch_objects_max objects. The objects are then encoded
+    /// while they are still in the CPU cache. This is only an optimization, for programs that change thousands of
+    /// objects in one turn of the loop. Call it between two requests, never within change_together().
     void close_full_batch();
 
     /// Returns how many other nodes are known to have all writes up to `mark`. Copies lost in a restart do not count. A
@@ -322,7 +322,7 @@ public:
 
     /// Like status(), but stays small if the cluster has had thousands of nodes. It leaves out the version vectors and
     /// peer_status::batches_behind. `peers` has the linked nodes, and a limited number of the other members: first
-    /// those whose links ended last, then those that started last.
+    /// those whose links ended most recently, then those that started most recently.
     [[nodiscard]] node_status brief_status() const;
 
     /// The metrics of this node (telemetry/METRICS.md), to which you can add your own. Include telemetry/registry.hpp.

@@ -39,7 +39,7 @@ struct link_status {
     std::size_t queued_bytes = 0;
     /// Compression statistics for the frames that this node has sent.
     packing_figures packing;
-    /// Counters of all links to the peer's node id, including those to earlier processes.
+    /// Totals over all links to the peer's node id, including links to its earlier incarnations.
     link_totals totals;
     /// The send window: the size of the batches that were sent and are not acknowledged yet, and its limit.
     std::size_t unacknowledged_bytes = 0;

@@ -1,4 +1,4 @@
-// Converts the end positions in the columns of batches and transfers to lengths, and back.
+// Converts between end positions and lengths in the columns of `batch` and `transfer_objects` frames.
 //
 // End positions allow random access, but they never repeat, so they do not compress. Lengths repeat often.
 #pragma once

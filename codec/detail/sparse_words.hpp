@@ -1,6 +1,6 @@
 // Writes and reads 64-bit words without their zero bytes.
 //
-// A word is a mask byte, followed by those bytes of the word that are not zero, lowest first. Bit n of the mask is set
+// A word is encoded as a mask byte, followed by the word's nonzero bytes, lowest first. Bit n of the mask is set
 // if byte n is present. Cap'n Proto's packed encoding works similarly.
 #pragma once
 
@@ -21,7 +21,7 @@ inline constexpr std::size_t sparse_word_bytes_max = 9;
 /// Writes a word at `out`, which must have room for `sparse_word_bytes_max` bytes. Returns the end of the word.
 [[nodiscard]] inline std::byte* write_sparse(std::byte* out, std::uint64_t word) noexcept {
     constexpr std::uint64_t low_bits = 0x7f7f'7f7f'7f7f'7f7f;
-    // The top bit of each byte that is not zero. The multiplication moves these eight bits into the top byte.
+    // The top bit is set for each nonzero byte. The multiplication moves these eight bits into the top byte.
     std::uint64_t present = (((word & low_bits) + low_bits) | word) & ~low_bits;
     *out++ = static_cast<std::byte>(present * 0x0002'0408'1020'4081 >> 56);
     for (; present != 0; present &= present - 1) {

@@ -21,7 +21,7 @@ namespace phoenix::crdt {
 /// Selects whether a byte_writer copies a large shared_string or refers to it.
 enum class large_strings : std::uint8_t {
     copied,
-    /// The writer only refers to them. The result is available from split_off(), or from bytes() after flatten().
+    /// The writer does not copy them. The result is available from split_off(), or from bytes() after flatten().
     shared,
 };
 
@@ -103,7 +103,7 @@ public:
         return std::exchange(buffer_, {});
     }
 
-    /// Removes everything after the first `size` bytes, and returns it. Precondition: the writer was flat at that size.
+    /// Removes and returns everything after the first `size` bytes. Precondition: is_flat() was true at that size.
     [[nodiscard]] byte_rope split_off(std::size_t size = 0);
 
     void reserve(std::size_t size) { buffer_.reserve(size); }

@@ -16,7 +16,7 @@ dot_intervals::storage::const_iterator dot_intervals::upper_bound(std::uint64_t 
     if (parts_.empty() || parts_.back().first <= counter) {
         return parts_.end();
     }
-    // A binary search without branches, which would be mispredicted half of the time for scattered dots.
+    // This binary search avoids branches: with scattered dots, half of the branches would be mispredicted.
     const interval* from = parts_.begin();
     for (std::size_t count = parts_.size(); count > 1; count -= count / 2) {
         from = from[count / 2].first <= counter ? from + count / 2 : from;

@@ -58,7 +58,7 @@ public:
         return only != nullptr && only->first == only->last;
     }
 
-    /// True if `counter` follows the only interval, which is stored inline. Inserting it then needs no memory.
+    /// True if there is one inline interval and `counter` follows it. Inserting `counter` then needs no memory.
     [[nodiscard]] bool is_next(std::uint64_t counter) const noexcept {
         const interval* const only = parts_.only();
         return only != nullptr && counter == only->last + 1;

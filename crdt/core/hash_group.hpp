@@ -86,7 +86,7 @@ private:
     }
 
     std::array<fingerprint, slots> fingerprints_{};
-    /// Number of entries that passed this group and are stored in a later one. Once saturated, it stays so.
+    /// Number of entries that overflowed from this group into a later one. A saturated count never decreases.
     std::uint8_t overflow_ = 0;
 };
 

@@ -51,7 +51,7 @@ void place_index::prefetch_tags(std::size_t group) const noexcept {
 }
 
 void place_index::grow(std::size_t places) {
-    // The tags of a group are scattered. They are requested early, unless they are few enough to be cached anyway.
+    // The tags of a group are scattered. Prefetch them, unless the table is small enough to be cached anyway.
     constexpr std::size_t least_prefetched = 128 << 10;
     constexpr std::size_t groups_ahead = 2;
     place_index made(places);

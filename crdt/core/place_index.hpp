@@ -1,4 +1,4 @@
-// A hash table that maps a key's hash to the key's place in the caller's array. The caller compares the keys.
+// A hash table that maps a key's hash to the key's place: its index in the caller's array. The caller compares the keys.
 //
 //   place_index by_key(entries.size());
 //   by_key.insert(hash, place);
@@ -91,7 +91,7 @@ private:
         return static_cast<std::uint32_t>(hash >> 32);
     }
 
-    /// The group where the search for a tag starts. It increases with the tag, so grow() writes memory in order.
+    /// The first group to search for a tag. Its index increases with the tag, so grow() writes memory in order.
     [[nodiscard]] std::size_t home_of(std::uint32_t tag) const noexcept {
         return static_cast<std::size_t>(std::uint64_t{tag} >> shift_);
     }
@@ -133,7 +133,7 @@ private:
     void prefetch_tags(std::size_t group) const noexcept;
     void grow(std::size_t places);
 
-    /// The number of groups minus 1. That number is a power of two.
+    /// The number of groups, which is a power of two, minus 1.
     std::size_t mask_;
     int shift_;
     /// All places are below this limit, so the load factor is at most 0.853.

@@ -124,8 +124,8 @@ public:
     void write(byte_writer& out) const;
     [[nodiscard]] static share_table read(byte_reader& in);
 
-    /// Writes the replica and the ranges of counted units of each share that counts; forgetting changes neither. The
-    /// amounts alone would not show that two copies have lost different increments of the same amount.
+    /// For each share that still counts, writes its replica and its ranges of counted units; forgetting changes
+    /// neither. The amounts alone would not reveal that two copies have lost different increments of equal size.
     void write_content(byte_writer& out) const {
         out.write_varint(static_cast<std::uint64_t>(std::ranges::count_if(shares_, counts)));
         for (const share& each : shares_) {

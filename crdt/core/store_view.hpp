@@ -1,5 +1,5 @@
-// Read access to stores. The state of a causal type consists of a store and a causal context. A store that can be read
-// only with the context defines a `view`, which refers to the store and the context. Other stores are read directly.
+// Read access to stores. The state of a causal type consists of a store and a causal context. If reading a store
+// requires the context, the store defines a `view`, which refers to both. Other stores are read directly.
 #pragma once
 
 #include <phoenix/crdt/causal_context.hpp>

@@ -357,7 +357,7 @@ void run_phoenix_forget(call& c) {
 
 void run_phoenix_raft(call& c) {
     if (c.client.runs_block) {
-        refuse("ERR a block can contain no PHOENIX.RAFT command other than REVISION key");
+        refuse("ERR the only PHOENIX.RAFT command allowed inside MULTI is REVISION <key>");
     }
     c.then.what = outcome::kind::agree;
 }

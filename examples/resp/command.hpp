@@ -42,7 +42,7 @@ struct call {
     /// Returns null if the key does not exist. Throws a WRONGTYPE error if the key has another type.
     [[nodiscard]] const redis_value* find(std::string_view key, redis_value::type type) const;
 
-    /// Returns the buffer that holds a large argument, so that a key can share it; null if there is none.
+    /// Returns the buffer that holds a large argument, so that a stored value can share it; null if there is none.
     [[nodiscard]] const crdt::shared_bytes* owner_of(std::string_view argument) const noexcept {
         if (argument.size() >= crdt::large_value_bytes && client.large != nullptr) [[unlikely]] {
             return client.large->find(argument);
@@ -50,7 +50,7 @@ struct call {
         return nullptr;
     }
 
-    /// Replies with a string or a field that exists.
+    /// Replies with the value of an existing string or field.
     void reply_with(const scalar& value) const {
         if (const crdt::shared_bytes* const large = value.shared()) [[unlikely]] {
             reply.bulk(*large);

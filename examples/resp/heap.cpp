@@ -101,7 +101,7 @@ using namespace std::chrono_literals;
 }
 
 /// Moves all small keys, and repeats this until a pass frees less than 1 % of the allocated memory. Gives up if many keys
-/// are created or deleted meanwhile. Takes a tenth of the loop's time while it runs. Returns the CPU time that it took.
+/// are created or deleted meanwhile. Takes a tenth of the loop's time while it runs. Returns the CPU time used.
 net::task<net::nanoseconds> defragment(replication::object_store* objects,
                                        const crdt::buffer_allocator* buffers) {
     const std::size_t keys = objects->size();
@@ -157,7 +157,7 @@ net::task<> release_free_memory(net::loop* here, replication::object_store* obje
         const std::uint64_t rebuilds = all.rebuilds();
         const std::size_t keys = all.size();
         co_await net::sleep_for(500ms);
-        // Frees the buffers of clients that left in the middle of a large request. An idle node has no tick for that.
+        // Frees the buffers of clients that left in the middle of a large request. An idle node would not free them.
         while (buffers->release_some()) {
             co_await net::next_turn();
         }

@@ -17,7 +17,7 @@ namespace resp {
 
 class heap_gauge {
 public:
-    /// `buffers` holds the large values, which are not on the heap. They are counted, too.
+    /// `buffers` holds the large values, which are not on the heap. The gauge counts them, too.
     heap_gauge(phoenix::net::loop& here, const phoenix::crdt::buffer_allocator& buffers) noexcept
         : loop_(here), buffers_(buffers) {}
 

@@ -45,7 +45,7 @@ void keyspace::announce(std::span<const std::span<const std::string_view>> group
             ahead_.announce(type_, key_of(each));
         }
     } else if (const redis_value* const shared = find(first_key)) {
-        // A request on another key only causes a useless prefetch, so the keys are not compared.
+        // The other keys are not compared: at worst, a different key causes a useless prefetch.
         std::array<std::string_view, requests_max> names;
         std::size_t count = 0;
         for (const std::span<const std::string_view> each : group) {

@@ -47,8 +47,8 @@ public:
     }
 
     /// Prefetches the keys of requests that arrived together. Short commands would otherwise mostly wait for cache
-    /// misses. Call it before each request. Pass the whole group before its first request, and an empty span before
-    /// the others. If the first two requests have the same key, prefetches the requested members or fields instead.
+    /// misses. Call this function before each request. Pass the whole group before its first request, and an empty span
+    /// before the others. If the first two requests have the same key, prefetches the requested members or fields instead.
     void prefetch(std::span<const std::span<const std::string_view>> group) {
         if (group.size() > 1) {
             announce(group);

@@ -1,4 +1,4 @@
-// The large arguments of requests. Each is collected in a buffer of its own, which a key can then share.
+// The large arguments of requests. Each is collected in a buffer of its own, which the stored value can then share.
 //
 //   large.begin(index, size);                       // the argument with this index is incomplete
 //   bytes.remove_prefix(large.take(bytes));         // for each read

@@ -34,7 +34,7 @@ namespace telemetry = phoenix::replication::telemetry;
 
 using families = std::vector<telemetry::metric_family>;
 
-/// The time for which a scrape waits for the loop, and a thread waits for its client.
+/// The timeout for a scrape that waits for the loop, and for an HTTP thread that waits for its client.
 constexpr std::chrono::milliseconds scrape_timeout = std::chrono::seconds(2);
 constexpr int http_threads = 4;
 
@@ -62,7 +62,7 @@ constexpr int http_threads = 4;
 }
 
 /// Passes scrapes from the HTTP threads to the loop. At most one call is posted at a time, so a stuck loop's queue does
-/// not fill up. The posted call shares ownership of the relay, since it may run after the server is gone.
+/// not fill up. The posted call shares ownership of the relay, since the call may run after the server is gone.
 class scrape_relay final : public prometheus::Collectable, public std::enable_shared_from_this<scrape_relay> {
 public:
     scrape_relay(net::loop& here, telemetry::registry& metrics) noexcept : loop_(here), metrics_(metrics) {}
@@ -152,7 +152,7 @@ start_exposer(net::loop& here, const net::endpoint& address, const net::cpu_set&
             "listening_ports", address.to_string(), "num_threads", std::to_string(http_threads),
             "request_timeout_ms", std::to_string(scrape_timeout.count())});
     } catch (const std::runtime_error& e) {
-        // The exception does not say why the address is unavailable, but that of a listener does.
+        // `e` does not say why the address is unavailable. Opening a listener throws an exception that does.
         const net::listener probe(here, address);
         throw std::runtime_error(
             "--metrics: cannot serve at " + address.to_string() + ": " +

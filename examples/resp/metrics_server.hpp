@@ -2,9 +2,9 @@
 //
 //   const metrics_server serving(here, self.metrics(), net::endpoint::parse("127.0.0.1:9121"), cpus);
 //
-// prometheus-cpp runs the HTTP server on threads of its own. For each scrape, such a thread posts one call to the loop,
-// which collects the metrics. Formatting, compression and slow clients take no time from the loop. If the loop does not
-// answer within two seconds, the reply has `phoenix_loop_responsive 0` instead of the registry's metrics.
+// prometheus-cpp runs the HTTP server on threads of its own. For each scrape, one of these threads asks the loop to
+// collect the metrics. Formatting, compression and slow clients take no time from the loop. If the loop does not answer
+// within two seconds, the reply has `phoenix_loop_responsive 0` instead of the registry's metrics.
 #pragma once
 
 #include <phoenix/net/cpu_set.hpp>
@@ -30,8 +30,8 @@ public:
     metrics_server(const metrics_server&) = delete;
     metrics_server& operator=(const metrics_server&) = delete;
 
-    /// Ends the scrapes that wait for the loop, and joins the threads. A client that neither sends nor reads delays
-    /// this by up to two seconds.
+    /// Ends the scrapes that wait for the loop, and joins the threads. A stalled client delays the destructor by up to
+    /// two seconds.
     ~metrics_server();
 
     /// The address, with the port that the kernel chose.

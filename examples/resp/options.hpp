@@ -45,7 +45,7 @@ struct peer_options {
 
     [[nodiscard]] phoenix::replication::node_options to_node_options() const;
 
-    /// Writes a message to standard error in the format of the log, whatever the level of the log is. Needs no loop.
+    /// Writes a message to standard error in the log's format, regardless of the log level. Needs no loop.
     void announce(phoenix::net::log_level level, std::string_view event, std::string_view message) const;
 };
 

@@ -18,7 +18,7 @@ void write_server_metrics(metric_writer& out, executor& run) {
         .add(run.connections());
     out.gauge("phoenix_resp_clients", "Connected clients.").add(run.clients().size());
     keyspace& all = run.keys();
-    auto keys = out.gauge("phoenix_resp_keys", "Keys that clients see, and keys that only use memory.");
+    auto keys = out.gauge("phoenix_resp_keys", "Keys in memory; clients see only the live ones.");
     keys.add({{"state", "live"}}, all.size());
     keys.add({{"state", "expired"}}, all.expired());
     keys.add({{"state", "deleted"}}, all.deleted());

@@ -76,7 +76,7 @@ public:
 
     [[nodiscard]] std::size_t held_bytes() const noexcept { return held_.size() + large_.bytes(); }
 
-    /// The buffers of those large arguments that did not arrive in one feed.
+    /// The buffers of the large arguments that arrived in several pieces.
     [[nodiscard]] const large_arguments& large() const noexcept { return large_; }
 
 private:
@@ -163,7 +163,7 @@ public:
     void integer(std::int64_t value) { head(':', value); }
 
     void bulk(std::string_view bytes);
-    /// Like the overload above. After share_large_values(), only refers to the bytes.
+    /// Like the overload above. After share_large_values(), refers to the bytes instead of copying them.
     void bulk(const crdt::shared_bytes& bytes);
     /// Writes human-readable text: a verbatim string in version 3.
     void text(std::string_view lines);

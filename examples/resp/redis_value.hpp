@@ -206,7 +206,7 @@ public:
     /// Removes all contents and the deadline. Call this before the first change of a key that is new, deleted or
     /// expired, unless that change is set_string() or remove().
     void start_anew();
-    /// SET: replaces all contents, and removes the deadline. If `owner` is not null, it holds `text` and is shared.
+    /// SET: replaces all contents, and removes the deadline. A non-null `owner` holds `text`, and the value shares it.
     void set_string(std::string_view text, const crdt::timestamp& time,
                     const crdt::shared_bytes* owner = nullptr);
     /// APPEND, and SET with KEEPTTL: replaces all contents, but keeps the deadline.

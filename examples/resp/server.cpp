@@ -45,8 +45,8 @@ constexpr std::size_t bytes_a_unit = 2048;
 /// Number of bytes that are read from a client, and sent from its backlog, in one turn of the loop.
 constexpr std::size_t bytes_a_turn = 256UL * 1024;
 
-/// Once this many bytes of a request have arrived, the rest is handled within a limit that all clients share. The limit is
-/// below the amount of large values that a link sends in one turn, so that many writers cannot outrun the links.
+/// Once this many bytes of a request have arrived, the rest counts towards a per-turn limit shared by all clients. A
+/// link sends more bytes of large values per turn than this limit allows, so even many writers cannot outrun the links.
 constexpr std::size_t long_request_bytes = 32UL * 1024;
 constexpr std::size_t long_request_bytes_a_turn = 128UL * 1024;
 
@@ -99,7 +99,7 @@ struct service {
         used.add({{"buffer", "requests"}}, request_bytes);
         limit.add({{"buffer", "requests"}}, options.total_request_bytes_max);
         out.gauge("phoenix_resp_clients_limit", "Maximum number of clients.").add(options.clients_max);
-        out.counter("phoenix_resp_refused_clients_total", "Clients that were refused because of that limit.")
+        out.counter("phoenix_resp_refused_clients_total", "Clients refused because of the limit on clients.")
             .add(refused_clients);
     }
 };

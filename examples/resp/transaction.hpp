@@ -18,8 +18,8 @@ namespace resp {
 
 enum class key_kind : std::uint8_t {
     none,     ///< a command such as PING, which is allowed in any block
-    ordinary, ///< ordinary keys, and all other commands without keys
-    agreed,   ///< keys that begin with "raft:"
+    ordinary, ///< a command on ordinary keys, or a keyless command that is not `none` or `agreed`
+    agreed,   ///< a command on keys that begin with "raft:", or PHOENIX.RAFT REVISION
 };
 
 class transaction {

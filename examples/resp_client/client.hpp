@@ -29,7 +29,7 @@ struct reply {
     [[nodiscard]] const reply& operator[](std::string_view name) const;
 };
 
-/// A request that the server or this program has refused.
+/// The exception for a request that was refused by the server or by this program.
 class refusal : public std::runtime_error {
 public:
     using std::runtime_error::runtime_error;

@@ -25,7 +25,7 @@ struct watch_options {
     /// The time limit for one poll, including name resolution, connecting and authentication.
     phoenix::net::nanoseconds timeout = std::chrono::seconds(2);
     std::string user = "default";
-    /// Empty to send no AUTH.
+    /// If empty, AUTH is not sent.
     std::string password;
 };
 
@@ -33,7 +33,7 @@ struct poll_failure {
     enum class kind : std::uint8_t {
         down,    ///< the connection failed
         timeout, ///< no reply in time
-        error,   ///< the server refused a command, or is no phoenix-peer
+        error,   ///< the server refused a command, or is not a phoenix-peer
     };
 
     kind what = kind::down;
@@ -59,7 +59,7 @@ public:
     /// The sample before latest(), for rates. Empty if that poll failed, or if the peer has restarted since.
     [[nodiscard]] const std::optional<node_sample>& previous() const noexcept { return previous_; }
 
-    /// True once there have been two polls, or one that failed.
+    /// True after two polls, or after a failed poll.
     [[nodiscard]] bool is_settled() const noexcept { return polls_ >= 2 || failure_.has_value(); }
 
 private:

@@ -35,7 +35,7 @@ namespace net = phoenix::net;
 
 enum exit_code : int { succeeded = 0, host_failed = 1, failed = 2 };
 
-/// The interval at which keys are read and the screen is updated.
+/// The interval at which the keyboard is read and the screen is updated.
 constexpr net::nanoseconds frame_interval = std::chrono::milliseconds(100);
 
 struct top_options {
@@ -46,7 +46,7 @@ struct top_options {
     std::uint32_t iterations = 0;
 };
 
-/// Adds the default port if `host` has none. Throws std::runtime_error if the result is no address.
+/// Adds the default port if `host` has none. Throws std::runtime_error if the result is not an address.
 [[nodiscard]] std::string address_of(const std::string& host) {
     const bool has_port = host.find(':') != std::string::npos && !host.ends_with(']');
     std::string address = has_port ? host : host + ":6379";
@@ -122,7 +122,7 @@ struct top_options {
     return std::nullopt;
 }
 
-/// Prints the view at each interval. The first one waits for two samples of each host, so that it has rates.
+/// Prints the view at each interval. The first view waits for two samples of each host, so that it can show rates.
 net::task<> print_views(const std::vector<host_watcher>* hosts, const top_options* how) {
     while (!std::ranges::all_of(*hosts, &host_watcher::is_settled)) {
         co_await net::sleep_for(std::min(frame_interval, how->watch.interval) / 2);
@@ -142,7 +142,7 @@ net::task<> print_views(const std::vector<host_watcher>* hosts, const top_option
     }
 }
 
-/// Updates the terminal until the user quits. Returns true if it ends because of --iterations instead.
+/// Updates the terminal until the user quits. Returns true if --iterations ended the updates instead.
 net::task<bool> show_views(const std::vector<host_watcher>* hosts, const top_options* how) {
     net::loop& here = co_await net::this_loop();
     screen terminal;

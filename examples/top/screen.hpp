@@ -8,10 +8,10 @@
 
 namespace top {
 
-/// Takes over the terminal for its lifetime. At most one may exist.
+/// Controls the terminal while this object exists. At most one screen may exist at a time.
 class screen {
 public:
-    /// Throws std::runtime_error if standard input or output is no terminal, if the terminal's type is unknown, or if
+    /// Throws std::runtime_error if standard input or output is not a terminal, if the terminal's type is unknown, or if
     /// this build lacks ncurses.
     screen();
 

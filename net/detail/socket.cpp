@@ -124,7 +124,7 @@ bool accepted_needs_apply(const stream_options& options, address_family family) 
 }
 
 void configure_accepted(int fd, const stream_options& options) {
-    // TCP sockets inherit all options. If a Unix socket would need none either, skip local_endpoint(), a system call.
+    // TCP sockets inherit all options. Skip local_endpoint(), a system call, unless a Unix socket would lack some.
     if (accepted_needs_apply(options, address_family::local)) {
         const address_family family = local_endpoint(fd).family();
         if (accepted_needs_apply(options, family)) {

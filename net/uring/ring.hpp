@@ -53,9 +53,9 @@ private:
 };
 
 /// Buffers that the kernel fills with received data, and that the driver then lends to readers. The kernel cycles
-/// through its buffers, so every buffer that it is given takes physical memory and cache space. It therefore starts
-/// with only a few buffers, and gets all the others once many streams make it run out. A single fast stream would fill
-/// any number of buffers. It would gain nothing, but the page faults would stall the loop for milliseconds.
+/// through its buffers, so each of them takes physical memory and cache space. The ring therefore starts with only a
+/// few buffers, and adds the rest when it runs out while many streams are active. It does not grow for a single fast
+/// stream, which would fill any number of buffers, gain nothing, and stall the loop for milliseconds with page faults.
 class buffer_ring {
 public:
     buffer_ring(ring& owner, std::uint32_t count, std::uint32_t bytes_each);
@@ -71,7 +71,7 @@ public:
     /// False if all buffers have been taken.
     [[nodiscard]] bool has_free() const noexcept { return free_ > 0; }
 
-    /// Records that the kernel has filled a buffer for a stream. The address only tells streams apart.
+    /// Records that the kernel has filled a buffer for a stream. `stream` serves only as an identifier.
     void take(const void* stream) noexcept;
 
     /// Records that a stream has needed a buffer. Grows the ring if none is free, and if many streams have needed one.
@@ -100,8 +100,8 @@ private:
     io_uring_buf_ring* entries_ = nullptr;
     /// The ids of the buffers that neither the kernel nor a reader has. Has enough capacity for all ids.
     std::vector<std::uint32_t> spare_;
-    /// The last stream that needed a buffer, and a bit for each of the last 16 demands: 1 if its stream differed from
-    /// that of the demand before it.
+    /// The last stream that needed a buffer, and a bit for each of the last 16 demands. A bit is 1 if the demand came
+    /// from a different stream than the previous demand.
     const void* last_stream_ = nullptr;
     std::uint16_t stream_changes_ = 0;
     /// True from shrink() until the ring grows again.

@@ -159,7 +159,7 @@ private:
         std::size_t bytes = 0;
     };
 
-    /// The content of an object with large strings, which is hashed in steps. It stays valid if the object changes.
+    /// An unfinished hash of an object with large strings. `content` stays valid if the object changes.
     struct partial_hash {
         std::size_t place;
         /// The value of stored_object::changed() that belongs to `content`.
@@ -201,7 +201,7 @@ private:
     /// Permanently excludes an object from all comparisons. Called when the object's key is damaged.
     void abandon(std::size_t place);
     void hash_object(std::size_t place, budget& left);
-    /// Continues `partial_`, if it exists. Returns false if the budget was spent before its end.
+    /// Continues `partial_`, if it exists. Returns false if the budget ran out before the hash was finished.
     bool hash_partial(budget& left);
     /// Writes the object's content to `content_`. Returns false if the object has none, or if its type is not covered.
     [[nodiscard]] bool write_content(const stored_object& object);

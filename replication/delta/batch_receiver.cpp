@@ -129,8 +129,8 @@ batch_receiver::incoming_batch& batch_receiver::find_or_begin_parts(net::monoton
     const codec::object_part& first = message.part;
     const bool is_large =
         !group_ && first.total > with_.options.step_bytes && first.total > first.bytes.size();
-    // A large batch is encoded again in parts of this size. Another implementation may send parts that are too large for
-    // that, or so small that the repeated keys and heads would multiply the size. Its frames are then kept as they are.
+    // A large batch is later re-encoded with the size of its first part. Another implementation may send parts that are
+    // too large for that, or so small that repeated keys and heads would dominate. Such frames are kept as they are.
     const bool has_usual_size =
         first.bytes.size() >= first.key.size() + part_overhead_bytes &&
         first.bytes.size() <= codec::part_bytes_max(first.key.size(), with_.options.frames);

@@ -58,7 +58,7 @@ private:
         /// False if the batch was joined already: its parts are skipped.
         bool is_new = false;
         part_assembly object;
-        /// The frames for the log. Empty for a large batch (large_batch.hpp), which can encode them again.
+        /// The frames for the log. Empty for a large batch, whose frames are encoded on demand (large_batch.hpp).
         std::vector<codec::frame> frames;
         /// Only for a large batch: the size of its first part, and the checksum of all parts so far.
         std::size_t part_bytes = 0;

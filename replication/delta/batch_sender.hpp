@@ -91,7 +91,7 @@ private:
     /// Returns null unless the batch can be sent as a `short_batch`, which refers to the last batch sent on this link.
     [[nodiscard]] const codec::frame* find_short_form(const crdt::replica_id& origin,
                                                       const logged_batch& batch) const noexcept;
-    /// Sends the next frames of `large_`, if the peer has acknowledged enough earlier ones. Resets it after the last.
+    /// Sends more frames of `large_` if the peer has acknowledged enough. Resets `large_` after its last frame.
     void send_parts();
     [[nodiscard]] bool has_room_for_part() const noexcept;
     void request_report_if_due(bool has_room);
@@ -131,7 +131,7 @@ private:
     std::uint64_t parts_acknowledged_ = 0;
     /// The large batch that is being sent. It is in `window_` already. No other batch may come between its frames.
     std::optional<large_batch::reader> large_;
-    /// The origin and number of the last batch that was sent. The next serve() starts with the origins after it.
+    /// The origin and number of the last batch that was sent. The next serve() starts after that origin.
     crdt::replica_id served_last_;
     std::uint64_t served_number_ = 0;
 };

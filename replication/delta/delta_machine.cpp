@@ -235,7 +235,7 @@ void delta_machine::serve_large_values(net::monotonic_time now) {
         wake_at(now);
     }
     if (context_.buffers.bytes() > 0) [[unlikely]] {
-        // The last owner of a buffer may be on another thread, and does not cause a tick.
+        // Poll, because dropping a buffer causes no tick. Its last owner may even be on another thread.
         wake_at(context_.buffers.release_some() ? now : net::later(now, between_releases));
     }
 }

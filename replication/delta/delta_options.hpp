@@ -25,13 +25,13 @@ struct delta_options {
     /// A state transfer pauses while this many of its bytes are in flight.
     std::size_t transfer_window_bytes = 1024UL * 1024;
 
-    /// Number of bytes of a large delta or of a state transfer that one tick encodes for a link, rounded up to whole
-    /// frames. A delta counts as large if it exceeds this size and needs several frames (large_batch.hpp).
+    /// Bytes of a large delta or a state transfer that are encoded per link in one tick, rounded up to whole frames. A
+    /// delta counts as large if it exceeds this size and needs several frames (large_batch.hpp).
     std::size_t step_bytes = 256UL * 1024;
 
-    /// Minimum time between two batches of this node while changes are frequent, and the earlier batch is
-    /// unacknowledged. Changes are frequent if at least four are made in this time. node::mark() ignores it. Zero gives
-    /// the lowest latency, but costs more processor time above about 16,000 changes per second.
+    /// Minimum time between two batches of this node while changes are frequent and the earlier batch is
+    /// unacknowledged. Changes are frequent if at least four are made in this time. node::mark() does not wait. Zero
+    /// gives the lowest latency, but costs more processor time above about 16,000 changes per second.
     net::nanoseconds batch_interval_min = std::chrono::microseconds(250);
 
     /// Maximum time that a batch stays open to collect changes. Reached when a peer has a backlog of earlier batches.

@@ -59,7 +59,7 @@ private:
     [[nodiscard]] codec::frame encode(std::size_t offset, std::span<const std::byte> part) const;
     /// Adds `count` frames to bytes(). Each has the size of the frame that begins at `offset`.
     void count_frames(std::size_t offset, std::size_t count);
-    /// Returns the checksum of all that the frames contain apart from the delta.
+    /// Returns the checksum of everything in the frames except the delta.
     [[nodiscard]] std::uint32_t head_checksum() const noexcept;
 
     codec::batch_head head_;

@@ -106,7 +106,7 @@ private:
     [[nodiscard]] std::vector<codec::frame> parts_of(const codec::batch_head& head, std::uint64_t type,
                                                      std::string_view key,
                                                      const crdt::byte_rope& delta) const;
-    /// Appends a batch that consists of one change in several frames, and that belongs to no group.
+    /// Appends a batch with a single change that needs several frames. The batch belongs to no group.
     void log_parts(net::monotonic_time now, std::uint64_t type, std::string_view key, crdt::byte_rope delta);
     [[nodiscard]] bool checksum_first();
     void log(net::monotonic_time now, std::uint64_t first, std::uint64_t last,

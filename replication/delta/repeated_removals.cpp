@@ -24,7 +24,7 @@ bool repeated_removals::note_peers() {
     bool have_all_reported = true;
     for (const auto& [id, link] : with_.reports.links()) {
         have_all_reported = have_all_reported && link.has_reported;
-        // A peer that has no batches yet cannot have forgotten any removals, so it needs none repeated.
+        // A peer that has no batches yet cannot have forgotten any removals, so there is nothing to repeat.
         if (!link.has_reported || link.has.empty()) {
             continue;
         }

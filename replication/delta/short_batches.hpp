@@ -4,8 +4,8 @@
 //   const codec::frame* const found = shortened.find(head.last);
 //   shortened.clear();                                       // after all links were served
 //
-// A short form is made once for all links. It refers to the batch before it, so it can be sent only directly after that
-// batch. A link that has fallen behind gets the ordinary frames from the log. Not thread-safe.
+// A short form is made once for all links. It refers to the previous batch, and must directly follow that batch on a
+// link. A link that has fallen behind gets the ordinary frames from the log. Not thread-safe.
 #pragma once
 
 #include <phoenix/codec/short_frames.hpp>

@@ -48,10 +48,10 @@ public:
 
     [[nodiscard]] std::size_t in_flight() const noexcept { return in_flight_; }
 
-    /// The number of objects that were sent, or whose first part was.
+    /// The number of objects that were sent completely or in part.
     [[nodiscard]] std::uint64_t objects() const noexcept { return objects_; }
 
-    /// The size of the frames with objects that were sent.
+    /// The total size of the sent frames that carry objects.
     [[nodiscard]] std::uint64_t bytes() const noexcept { return bytes_; }
 
     /// Returns the next frame: whole objects, a part of a large object, or the final `transfer_end`. Must not be called

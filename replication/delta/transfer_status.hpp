@@ -8,7 +8,7 @@
 namespace phoenix::replication {
 
 struct transfer_status {
-    /// The objects and the bytes of their frames that were sent, or received, so far.
+    /// The number of objects sent or received so far, and the total size of their frames.
     std::uint64_t objects = 0;
     std::uint64_t bytes = 0;
     /// The number of objects that the sender had at the start; 0 until the receiver has learnt it. A transfer ends

@@ -55,7 +55,7 @@ public:
 
     /// The arrival time of the last frame.
     net::monotonic_time progress;
-    /// The size of the frames with objects that have arrived.
+    /// The total size of the received frames that carry objects.
     std::uint64_t bytes = 0;
 
 private:

@@ -69,7 +69,7 @@ void add_backlog(lag_status& lag, net::monotonic_time now, const batch_log& log,
 lag_status lag_of_link(net::monotonic_time now, const delta_machine& delta,
                        const delta_machine::link_state& link, const session& connection) {
     lag_status lag{.reason = reason_of_link(delta, link, connection)};
-    // Before the first report on this link, earlier links or other nodes may have told what the peer has.
+    // Before the first report on this link, earlier links or other nodes may have reported the peer's batches.
     const known_peer* const known = delta.reports().peers().find(link.peer.peer);
     const crdt::version_vector& has =
         link.peer.has_reported || known == nullptr ? link.peer.has : known->has.entries();

@@ -1,4 +1,4 @@
-// Works out the backlog of a peer and its cause from the state of the delta machine and the sessions.
+// Derives a peer's backlog, and the reason for it, from the state of the delta machine and the sessions.
 #pragma once
 
 #include <phoenix/net/time.hpp>

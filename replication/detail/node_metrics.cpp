@@ -85,7 +85,7 @@ void write_forgetting(metric_writer& out, const forgetting_status& status) {
         .add(status.removed_objects);
     out.gauge("phoenix_forgetting_pinned_bytes", "A lower bound on the memory that forgetting will free.")
         .add(status.pinned_bytes);
-    out.gauge("phoenix_forgetting_waiting_seconds", "Time since the present collection began.")
+    out.gauge("phoenix_forgetting_waiting_seconds", "Time since the current garbage collection began.")
         .add(status.waiting);
     auto blocked =
         out.gauge("phoenix_forgetting_blocked", "1 for the node that a step of forgetting waits for.");
@@ -98,9 +98,9 @@ void write_forgetting(metric_writer& out, const forgetting_status& status) {
     out.counter("phoenix_forgetting_forgotten_objects_total", "Removed objects that were forgotten.")
         .add(status.forgotten_objects);
     out.counter("phoenix_forgetting_folded_objects_total",
-                "Objects in which former incarnations were folded.")
+                "Objects in which the shares of former incarnations were merged.")
         .add(status.folded_objects);
-    out.counter("phoenix_forgetting_reloads_total", "Times that this node was stale and loaded again.")
+    out.counter("phoenix_forgetting_reloads_total", "Times that this node reloaded because it was stale.")
         .add(status.reloads);
 }
 

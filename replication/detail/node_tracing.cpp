@@ -13,7 +13,7 @@ namespace phoenix::replication::detail {
 
 namespace {
 
-/// Collects the places of the objects that are changed locally during its lifetime.
+/// While this observer exists, it collects the places of all objects that are changed locally.
 class changed_places final : private change_observer {
 public:
     explicit changed_places(object_store& objects) : objects_(objects) { objects_.add_observer(*this); }
@@ -64,7 +64,7 @@ void node_tracing::trace(const trace_context& context, const std::function<void(
     if (!places.empty()) {
         tracer_.add_write(context, began, std::move(places));
         if (objects_.pending() == 0) {
-            // change() has closed the batch itself, by node::mark(). This call only tells the tracer its number.
+            // change() has closed the batch itself, by node::mark(). This only tells the tracer the batch number.
             delta_.close_batch(loop_.now());
         }
         notify();

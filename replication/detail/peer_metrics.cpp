@@ -15,9 +15,9 @@ void write_lag(metric_writer& out, const std::string& peer, const lag_status& la
     const telemetry::label_set labels{{"peer", peer}};
     out.gauge("phoenix_peer_backlog_batches", "Batches that the peer has not acknowledged.")
         .add(labels, lag.batches);
-    out.gauge("phoenix_peer_backlog_bytes", "Size of these batches, as far as the log still has them.")
+    out.gauge("phoenix_peer_backlog_bytes", "Size of the unacknowledged batches that are still in the log.")
         .add(labels, lag.bytes);
-    out.gauge("phoenix_peer_backlog_age_seconds", "Age of the oldest of these batches in the log.")
+    out.gauge("phoenix_peer_backlog_age_seconds", "Age of the oldest unacknowledged batch in the log.")
         .add(labels, lag.age);
     out.gauge("phoenix_peer_lag_reason", "1 for the reason why no batches are being sent to the peer.")
         .add({{"peer", peer}, {"reason", std::string(to_text(lag.reason))}}, 1);
@@ -42,15 +42,15 @@ void write_transfer(metric_writer& out, const std::string& peer, const char* dir
 void write_link(metric_writer& out, const link_status& link) {
     const std::string peer = std::to_string(link.peer.node);
     const telemetry::label_set labels{{"peer", peer}};
-    out.gauge("phoenix_link_info",
-              "Always 1. The label software is the name and version that the peer reports.")
+    out.gauge("phoenix_link_info", "Always 1. The label 'software' has the peer's reported name and version.")
         .add({{"peer", peer}, {"software", link.software}}, 1);
     out.gauge("phoenix_link_round_trip_seconds", "Round-trip time of the last ping.")
         .add(labels, link.round_trip);
     out.gauge("phoenix_link_window_used_bytes",
               "Size of the batches that were sent and are not acknowledged.")
         .add(labels, link.unacknowledged_bytes);
-    out.gauge("phoenix_link_window_limit_bytes", "Limit on that size.").add(labels, link.window_bytes);
+    out.gauge("phoenix_link_window_limit_bytes", "Limit on the size of sent, unacknowledged batches.")
+        .add(labels, link.window_bytes);
     out.gauge("phoenix_link_queued_bytes", "Size of the frames that wait for the socket.")
         .add(labels, link.queued_bytes);
     const link_totals& totals = link.totals;
@@ -61,9 +61,10 @@ void write_link(metric_writer& out, const link_status& link) {
         .add(labels, totals.received_bytes);
     out.counter("phoenix_link_compression_input_bytes_total", "Bytes that were compressed for the peer.")
         .add(labels, totals.raw_bytes);
-    out.counter("phoenix_link_compression_output_bytes_total", "Their size after compression.")
+    out.counter("phoenix_link_compression_output_bytes_total",
+                "Bytes that compression produced for the peer.")
         .add(labels, totals.packed_bytes);
-    out.counter("phoenix_link_compression_seconds_total", "Time spent on that compression.")
+    out.counter("phoenix_link_compression_seconds_total", "Time spent compressing data for the peer.")
         .add(labels, totals.packing_time);
     write_transfer(out, peer, "out", link.outgoing_transfer);
     write_transfer(out, peer, "in", link.incoming_transfer);

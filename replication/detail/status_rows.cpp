@@ -12,7 +12,7 @@ namespace phoenix::replication::detail {
 
 namespace {
 
-/// Keeps the nodes whose links ended last, and then those that started last.
+/// Prefers the nodes whose links ended most recently, and then the nodes that started most recently.
 void keep_latest(std::vector<const known_peer*>& unlinked, const mesh& sessions) {
     constexpr std::size_t kept = node_status::brief_unlinked_max;
     if (unlinked.size() <= kept) {
@@ -45,7 +45,7 @@ void count_batches_behind(std::vector<peer_status>& rows, const crdt::version_ve
         batches += number;
     }
     for (peer_status& row : rows) {
-        // From this node's total, subtract the batches that the peer made, and then the others that it has joined. The
+        // From this node's total, subtract the batches that the peer made, and then the other batches it has joined. The
         // loop runs over the peer's vector rather than this node's, since an absent peer's vector is much shorter.
         row.batches_behind = batches - joined.at(row.replica);
         for (const auto& [origin, number] : row.has) {

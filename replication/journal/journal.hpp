@@ -120,7 +120,7 @@ private:
         std::uint64_t last = 0;
         /// The size of the segment that this chunk begins; 0 if it continues the current one.
         std::uint64_t segment_bytes = 0;
-        /// If not null, the payload of the record `large_head`, which follows `bytes` and ends the chunk.
+        /// If not null, the chunk ends with a large record after `bytes`: `large_head` and this payload.
         std::unique_ptr<large_payload> large;
         record_head large_head;
     };

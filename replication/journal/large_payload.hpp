@@ -1,4 +1,4 @@
-// The payload of a record that is too large to be copied or checksummed in one turn of the event loop.
+// A record's payload that is too large to be copied or checksummed in one turn of the event loop.
 #pragma once
 
 #include <cstddef>

@@ -24,8 +24,8 @@ void state_sources::add_origins(const crdt::version_vector& all) {
 }
 
 void state_sources::add_transfer(crdt::version_vector source, const crdt::version_vector& joined) {
-    // Once this node has caught up with the sender of an earlier transfer, it covers every watermark that the sender
-    // covered. The sender's version vector is then no longer needed, so keep only its origins.
+    // After catching up with the sender of an earlier transfer, this node covers every watermark that the sender
+    // covered. The sender's version vector is then no longer needed, so keep only the origins in it.
     std::erase_if(transfers_, [&](const crdt::version_vector& each) {
         const bool is_joined = each.leq(joined);
         if (is_joined) {

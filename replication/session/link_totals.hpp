@@ -11,7 +11,7 @@ struct link_totals {
     std::uint64_t sessions = 0;
     std::uint64_t received_bytes = 0;
     std::uint64_t sent_bytes = 0;
-    /// The size of the frames that this node has compressed, before and after, and the time spent on that.
+    /// For the frames that this node has compressed: their size before and after, and the time spent compressing.
     std::uint64_t raw_bytes = 0;
     std::uint64_t packed_bytes = 0;
     net::nanoseconds packing_time{0};

@@ -21,8 +21,8 @@ namespace {
 /// After a compressed block of at least this size, the session lets other tasks run.
 constexpr std::size_t long_block_bytes = 32 * 1024;
 
-/// Number of bytes of large objects that a session reads, and that it writes, in one turn of the loop. Other frames are
-/// not limited: a node can make megabytes of them in one turn, and its links must keep up with that.
+/// Limit on the bytes of large objects that a session transfers per turn of the loop, in each direction. Other frames
+/// are not limited: a node can make megabytes of them in one turn, and its links must keep up with that.
 constexpr std::size_t part_bytes_a_turn = 512 * 1024;
 
 [[nodiscard]] bool is_object_part(codec::frame_kind kind) noexcept {
@@ -249,7 +249,7 @@ net::task<> session::write() {
                 write_time_ += loop_.now() - begun;
             }
             raw_bytes_ += next.header().raw_length;
-            // Compressing a long block takes up to a millisecond, so it counts twice, and other tasks run after it.
+            // Compressing a long block takes up to a millisecond, so count its bytes twice, and let other tasks run.
             const std::size_t bytes = next.header().raw_length;
             const bool is_long_block = bytes >= long_block_bytes && next.kind() == codec::frame_kind::packed;
             if (is_sending_parts && budget.spend(is_long_block ? 2 * bytes : bytes)) [[unlikely]] {

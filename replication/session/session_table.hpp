@@ -67,7 +67,7 @@ public:
 
     [[nodiscard]] history history_of(std::uint64_t node) const noexcept;
 
-    /// Returns the totals of the ended and the present sessions with a node.
+    /// Returns the totals of all sessions with a node, both ended and current.
     [[nodiscard]] link_totals totals_of(std::uint64_t node) const noexcept;
 
     /// Returns the reason why the last session with a node ended; empty if no session has ended.

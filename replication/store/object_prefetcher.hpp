@@ -31,7 +31,7 @@ public:
     /// `table` must outlive the prefetcher.
     explicit object_prefetcher(const object_table& table) noexcept : table_(table) {}
 
-    /// Appends an object to those that will be used. The object need not exist.
+    /// Announces the next object that will be used. The object need not exist.
     void announce(const object_type& type, std::string_view key) noexcept {
         const std::uint64_t hash = object_table::hash_of(type, key);
         table_.prefetch_index(hash);
@@ -61,7 +61,7 @@ private:
 
     const object_table& table_;
     std::array<announced, capacity> announced_{};
-    /// Numbers of objects so far. Invariant: `used_ <= fetched_ <= end_`.
+    /// The numbers of objects used, fetched and announced so far. Invariant: `used_ <= fetched_ <= end_`.
     std::size_t used_ = 0;
     std::size_t fetched_ = 0;
     std::size_t end_ = 0;

@@ -50,7 +50,7 @@ public:
         }
     }
 
-    /// The two steps of object_prefetcher, for the object with this hash_of(). `bytes` is the size of the object.
+    /// The two steps of object_prefetcher. `hash` comes from hash_of(), and `bytes` is the size of the object.
     void prefetch_index(std::uint64_t hash) const noexcept { by_name_.prefetch(hash); }
 
     void prefetch_object(std::uint64_t hash, std::size_t bytes) const noexcept;

@@ -1,4 +1,4 @@
-// The view that the tracing of writes (write_tracer.hpp) has of delta synchronization. Not thread-safe.
+// The interface through which the tracer (write_tracer.hpp) observes delta synchronization. Not thread-safe.
 #pragma once
 
 #include <phoenix/crdt/replica.hpp>
@@ -11,13 +11,13 @@
 
 namespace phoenix::replication {
 
-/// Receives the two steps of a batch that leave no mark in a version vector.
+/// Is notified when a batch is closed or sent. Version vectors show neither of these steps.
 class batch_listener {
 public:
     virtual ~batch_listener() = default;
 
-    /// All local changes are now in the batches of `self` up to `last`, except those of the objects at the places
-    /// `too_large`.
+    /// All local changes are now in the batches of `self` up to `last`, except for changes to the objects whose places
+    /// are listed in `too_large`.
     virtual void batch_closed(const crdt::replica_id& self, std::uint64_t last,
                               const std::set<std::size_t>& too_large) = 0;
 

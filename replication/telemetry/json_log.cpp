@@ -25,7 +25,7 @@ constexpr std::int64_t json_integer_max = (std::int64_t{1} << 53) - 1;
 
 constexpr detail::utf8_character replacement_character{0xfffd, 1};
 
-/// JSON allows all of these except the codes below 0x20, but terminals interpret them, or readers split lines at them.
+/// JSON forbids only the codes below 0x20. The others here may control a terminal, or be taken for line breaks.
 [[nodiscard]] bool is_control(char32_t code) noexcept {
     return detail::utf8_character{code}.is_control() || code == 0x2028 || code == 0x2029;
 }

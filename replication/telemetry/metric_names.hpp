@@ -1,5 +1,5 @@
 // The conventions of Prometheus for names, help texts and labels. One malformed line makes Prometheus drop a whole
-// scrape, so mistakes of the program are refused, and label values, which may come from the network, are escaped.
+// scrape, so invalid names and help texts are refused. Label values may come from the network, and are escaped instead.
 #pragma once
 
 #include <phoenix/replication/telemetry/metric_family.hpp>
@@ -14,7 +14,7 @@ namespace phoenix::replication::telemetry {
 inline constexpr std::size_t label_value_bytes_max = 256;
 
 /// Throws errc::invalid_options unless the name is in snake_case, uses base units (seconds, bytes), and ends in
-/// `_total` exactly if it names a counter. `help` must be one line of printable ASCII without a backslash.
+/// `_total` if and only if it names a counter. `help` must be one line of printable ASCII without a backslash.
 void check_metric(metric_type type, std::string_view name, std::string_view help);
 
 /// Sorts labels by name, and applies printable_label() to their values. Throws errc::invalid_options if a name is not

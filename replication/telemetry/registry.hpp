@@ -52,7 +52,7 @@ public:
     registry& operator=(const registry&) = delete;
 
     /// Adds a series, which lives as long as the registry. Returns the existing one if it has the same name and labels.
-    /// Throws errc::invalid_options if the name breaks the conventions (metric_names.hpp), or has another type.
+    /// Throws errc::invalid_options if the name breaks the conventions (metric_names.hpp), or is in use with another type.
     [[nodiscard]] net::counter& add_counter(std::string name, std::string help, label_set labels = {});
 
     /// Like add_counter(). Use a collector for a gauge that is not a whole number.

@@ -11,7 +11,7 @@ namespace phoenix::replication {
 
 namespace {
 
-/// The recommendation allows no upper-case digits.
+/// The W3C recommendation allows no upper-case digits.
 constexpr std::string_view lower_hex_digits = "0123456789abcdef";
 
 constexpr std::size_t state_members_max = 32;

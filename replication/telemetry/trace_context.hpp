@@ -29,9 +29,9 @@ public:
     /// The last seven bytes of the trace id are random.
     static constexpr std::uint8_t random = 2;
 
-    /// Clears unknown flags. An invalid `tracestate` is dropped as a whole. From a valid one, whitespace, empty members
-    /// and repeated keys are removed; if it is then longer than 512 bytes, so are whole members, first those over 128
-    /// bytes. Throws errc::invalid_options if an id is all zeros.
+    /// Clears unknown flags. An invalid `tracestate` is dropped as a whole. A valid one loses its whitespace, empty
+    /// members and repeated keys. If it still exceeds 512 bytes, whole members are removed, starting with those over
+    /// 128 bytes. Throws errc::invalid_options if an id is all zeros.
     trace_context(const trace_id_bytes& trace_id, const parent_id_bytes& parent_id,
                   std::uint8_t flags = sampled, std::string_view tracestate = {});
 

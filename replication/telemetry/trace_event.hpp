@@ -22,7 +22,7 @@ enum class trace_step : std::uint8_t {
     batched,      ///< the write was put into `batch`, or into this batch and the ones just before it
     joined,       ///< this node has joined the write, which came from `peer`
     sent,         ///< the batch was queued on the link to `peer`
-    acknowledged, ///< `peer` has reported the batch; no `sent` precedes this if another node delivered it
+    acknowledged, ///< `peer` has the batch; if another node delivered the batch, there is no `sent`
     abandoned,    ///< the span no longer waits for `peer`, for the reason in `outcome`
     ended,        ///< the last event of the span
 };

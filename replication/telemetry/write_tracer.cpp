@@ -42,7 +42,7 @@ write_tracer::~write_tracer() {
 void write_tracer::add_write(const trace_context& context, net::monotonic_time began,
                              std::set<std::size_t> places) {
     const bool has_room = !is_stopped_ && make_room();
-    // Only a hook that makes traced writes itself can fill the queue with the spans of refused writes.
+    // The spans of refused writes can fill the queue only if a hook makes traced writes of its own.
     if (!has_room && (is_stopped_ || events_.size() >= 2 * options_.writes_max)) {
         return;
     }

@@ -10,7 +10,7 @@
 // of their own: the tracer reads them from the reports of peers.
 //
 // Events are queued, because they arise in the middle of delta synchronization, where a hook must not change objects.
-// The tracer listens to batches only while it holds a write. Not thread-safe.
+// The tracer listens to batches only while it stores at least one write. Not thread-safe.
 #pragma once
 
 #include <phoenix/codec/limits.hpp>
@@ -47,7 +47,7 @@ public:
 
     [[nodiscard]] bool has_events() const noexcept { return !events_.empty(); }
 
-    /// Passes the queued events to `hook`, which must not throw. Events that the hook causes wait for the next call.
+    /// Passes the queued events to `hook`, which must not throw. Events caused by the hook stay queued until the next call.
     void deliver(const std::function<void(const trace_event&)>& hook);
 
     // --- protocol
@@ -68,7 +68,7 @@ public:
     [[nodiscard]] net::monotonic_time next_tick() const noexcept override { return next_tick_; }
 
 private:
-    /// Sorts the writes of each origin by batch. All progress of an origin therefore concerns its first writes.
+    /// Sorts the writes of each origin by batch. Batches are joined and acknowledged in the same order.
     struct write_key {
         crdt::replica_id origin{};
         std::uint64_t batch = 0;
@@ -98,7 +98,7 @@ private:
     struct link_state {
         crdt::replica_id peer;
         bool accepts_contexts = false;
-        /// A link that is down stays until the next tick, which settles its writes.
+        /// The state of a lost link is kept until the next tick, which handles the link's remaining writes.
         bool is_down = false;
         /// Writes whose contexts came on this link, and whose batches are not joined yet. They have no events so far.
         write_map announced = {};

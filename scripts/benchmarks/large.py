@@ -75,7 +75,7 @@ def comparison(pair, _):
 
 
 def transfer(pair, value):
-    """Lets the second peer miss more than the first one keeps for it, so that it needs a state transfer."""
+    """Forces a state transfer: the second peer misses more batches than the first peer keeps."""
     with pair.server.client(90) as client:
         client("PHOENIX.LINK", "DOWN", 2)
         for key in range(KEYS + 1):
@@ -123,7 +123,7 @@ def play(scene, pair, value):
         clients = {name: stack.enter_context(peer.client()) for name, peer in peers.items()}
         for client in clients.values():
             client("PHOENIX.TURNS", "START")
-        # A process of its own, since a thread would have to wait while this one copies a value.
+        # A process of its own, since a thread would have to wait while the main thread copies a value.
         ours, theirs = multiprocessing.Pipe()
         pinger = multiprocessing.Process(target=ping, args=(pair.server.port, theirs))
         pinger.start()

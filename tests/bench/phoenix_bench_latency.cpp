@@ -218,7 +218,7 @@ struct side {
     return how;
 }
 
-/// The writes rotate among these many keys, so that a late write is not hidden by the next one.
+/// The writes rotate among this many keys, so that a late write is not hidden by the next one.
 constexpr std::size_t keys = 1000;
 
 /// The key of the write that ends a scene.

@@ -108,8 +108,9 @@ BOOST_AUTO_TEST_CASE(a_frame_must_respect_the_size_limit_and_use_the_lane_of_its
         says(testing::refusal(errc::limit_exceeded,
                               [&] { (void)frame::of(first_application_kind, lane::bulk, payload, bounds); }),
              "frame.payload in bytes: expected at most 1024, found 1025"));
-    BOOST_TEST(says(last_words([] { (void)frame::of(frame_kind::ping, lane::bulk, {}); }),
-                    "a frame of a required kind uses the lane of its kind (kind, lane: 5, 1)"));
+    BOOST_TEST(
+        says(last_words([] { (void)frame::of(frame_kind::ping, lane::bulk, {}); }),
+             "a frame uses the lane assigned to its kind, unless the kind is optional (kind, lane: 5, 1)"));
 }
 
 BOOST_AUTO_TEST_CASE(reading_the_kind_of_an_empty_frame_or_copying_a_partial_frame_aborts) {

@@ -81,7 +81,7 @@ struct connection {
     return refusal(expected, [&] { static_cast<void>(link.expander.expand(payload)); });
 }
 
-/// Returns bytes that mostly equal those of `model`, and whose number is often different.
+/// Returns a copy of `model` with a few changed bytes, and often with a different length.
 [[nodiscard]] std::vector<std::byte> similar_to(std::vector<std::byte> model, random_source& from) {
     if (from.coin()) {
         model.resize(from.below(90), from.coin() ? std::byte{0} : std::byte{0x80});

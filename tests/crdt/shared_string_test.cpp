@@ -21,7 +21,7 @@ namespace {
 
 using strings = std::vector<shared_string>;
 
-/// Returns a text in which a misplaced part is noticed.
+/// Returns a text of consecutive numbers, so that a comparison detects any misplaced part.
 std::string text_of(std::size_t size, std::size_t seed = 0) {
     std::string text;
     while (text.size() < size) {
@@ -57,7 +57,7 @@ shared_bytes build(buffer_allocator& from, std::size_t size) {
 
 } // namespace
 
-BOOST_AUTO_TEST_CASE(it_has_the_size_and_the_encoding_of_a_standard_string) {
+BOOST_AUTO_TEST_CASE(a_shared_string_has_the_size_and_the_encoding_of_a_standard_string) {
     static_assert(sizeof(shared_string) == 32);
     for (const std::size_t size : {0UL, 23UL, 24UL, large_value_bytes - 1, large_value_bytes}) {
         const std::string text = text_of(size);
@@ -67,7 +67,7 @@ BOOST_AUTO_TEST_CASE(it_has_the_size_and_the_encoding_of_a_standard_string) {
     }
 }
 
-BOOST_AUTO_TEST_CASE(a_register_its_delta_and_a_joined_copy_share_one_value) {
+BOOST_AUTO_TEST_CASE(a_register_shares_its_value_with_its_delta_and_with_a_joined_copy) {
     const shared_string value(text_of(large_value_bytes));
     causal_register<shared_string> mine;
     causal_register<shared_string> theirs;
@@ -103,7 +103,7 @@ BOOST_AUTO_TEST_CASE(a_writer_with_shared_strings_can_be_truncated_and_flattened
     BOOST_TEST((out.take() == encode(mixed())));
 }
 
-BOOST_AUTO_TEST_CASE(a_decoded_string_keeps_its_encoding_alive_only_if_it_is_a_large_part_of_it) {
+BOOST_AUTO_TEST_CASE(decoding_copies_a_string_that_is_a_small_part_of_the_input_and_shares_a_larger_one) {
     const strings values{shared_string(text_of(large_value_bytes)),
                          shared_string(text_of(8 * large_value_bytes))};
     const byte_rope received{shared_bytes(encode(values))};
@@ -138,7 +138,7 @@ BOOST_AUTO_TEST_CASE(a_buffer_is_released_in_steps_after_its_last_owner_has_gone
     BOOST_TEST(buffers.bytes() == 3 * step);
     BOOST_TEST(buffers.release_some());
     BOOST_TEST(buffers.bytes() == 2 * step);
-    // New bytes replace unused ones.
+    // Filling a new buffer releases the same amount of unused memory, so the total stays the same.
     whole = build(buffers, step);
     BOOST_TEST(buffers.bytes() == 2 * step);
     BOOST_TEST(!buffers.release_some());

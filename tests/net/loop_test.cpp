@@ -324,8 +324,8 @@ ON_EACH_DRIVER(run_throws_canceled_if_a_task_with_a_result_is_stopped) {
     l.stop();
     BOOST_CHECK_EXCEPTION(l.run(wait_for_number(never)), std::system_error,
                           [](const std::system_error& e) { return e.code() == errc::canceled; });
-    // Only the first run() after stop() ignores errc::canceled from a task<void>. Here, the first run() executes
-    // nothing(), so the second run() throws the error.
+    // After stop(), only the next run() ignores errc::canceled from a task<void>. Here, that run() is given an empty
+    // task. The error comes in the following run(), which therefore throws it.
     l.stop();
     l.run(nothing());
     BOOST_CHECK_THROW(l.run([]() -> task<> {

@@ -79,7 +79,7 @@ def resident(peers):
 
 
 def until_memory_is_steady(peers, seconds):
-    """Waits until no memory was freed for this long. Some records inside of keys are forgotten only once a minute."""
+    """Waits until no memory has been freed for `seconds`. Some records inside keys are forgotten only once a minute."""
     before = math.inf
     while (found := allocated(peers) + resident(peers)) < 0.99 * before:
         before = found

@@ -21,7 +21,7 @@ TURN_MS = 5
 
 
 def read(client, *command):
-    """Returns a reply that is a string as bytes."""
+    """Returns a string reply as bytes."""
     client.socket.sendall(encode(command))
     size = int(client.line()[1:])
     return None if size < 0 else client.take(size)

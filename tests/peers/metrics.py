@@ -24,7 +24,7 @@ from raft_group import ask
 
 ALERTS = ROOT / "examples/resp/alerts.yml"
 TABLE = ROOT / "replication/telemetry/METRICS.md"
-# These series exist only for moments. tests/replication/telemetry covers those of transfers.
+# These series exist only briefly. tests/replication/telemetry covers the series of transfers.
 FLEETING = ("phoenix_transfer_", "phoenix_forgetting_blocked")
 CLUSTER_NAME = os.fsdecode(b'tea "\\\n\xff')
 

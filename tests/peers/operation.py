@@ -178,7 +178,7 @@ def suspended(cluster, driver):
 
 
 def json_log(cluster, driver):
-    """A collector parses each line of the log as JSON: the first and the last line, too, whatever bytes they quote."""
+    """A collector parses each line of the log as JSON, including the first and the last, whatever bytes the lines quote."""
     def records(peer):
         lines = peer.log.read_bytes().split(b"\n")[:-1]
         try:

@@ -94,7 +94,7 @@ BOOST_AUTO_TEST_CASE(large_arguments_count_towards_the_limits_of_requests) {
     BOOST_TEST(from.parser.held_bytes() == 0U);
 }
 
-BOOST_AUTO_TEST_CASE(a_backlog_sends_shared_values_in_their_places_and_in_bounded_parts) {
+BOOST_AUTO_TEST_CASE(a_backlog_sends_shared_values_in_order_and_in_bounded_parts) {
     const crdt::shared_bytes value = shared(large_text(0));
     reply_writer copying;
     reply_writer sharing;

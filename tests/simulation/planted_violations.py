@@ -21,7 +21,7 @@ VIOLATIONS = {
     "violates_cut_link": ("a node whose link is cut has no session", "phoenix_tests_replication --run_test=mesh_test"),
     "violates_digest": ("each object is counted once", "phoenix_tests_replication --run_test=state_index_test"),
     "violates_frame_limit": ("a frame stays within its size limit", "phoenix_tests_codec"),
-    "violates_lane": ("a frame of a required kind uses the lane of its kind", "phoenix_tests_codec"),
+    "violates_lane": ("a frame uses the lane assigned to its kind, unless the kind is optional", "phoenix_tests_codec"),
     "violates_merge": ("a merge fills every place", "phoenix_tests_replication --run_test=delta_machine_test"),
     "violates_output_count": ("an empty output queue counts no bytes", "phoenix-sim --scenario streams --seeds 1..20"),
     "violates_payload_alignment": ("a payload is aligned to 8 bytes", "phoenix_tests_codec"),

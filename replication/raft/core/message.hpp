@@ -79,7 +79,7 @@ struct change_request {
     std::uint64_t id = 0;
     /// The sender's commit index. The request is refused if the membership has changed after this entry.
     log_index base;
-    /// An encoded configuration without old voters.
+    /// An encoded configuration whose field `old_voters` is empty.
     shared_bytes wanted;
 };
 

@@ -24,8 +24,8 @@ struct service_options {
     /// this limit.
     std::uint64_t snapshot_bytes_per_second = 100UL * 1000 * 1000;
 
-    /// The number of groups that get metrics of their own, with the label `group`. As many further groups get them
-    /// while they have failed or lack a leader. Totals always cover all groups.
+    /// The number of groups that get metrics of their own, with the label `group`. Up to the same number of failed or
+    /// leaderless groups get such metrics, too. Totals always cover all groups.
     std::size_t metrics_groups_max = 16;
 
     /// Throws errc::invalid_options with the name of an invalid field.

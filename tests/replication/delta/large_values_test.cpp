@@ -66,7 +66,7 @@ bool are_same(const codec::frame& a, const codec::frame& b) {
     return std::ranges::equal(a.bytes(), b.bytes());
 }
 
-/// Ticks node 0 and delivers its frames until node 1 shows `value`. Returns the most bytes that one tick has sent.
+/// Ticks node 0 and delivers its frames until node 1 shows `value`. Returns the most bytes sent in one tick.
 std::size_t largest_step(lab& bench, const crdt::shared_string& value) {
     std::size_t largest = 0;
     for (int step = 0; step < 1000 && !shows(bench.objects(1), value); ++step) {
@@ -122,7 +122,7 @@ BOOST_AUTO_TEST_CASE(a_batch_is_closed_without_a_copy_and_sent_in_steps) {
     BOOST_TEST((stored.data() == received.data() + received.find("0...")));
 }
 
-BOOST_AUTO_TEST_CASE(the_frames_are_those_of_a_batch_that_is_encoded_at_once_even_if_they_are_forwarded) {
+BOOST_AUTO_TEST_CASE(encoding_in_steps_and_forwarding_give_the_same_frames_as_encoding_in_one_step) {
     delta_options at_once;
     at_once.step_bytes = 2 * picture_bytes;
     lab reference(2, at_once, picture_types());
@@ -159,7 +159,7 @@ BOOST_AUTO_TEST_CASE(later_batches_and_the_request_for_a_report_wait_for_the_las
     BOOST_TEST(bench.holders(0, 2) == 1U);
 }
 
-BOOST_AUTO_TEST_CASE(a_batch_is_completed_even_if_the_peer_gets_it_elsewhere_meanwhile) {
+BOOST_AUTO_TEST_CASE(all_parts_are_sent_even_if_the_peer_gets_the_batch_elsewhere_meanwhile) {
     lab bench(3, narrow_window(), picture_types());
     bench.connect_all();
     bench.settle();
@@ -228,7 +228,7 @@ BOOST_AUTO_TEST_CASE(a_value_is_hashed_in_steps_even_if_it_changes_meanwhile) {
     BOOST_TEST(steps > 2 * picture_bytes / step);
     BOOST_TEST(!index.is_corrupt(0));
 
-    // A node whose type of this name holds a std::string hashes at once, and gets the same result.
+    // On another node, the type "picture" holds a std::string. That node gets the same hash in a single step.
     type_registry plain_types;
     plain_types.add<text_register>("picture");
     plain_types.add<text_set>("set");

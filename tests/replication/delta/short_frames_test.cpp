@@ -1,4 +1,4 @@
-// When a node sends batches and reports in their short forms.
+// Tests the conditions under which a node uses the short forms of batches and reports.
 #include "lab.hpp"
 
 #include <boost/test/unit_test.hpp>
@@ -27,7 +27,7 @@ constexpr std::uint64_t all_features = earlier_features | codec::feature::short_
     return bench;
 }
 
-/// Increments a counter in as many separate batches.
+/// Increments a counter repeatedly, each time in a separate batch.
 void count_slowly(lab& bench, std::size_t node, int times) {
     for (; times > 0; --times) {
         bench.count(node, "hits", 1);

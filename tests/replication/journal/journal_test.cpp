@@ -296,7 +296,7 @@ BOOST_AUTO_TEST_CASE(a_record_larger_than_a_segment_gets_a_larger_segment) {
     BOOST_TEST(here.found[1].size() == 20'000U);
 }
 
-BOOST_AUTO_TEST_CASE(a_large_payload_is_written_in_steps_and_in_its_place) {
+BOOST_AUTO_TEST_CASE(a_large_payload_is_written_in_steps_and_keeps_the_order_of_records) {
     std::string text;
     while (text.size() < 1'500'000) {
         text += std::to_string(text.size()) + std::string(1000, '.');

@@ -90,7 +90,7 @@ class greeting_protocol final : public protocol, public telemetry::metric_source
 
 } // namespace
 
-BOOST_FIXTURE_TEST_CASE(a_healthy_link_paces_awaits_acknowledgements_and_becomes_idle, two_nodes) {
+BOOST_FIXTURE_TEST_CASE(a_healthy_link_shows_the_reasons_awaiting_ack_and_pacing_and_then_idle, two_nodes) {
     one.how.delta.batch_interval_min = 4ms;
     link();
     write(1);
@@ -257,7 +257,7 @@ BOOST_FIXTURE_TEST_CASE(a_batch_of_a_third_node_waits_for_the_forward_delay, two
     BOOST_TEST(scrape(*one).value("phoenix_peer_backlog_batches", {{"peer", "3"}}) == 0);
 }
 
-BOOST_FIXTURE_TEST_CASE(a_change_that_a_member_would_refuse_is_named, two_nodes) {
+BOOST_FIXTURE_TEST_CASE(a_change_too_large_for_a_member_is_given_as_the_reason, two_nodes) {
     two.how.delta.frames.object_bytes_max = two.how.delta.frames.frame_bytes_max;
     link();
     write(1, two.how.delta.frames.object_bytes_max + 1);

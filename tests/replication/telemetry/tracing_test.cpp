@@ -168,7 +168,7 @@ BOOST_AUTO_TEST_CASE(each_write_of_a_batch_keeps_its_context_even_through_a_node
     BOOST_TEST(all.steps(3, 2) == "joined 2, ended; joined 2, ended");
 }
 
-BOOST_AUTO_TEST_CASE(a_write_of_several_batches_is_joined_with_the_last_one) {
+BOOST_AUTO_TEST_CASE(a_write_in_several_batches_counts_as_joined_once_its_last_batch_is_joined) {
     for (const bool is_group : {false, true}) {
         traced_cluster all(3);
         all.at(1)->traced(context_of(1), [&] {
@@ -315,7 +315,7 @@ BOOST_AUTO_TEST_CASE(only_sampled_writes_that_change_something_are_traced) {
     BOOST_TEST(all.spans(2).empty());
 }
 
-BOOST_AUTO_TEST_CASE(a_write_may_throw_close_its_batch_or_contain_another_write) {
+BOOST_AUTO_TEST_CASE(a_write_may_throw_or_close_its_batch_or_contain_another_write) {
     traced_cluster all(2);
     const auto change_and_throw = [&] {
         all.add_traced(1, 2);

@@ -17,7 +17,7 @@ namespace phoenix::replication::raft {
 
 class group_metrics {
 public:
-    /// The first `groups_max` groups get series of their own, and so do as many others that have failed or lack a leader.
+    /// The first `groups_max` groups get their own series. So do up to `groups_max` failed or leaderless ones.
     group_metrics(telemetry::metric_writer& out, std::size_t groups_max) noexcept
         : out_(out), first_left_(groups_max), unwell_left_(groups_max) {}
 
