@@ -11,8 +11,9 @@ namespace phoenix::codec {
 
 namespace {
 
-/// Larger buffers are released after each frame.
-constexpr std::size_t kept_bytes_max = 64 * 1024;
+/// Larger buffers are released after each frame. Bulk data usually comes in frames of 128 KiB. Growing a new buffer for
+/// each of them would take more time than receiving it.
+constexpr std::size_t kept_bytes_max = frame_bytes(128 * 1024);
 constexpr std::size_t initial_bytes = 256;
 
 [[nodiscard]] bool is_aligned(const std::byte* at) noexcept {

@@ -22,30 +22,38 @@ namespace phoenix::crdt {
 
 namespace detail {
 class mapped_pages;
-struct retired_pages;
+class page_pool;
 } // namespace detail
 
-/// Counts the memory of buffers. Keeps each buffer that has lost its last owner until release_some() frees it.
+/// Counts the memory of buffers, and keeps the buffers that have no owner any more until they are reused or released.
 class buffer_allocator {
 public:
     /// The number of bytes that release_some() frees by default. Freeing them takes about 0.1 ms.
     static constexpr std::size_t step_bytes = 1024UL * 1024;
 
-    buffer_allocator();
+    /// Keeps up to `spare_bytes_max` bytes for reuse, since new pages cost more time than filling them does.
+    explicit buffer_allocator(std::size_t spare_bytes_max = 0);
     buffer_allocator(const buffer_allocator&) = delete;
     buffer_allocator& operator=(const buffer_allocator&) = delete;
     ~buffer_allocator();
 
-    /// The memory of all buffers, including those that wait to be released. malloc's statistics do not count it.
+    /// The memory of all buffers, including those that wait to be released, but without spare_bytes(). malloc's
+    /// statistics count neither.
     [[nodiscard]] std::size_t bytes() const noexcept;
 
-    /// Frees about `bytes` bytes of the buffers without an owner. Returns true if more are left.
+    /// The memory that is kept for reuse, including the parts of reused buffers that are not filled yet.
+    [[nodiscard]] std::size_t spare_bytes() const noexcept;
+
+    /// Frees about `bytes` bytes of the buffers without an owner, except for spare ones. Returns true if more are left.
     bool release_some(std::size_t bytes = step_bytes) noexcept;
+
+    /// Leaves the buffers that are now kept for reuse to release_some(). Call this from time to time.
+    void give_up_spares() noexcept;
 
 private:
     friend class buffer_builder;
 
-    std::shared_ptr<detail::retired_pages> retired_;
+    std::shared_ptr<detail::page_pool> pool_;
 };
 
 class buffer_builder {

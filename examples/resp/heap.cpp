@@ -46,7 +46,7 @@ using namespace std::chrono_literals;
     std::size_t of_files = 0;
     std::ifstream("/proc/self/statm") >> size >> resident >> of_files;
     const std::size_t anonymous = (resident - of_files) * static_cast<std::size_t>(::sysconf(_SC_PAGESIZE));
-    return anonymous - std::min(anonymous, allocated_bytes() + buffers.bytes());
+    return anonymous - std::min(anonymous, allocated_bytes() + buffers.bytes() + buffers.spare_bytes());
 }
 
 /// True if copying the value takes only microseconds.
@@ -157,7 +157,8 @@ net::task<> release_free_memory(net::loop* here, replication::object_store* obje
         const std::uint64_t rebuilds = all.rebuilds();
         const std::size_t keys = all.size();
         co_await net::sleep_for(500ms);
-        // Frees the buffers of clients that left in the middle of a large request. An idle node would not free them.
+        // Frees the buffers of clients that left in the middle of a large request. An idle node has no tick for that.
+        buffers->give_up_spares();
         while (buffers->release_some()) {
             co_await net::next_turn();
         }

@@ -31,8 +31,9 @@ struct delta_context {
     std::function<bool(const stored_object&)> is_corrupt = {};
     /// Null unless writes are being traced.
     batch_listener* listener = nullptr;
-    /// The memory of large deltas and objects that arrive in parts.
-    crdt::buffer_allocator buffers = {};
+    /// The memory of large deltas and objects that arrive in parts. The log evicts batches in bursts, so the
+    /// memory that is kept for reuse is in proportion to the log.
+    crdt::buffer_allocator buffers{options.buffer_bytes_max / 2};
 };
 
 } // namespace phoenix::replication

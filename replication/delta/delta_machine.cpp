@@ -234,9 +234,14 @@ void delta_machine::serve_large_values(net::monotonic_time now) {
     if (own_.checksum_some()) {
         wake_at(now);
     }
-    if (context_.buffers.bytes() > 0) [[unlikely]] {
-        // Poll, because dropping a buffer causes no tick. Its last owner may even be on another thread.
-        wake_at(context_.buffers.release_some() ? now : net::later(now, between_releases));
+    crdt::buffer_allocator& buffers = context_.buffers;
+    if (buffers.bytes() + buffers.spare_bytes() > 0) [[unlikely]] {
+        if (spares_kept_until_ <= now) {
+            buffers.give_up_spares();
+            spares_kept_until_ = net::later(now, between_releases);
+        }
+        // The last owner of a buffer may be on another thread, and does not cause a tick.
+        wake_at(buffers.release_some() ? now : spares_kept_until_);
     }
 }
 

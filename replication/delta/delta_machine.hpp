@@ -244,6 +244,7 @@ private:
     std::map<link_id, link_state> links_;
     net::monotonic_time next_note_{};
     net::monotonic_time next_tick_ = net::no_deadline;
+    net::monotonic_time spares_kept_until_{};
 };
 
 } // namespace phoenix::replication

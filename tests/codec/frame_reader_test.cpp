@@ -318,6 +318,16 @@ BOOST_AUTO_TEST_CASE(the_buffer_of_a_large_frame_is_released) {
     BOOST_TEST(reader.capacity() == 0U);
 }
 
+BOOST_AUTO_TEST_CASE(the_buffer_of_a_usual_bulk_frame_is_kept) {
+    const frame usual = frame::of(frame_kind::batch, lane::bulk, std::vector<std::byte>(128UL * 1024));
+    frame_reader reader(limits{});
+    const auto ignore = [](const received_frame&) {
+    };
+    reader.feed(usual.bytes().first(100), ignore);
+    reader.feed(usual.bytes().subspan(100), ignore);
+    BOOST_TEST(reader.capacity() == usual.bytes().size());
+}
+
 BOOST_AUTO_TEST_CASE(limits_can_change_between_frames) {
     const frame large = frame::of(frame_kind::batch, lane::bulk, std::vector<std::byte>(3000));
     frame_reader reader(limits{.frame_bytes_max = 2000});

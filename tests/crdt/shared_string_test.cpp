@@ -159,6 +159,46 @@ BOOST_AUTO_TEST_CASE(a_builder_takes_memory_only_for_bytes_that_arrive_and_may_o
     BOOST_TEST(kept.text() == std::string(5000, 7));
 }
 
+BOOST_AUTO_TEST_CASE(the_pages_of_a_buffer_are_reused_for_one_of_a_similar_size) {
+    constexpr std::size_t step = buffer_allocator::step_bytes;
+    buffer_allocator buffers(4 * step);
+    static_cast<void>(build(buffers, 3 * step));
+    BOOST_TEST(!buffers.release_some());
+    BOOST_TEST(buffers.bytes() == 0U);
+    BOOST_TEST(buffers.spare_bytes() == 3 * step);
+    // A much smaller buffer gets new pages.
+    const shared_bytes small = build(buffers, step);
+    BOOST_TEST(buffers.spare_bytes() == 3 * step);
+    for (const std::size_t size : {3 * step, 4 * step - 1, 3 * step + 5}) {
+        const std::string text = text_of(size, size);
+        buffer_builder reused(size, &buffers);
+        BOOST_TEST(reused.bytes().empty());
+        reused.append(std::as_bytes(std::span(text)));
+        BOOST_TEST(buffers.spare_bytes() == 0U);
+        BOOST_TEST(buffers.bytes() == step + size);
+        BOOST_TEST((reused.finish().text() == text));
+    }
+}
+
+BOOST_AUTO_TEST_CASE(spare_memory_is_bounded_even_if_builders_never_fill_it) {
+    constexpr std::size_t step = buffer_allocator::step_bytes;
+    buffer_allocator buffers(2 * step);
+    std::vector<buffer_builder> stalled;
+    for (int each = 0; each < 4; ++each) {
+        static_cast<void>(build(buffers, step));
+        stalled.emplace_back(step, &buffers);
+    }
+    BOOST_TEST(!buffers.release_some());
+    BOOST_TEST(buffers.bytes() == 0U);
+    BOOST_TEST(buffers.spare_bytes() == 2 * step);
+    stalled.clear();
+    buffers.give_up_spares();
+    BOOST_TEST(buffers.spare_bytes() == 0U);
+    BOOST_TEST(buffers.bytes() == 2 * step);
+    BOOST_TEST(!buffers.release_some(3 * step));
+    BOOST_TEST(buffers.bytes() == 0U);
+}
+
 BOOST_AUTO_TEST_SUITE_END()
 
 } // namespace phoenix::crdt
