@@ -39,6 +39,13 @@ public:
         waiters_.wake_all();
     }
 
+    /// Like set(), but the waiters resume as soon as the running coroutine suspends, before others that are ready.
+    void set_urgently() noexcept {
+        waiters_.assert_here();
+        is_set_ = true;
+        waiters_.wake_all_urgently();
+    }
+
     void reset() noexcept {
         waiters_.assert_here();
         is_set_ = false;

@@ -251,6 +251,14 @@ public:
         }
     }
 
+    /// Like make_ready(), but `item` overtakes all that is ready already.
+    void make_ready_first(runnable& item) noexcept {
+        ready_.push_front(item);
+        if (host_is_idle_) [[unlikely]] {
+            wake_host();
+        }
+    }
+
     /// Runs `item` once, after the ready coroutines and before the driver's next turn. Streams use this to send output.
     void at_end_of_turn(runnable& item) noexcept {
         end_of_turn_.push(item);

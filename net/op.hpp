@@ -56,6 +56,14 @@ public:
         tail_ = &item.next_;
     }
 
+    void push_front(runnable& item) noexcept {
+        if (empty()) {
+            tail_ = &item.next_;
+        }
+        item.next_ = head_;
+        head_ = &item;
+    }
+
     void clear() noexcept {
         head_ = nullptr;
         tail_ = &head_;

@@ -121,10 +121,6 @@ write_mark node::mark() {
     return impl_->mark();
 }
 
-void node::close_full_batch() {
-    impl_->close_full_batch();
-}
-
 std::size_t node::holders(const write_mark& mark, copy_kind kind) const {
     return impl_->writes().holders(mark, kind);
 }

@@ -269,11 +269,6 @@ public:
     /// larger than a member accepts, an error is logged, and no node ever counts as a holder of the mark.
     [[nodiscard]] write_mark mark();
 
-    /// Closes the open batch if it has at least delta_options::batch_objects_max objects. The objects are then encoded
-    /// while they are still in the CPU cache. This is only an optimization, for programs that change thousands of
-    /// objects in one turn of the loop. Call it between two requests, never within change_together().
-    void close_full_batch();
-
     /// Returns how many other nodes are known to have all writes up to `mark`. Copies lost in a restart do not count. A
     /// node counts even if a state transfer left out an object that exceeds the node's limits, or if the node's version
     /// of a type lacks some of the written fields.

@@ -281,7 +281,6 @@ net::task<bool> connection::execute() {
                 reply_.error("ERR closing the connection: too many large requests arrive at the same time");
                 co_return false;
             }
-            all_.self.close_full_batch();
             met_loading_ = all_.run.is_loading();
             if (met_loading_) [[unlikely]] {
                 co_await net::sleep_for(loading_pause);

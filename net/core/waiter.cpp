@@ -38,6 +38,14 @@ void waiter_list::wake_first() noexcept {
     woken.strand_->owner().make_ready(woken);
 }
 
+void waiter_list::wake_all_urgently() noexcept {
+    while (!empty()) {
+        waiter& woken = *last_;
+        remove(woken);
+        woken.strand_->owner().make_ready_first(woken);
+    }
+}
+
 void waiter_list::append(waiter& added) noexcept {
     const std::shared_ptr<const loop*>& here = added.strand_->owner().lifeline();
     if (loop_ != here) {

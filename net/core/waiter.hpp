@@ -93,6 +93,9 @@ public:
         }
     }
 
+    /// Like wake_all(), but the waiters overtake all coroutines that are ready already.
+    void wake_all_urgently() noexcept;
+
 private:
     friend class waiter;
 

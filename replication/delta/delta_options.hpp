@@ -40,7 +40,8 @@ struct delta_options {
     /// Number of changes after which a batch is always closed. Larger batches would not fit into the inner CPU caches.
     std::size_t batch_changes_max = 1024;
 
-    /// Number of changed objects at which node::close_full_batch() closes a batch.
+    /// Number of changed objects at which a node closes a batch as soon as the writing task suspends, instead of at the
+    /// end of the turn. The objects are then encoded while they are still in the CPU cache.
     std::size_t batch_objects_max = 256;
 
     /// Sends batches of small changes in their short form (codec/short_frames.hpp). This is a kind of compression, so a

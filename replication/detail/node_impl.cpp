@@ -209,6 +209,7 @@ net::task<> node_impl::until_durable() {
 
 net::task<> node_impl::serve(net::scope& children, node_impl* self) {
     children.spawn(self->synchronize());
+    children.spawn(self->close_full_batches());
     children.spawn(self->subscribers_.run());
     children.spawn(self->mesh_.run());
     if (self->disk_) {
@@ -258,6 +259,17 @@ net::task<> node_impl::synchronize() {
         co_await work_.wait();
         work_.reset();
         tick();
+    }
+}
+
+net::task<> node_impl::close_full_batches() {
+    for (;;) {
+        co_await batch_filled_.wait();
+        batch_filled_.reset();
+        if (is_batch_full()) {
+            delta_.close_batch(loop_.now());
+            work_.set();
+        }
     }
 }
 

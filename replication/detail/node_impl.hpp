@@ -85,12 +85,6 @@ public:
         return writes_.mark();
     }
 
-    void close_full_batch() {
-        if (objects_.pending() >= delta_.options().batch_objects_max) {
-            delta_.close_batch(loop_.now());
-        }
-    }
-
     [[nodiscard]] write_tracker& writes() noexcept { return writes_; }
 
     [[nodiscard]] node_status status(status_scope scope) const;
@@ -125,6 +119,14 @@ private:
 
     [[nodiscard]] static net::task<> serve(net::scope& children, node_impl* self);
     [[nodiscard]] net::task<> synchronize();
+    /// Closes each batch that reaches delta_options::batch_objects_max. A task can do so only while the writer is
+    /// suspended, so it never splits an edit, or changes that are kept together.
+    [[nodiscard]] net::task<> close_full_batches();
+
+    [[nodiscard]] bool is_batch_full() const noexcept {
+        return objects_.pending() >= delta_.options().batch_objects_max;
+    }
+
     void tick();
     void advance_life();
     /// If this node is stale, makes it reload its data (membership/watermarks.hpp).
@@ -155,7 +157,12 @@ private:
     void check_overtaken();
 
     // --- change_observer
-    void changed_here(const stored_object& /*object*/) noexcept override { work_.set(); }
+    void changed_here(const stored_object& /*object*/) noexcept override {
+        work_.set();
+        if (is_batch_full()) [[unlikely]] {
+            batch_filled_.set_urgently();
+        }
+    }
 
     void changed_elsewhere(const stored_object& /*object*/) noexcept override { work_.set(); }
 
@@ -189,6 +196,7 @@ private:
     /// Set when tick() is to be called.
     net::event work_;
     net::event_timer next_tick_;
+    net::event batch_filled_;
     /// Set when the node has finished loading, or when it begins to stop while still loading.
     net::event has_loaded_;
     net::event stop_requested_;

@@ -136,6 +136,23 @@ task<> sharing_the_turn() {
     BOOST_TEST(turns >= 9);
 }
 
+task<> overtaking() {
+    loop& here = co_await this_loop();
+    event usual;
+    event urgent;
+    numbers seen;
+    scope children(here);
+    children.spawn(note(usual, 1, seen));
+    children.spawn(note(urgent, 2, seen));
+    children.spawn(note(urgent, 3, seen));
+    co_await yield();
+    usual.set();
+    urgent.set_urgently();
+    BOOST_TEST(seen.empty());
+    co_await children.join();
+    BOOST_TEST(seen == numbers({2, 3, 1}), boost::test_tools::per_element());
+}
+
 } // namespace
 
 ON_EACH_DRIVER(setting_an_event_wakes_all_waiters_in_first_in_first_out_order) {
@@ -161,6 +178,11 @@ ON_EACH_DRIVER(a_wait_that_is_cancelled_after_it_was_woken_completes_normally) {
 ON_EACH_DRIVER(waits_on_a_set_event_let_other_tasks_run) {
     loop l(options_on(driver));
     l.run(sharing_the_turn());
+}
+
+ON_EACH_DRIVER(urgent_waiters_overtake_coroutines_that_are_ready) {
+    loop l(options_on(driver));
+    l.run(overtaking());
 }
 
 BOOST_AUTO_TEST_SUITE_END()

@@ -8,6 +8,7 @@
 #include <chrono>
 #include <string>
 #include <system_error>
+#include <vector>
 
 namespace phoenix::replication::testing {
 
@@ -90,22 +91,38 @@ net::task<> stop_while_loading(node_lab& here, node_log& /*log*/) {
                           [](const auto& e) { return e.code() == errc::stopping; });
 }
 
+/// Adds a name to `count` new sets, and records how many objects were pending before.
+net::task<> add_sets(node* to, int count, std::vector<std::size_t>* pending) {
+    co_await net::yield();
+    pending->push_back(to->objects().pending());
+    to->change_together([&] {
+        for (int each = 0; each < count; ++each) {
+            const std::string key = "set " + std::to_string(to->objects().size());
+            to->open<names>(key).edit([](auto set) { set.add("ann"); });
+        }
+        BOOST_TEST(to->objects().pending() == pending->back() + count);
+    });
+}
+
 net::task<> fill_a_batch(node_lab& here, node_log& /*log*/) {
     node_options how = options_of_node(1);
     how.delta.batch_objects_max = 3;
     test_node& alone = here.start(how);
-    for (const std::size_t pending : {1U, 2U, 0U, 1U}) {
-        const std::string key = "set " + std::to_string(alone->objects().size());
-        alone->open<names>(key).edit([](auto set) { set.add("ann"); });
-        alone->close_full_batch();
-        BOOST_TEST(alone->objects().pending() == pending);
+    co_await net::sleep_for(1ms);
+    // All writers are ready at the same time, so no tick comes between them.
+    std::vector<std::size_t> pending;
+    net::scope writers(here.loop());
+    for (const int count : {1, 1, 1, 1, 5, 1}) {
+        writers.spawn(add_sets(&*alone, count, &pending));
     }
+    co_await writers.join();
+    BOOST_TEST(pending == std::vector<std::size_t>({0, 1, 2, 0, 1, 0}), boost::test_tools::per_element());
     co_await here.stop(alone);
 }
 
 } // namespace
 
-BOOST_AUTO_TEST_CASE(a_batch_is_closed_early_only_if_it_is_full) {
+BOOST_AUTO_TEST_CASE(a_full_batch_is_closed_before_the_next_writer_runs_but_not_within_a_group) {
     on_each_driver(fill_a_batch);
 }
 
