@@ -69,6 +69,9 @@ public:
     /// Must be called for each `batch` frame of the connection, including those that expand() returns.
     void remember(const batch_view& batch) noexcept { previous_ = {batch.head(), batch.entries()}; }
 
+    /// The head of the last remembered batch. A `short_batch` has the same origin, and the number `last + 1`.
+    [[nodiscard]] const batch_head& previous() const noexcept { return previous_.head; }
+
     /// Returns the `batch` frame for the payload of a `short_batch`. The result must be verified by batch_view::read(),
     /// like any received batch. Throws std::system_error (errc::malformed_message or errc::limit_exceeded).
     [[nodiscard]] frame expand(std::span<const std::byte> payload);

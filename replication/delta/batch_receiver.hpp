@@ -47,6 +47,9 @@ public:
     /// progress before the group or batch is complete.
     void acknowledge();
 
+    /// The head of the batch to which the next `short_batch` refers. Its numbers are 0 if there is none.
+    [[nodiscard]] const codec::batch_head& previous_batch() const noexcept { return expander_.previous(); }
+
     [[nodiscard]] std::size_t held_bytes() const noexcept {
         return (parts_ ? parts_->object.bytes().size() : 0) + (group_ ? group_->bytes : 0);
     }

@@ -58,12 +58,19 @@ void node_impl::check_overtaken() {
 
 void node_impl::trace(const session& from, const codec::received_frame& frame) {
     const std::string sender = " from node " + std::to_string(from.peer().replica.node);
+    const auto log_batch = [&](const codec::identity& origin, std::uint64_t first, std::uint64_t last) {
+        loop_.log(net::log_level::trace, node_component, "batch_received",
+                  "batch " + to_text(from_wire(origin)) + ":" + std::to_string(first) + ".." +
+                      std::to_string(last) + sender);
+    };
+    const auto link = delta_.links().find(protocol_host::link_of(from));
     if (frame.kind() == codec::frame_kind::batch) {
         const codec::batch_head head =
             codec::batch_view::read(frame.payload(), delta_.options().frames).head();
-        loop_.log(net::log_level::trace, node_component, "batch_received",
-                  "batch " + to_text(from_wire(head.origin)) + ":" + std::to_string(head.first) + ".." +
-                      std::to_string(head.last) + sender);
+        log_batch(head.origin, head.first, head.last);
+    } else if (frame.kind() == codec::frame_kind::short_batch && link != delta_.links().end()) {
+        const codec::batch_head& previous = link->second.receiver.previous_batch();
+        log_batch(previous.origin, previous.last + 1, previous.last + 1);
     } else if (frame.kind() != codec::frame_kind::batch_ack && !is_report(frame.kind())) {
         loop_.log(net::log_level::trace, node_component, "frame_received",
                   std::string(codec::to_text(frame.kind())) + sender);

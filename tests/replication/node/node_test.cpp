@@ -307,6 +307,21 @@ net::task<> one_too_many(node_lab& here, node_log& log) {
     BOOST_TEST(a.links() == 1U);
 }
 
+net::task<> send_three_batches(node_lab& here, node_log& log) {
+    test_node& one = here.start(1);
+    test_node& two = here.start(2, {&one});
+    here.expect("linked", [&] { return one.links() == 1 && two.links() == 1; });
+    co_await here.expected();
+    for (std::int64_t number = 1; number <= 3; ++number) {
+        one.count();
+        here.expect("counted", [&] { return two.counted() == number; });
+        co_await here.expected();
+        const std::string range = std::to_string(number) + ".." + std::to_string(number);
+        BOOST_TEST(
+            log.has("batch 1/" + std::to_string(one->self().incarnation) + ":" + range + " from node 1"));
+    }
+}
+
 } // namespace
 
 BOOST_AUTO_TEST_CASE(two_nodes_share_what_they_write) {
@@ -382,6 +397,17 @@ BOOST_AUTO_TEST_CASE(invalid_options_are_refused_and_the_error_names_the_option)
     refused([](node_options& how) { how.peers = {"host:66000"}; }, "port");
     refused([](node_options& how) { how.session.silence_max = how.session.ping_interval; }, "silence_max");
     refused([](node_options& how) { how.delta.window_bytes = 0; }, "window_bytes");
+}
+
+BOOST_AUTO_TEST_CASE(the_trace_log_shows_the_numbers_of_ordinary_and_of_short_batches) {
+    node_log log;
+    net::loop_options options;
+    options.log.level = net::log_level::trace;
+    options.log.sink = [&](const net::log_record& each) {
+        log.lines.emplace_back(each.message);
+    };
+    net::loop loop(options);
+    loop.run(run_nodes(&loop, [&](node_lab& here) { return send_three_batches(here, log); }));
 }
 
 BOOST_AUTO_TEST_SUITE_END()
