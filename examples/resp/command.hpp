@@ -60,6 +60,15 @@ struct call {
         reply.bulk(value.text(room));
     }
 
+    /// Replies with one of the arguments.
+    void echo(std::string_view argument) const {
+        if (const crdt::shared_bytes* const large = owner_of(argument)) [[unlikely]] {
+            reply.bulk(*large);
+            return;
+        }
+        reply.bulk(argument);
+    }
+
     /// Runs a long command up to its first pause, in which other clients are served. executor::resume() continues it.
     void begin(steps work);
 

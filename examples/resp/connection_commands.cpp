@@ -55,14 +55,14 @@ void run_ping(call& c) {
         refuse_count("ping");
     }
     if (c.count() == 2) {
-        c.reply.bulk(c[1]);
+        c.echo(c[1]);
     } else {
         c.reply.simple("PONG");
     }
 }
 
 void run_echo(call& c) {
-    c.reply.bulk(c[1]);
+    c.echo(c[1]);
 }
 
 void run_quit(call& c) {

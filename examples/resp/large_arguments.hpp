@@ -25,6 +25,8 @@ public:
     /// `buffers` may be null (crdt::buffer_builder).
     explicit large_arguments(crdt::buffer_allocator* buffers) noexcept : buffers_(buffers) {}
 
+    [[nodiscard]] crdt::buffer_allocator* buffers() const noexcept { return buffers_; }
+
     /// Begins an argument of the request in progress. Precondition: not is_receiving().
     void begin(std::size_t index, std::size_t size);
 

@@ -53,6 +53,68 @@ void add(call& c, std::string_view key, std::int64_t amount) {
     c.reply.integer(sum);
 }
 
+/// Stores the result of an APPEND, and replies. `owner` is null, or the buffer that holds `text`.
+void end_append(call& c, std::string_view text, const crdt::shared_bytes* owner) {
+    if (c.keys().type_of(c[1]) != redis_value::type::none) {
+        c.keys().edit(
+            c[1], [&](redis_value::editor& value) { value.rewrite_string(text, c.keys().stamp(), owner); });
+    } else {
+        c.keys().replace(
+            c[1], [&](redis_value::editor& value) { value.set_string(text, c.keys().stamp(), owner); });
+    }
+    c.reply.integer(static_cast<std::int64_t>(text.size()));
+}
+
+/// Returns the text of the command's key, which stays valid if the key changes; empty if the key does not exist.
+[[nodiscard]] crdt::shared_string text_of_key(const call& c) {
+    const redis_value* const found = c.find(c[1], redis_value::type::string);
+    scalar::digits room;
+    return found != nullptr ? crdt::shared_string(found->string().text(room), found->string().shared())
+                            : crdt::shared_string();
+}
+
+/// True if both are the same text. Large texts count as the same only if they share their memory.
+[[nodiscard]] bool are_identical(std::string_view a, std::string_view b) noexcept {
+    return a.size() == b.size() && (a.size() < crdt::large_value_bytes ? a == b : a.data() == b.data());
+}
+
+/// Copies the value and the suffix to a new buffer, and then stores that buffer. If the value changes in a pause, begins
+/// again without pauses, so that other writers cannot delay the command for ever.
+steps append_in_steps(call c) {
+    crdt::buffer_allocator* const buffers = c.client.large != nullptr ? c.client.large->buffers() : nullptr;
+    for (bool may_pause = true;; may_pause = false) {
+        const crdt::shared_string held = text_of_key(c);
+        const std::string_view before = held;
+        const std::size_t size = before.size() + c[2].size();
+        // The limit is the same as for SET, since each change sends the whole value to the other peers.
+        if (size > request_limits().bulk_bytes_max) {
+            refuse("ERR string exceeds maximum allowed size (16 MiB)");
+        }
+        if (size < crdt::large_value_bytes) {
+            // Another client has shortened the value.
+            end_append(c, std::string(before).append(c[2]), nullptr);
+            co_return;
+        }
+        crdt::buffer_builder joined(size, buffers);
+        bool is_current = true;
+        while (is_current && joined.missing() > 0) {
+            const std::size_t at = joined.bytes().size();
+            const std::string_view rest =
+                at < before.size() ? before.substr(at) : c[2].substr(at - before.size());
+            joined.append(std::as_bytes(std::span(rest.substr(0, crdt::large_value_bytes))));
+            if (may_pause && joined.missing() > 0) {
+                co_await steps::pause();
+                is_current = are_identical(text_of_key(c), before);
+            }
+        }
+        if (is_current) {
+            const crdt::shared_bytes text = joined.finish();
+            end_append(c, text.text(), &text);
+            co_return;
+        }
+    }
+}
+
 } // namespace
 
 void run_get(call& c) {
@@ -166,18 +228,11 @@ void run_mget(call& c) {
 void run_append(call& c) {
     const redis_value* const found = c.find(c[1], redis_value::type::string);
     scalar::digits room;
-    std::string text(found != nullptr ? found->string().text(room) : std::string_view());
-    // The limit is the same as for SET, since each change sends the whole value to the other peers.
-    if (text.size() + c[2].size() > request_limits().bulk_bytes_max) {
-        refuse("ERR string exceeds maximum allowed size (16 MiB)");
+    const std::string_view before = found != nullptr ? found->string().text(room) : std::string_view();
+    if (before.size() + c[2].size() >= crdt::large_value_bytes) [[unlikely]] {
+        return c.begin(append_in_steps(c));
     }
-    text += c[2];
-    if (found != nullptr) {
-        rewrite(c, c[1], text);
-    } else {
-        set(c, c[1], text);
-    }
-    c.reply.integer(static_cast<std::int64_t>(text.size()));
+    end_append(c, std::string(before).append(c[2]), nullptr);
 }
 
 void run_strlen(call& c) {

@@ -1,6 +1,8 @@
 // Large arguments are collected in buffers of their own, and replies share large values instead of copying them.
 #include <phoenix/crdt/buffer_builder.hpp>
 
+#include "command_bench.hpp"
+
 #include <boost/test/unit_test.hpp>
 
 #include <cstddef>
@@ -64,6 +66,26 @@ struct receiver {
     std::vector<words> requests;
     int shared_arguments = 0;
 };
+
+/// Runs APPEND on the key "a". In each pause, another client runs `meanwhile`. Returns the reply.
+std::string append_while(bench& run, std::string_view suffix,
+                         const std::vector<std::string_view>& meanwhile) {
+    const std::vector<std::string_view> request{"APPEND", "a", suffix};
+    client_state appending;
+    reply_writer reply;
+    outcome last = run.run.execute(appending, request, reply);
+    BOOST_TEST((last.what == outcome::kind::pause));
+    for (int pauses = 0; last.what == outcome::kind::pause; ++pauses) {
+        BOOST_TEST_REQUIRE(pauses < 10);
+        run(meanwhile);
+        last = run.run.resume(appending, reply);
+    }
+    return reply.bytes();
+}
+
+bool has_text(bench& run, const std::string& text) {
+    return run({"GET", "a"}) == "$" + std::to_string(text.size()) + "\r\n" + text + "\r\n";
+}
 
 } // namespace
 
@@ -130,6 +152,55 @@ BOOST_AUTO_TEST_CASE(shared_values_count_towards_the_limit_of_a_reply) {
     out.share_large_values();
     out.bulk(value);
     BOOST_CHECK_THROW(out.bulk(value), std::length_error);
+}
+
+BOOST_AUTO_TEST_CASE(echo_and_ping_share_a_large_argument_with_the_reply) {
+    const std::string text = large_text(0);
+    for (const std::string_view name : {"ECHO", "PING"}) {
+        large_arguments large(nullptr);
+        large.begin(1, text.size());
+        BOOST_TEST(large.take(text) == text.size());
+        std::vector<std::string_view> request{name, ""};
+        large.complete(request);
+        bench run;
+        run.client.large = &large;
+        reply_writer reply;
+        reply.share_large_values();
+        static_cast<void>(run.run.execute(run.client, request, reply));
+        BOOST_TEST_REQUIRE(reply.insertions().size() == 1U);
+        BOOST_TEST((reply.insertions().front().bytes.text().data() == request[1].data()));
+    }
+}
+
+BOOST_AUTO_TEST_CASE(append_copies_a_large_value_in_steps_and_keeps_its_deadline) {
+    const std::string text = large_text(0);
+    bench run;
+    BOOST_TEST(run({"APPEND", "a", text}) == ":" + std::to_string(text.size()) + "\r\n");
+    BOOST_TEST(run.pauses == 2);
+    run({"EXPIRE", "a", "100"});
+    BOOST_TEST(run({"APPEND", "a", text}) == ":" + std::to_string(2 * text.size()) + "\r\n");
+    BOOST_TEST(run.pauses == 2 + 5);
+    BOOST_TEST(has_text(run, text + text));
+    BOOST_TEST(run({"TTL", "a"}) == ":100\r\n");
+}
+
+BOOST_AUTO_TEST_CASE(append_loses_no_write_that_is_made_in_its_pauses) {
+    const std::string text = large_text(0);
+    std::string other = text;
+    other.front() = '?';
+    bench run;
+    run({"SET", "a", text});
+    append_while(run, "!", {"APPEND", "a", "+"});
+    BOOST_TEST(has_text(run, text + "+!"));
+    run({"SET", "a", text});
+    append_while(run, "!", {"SET", "a", other});
+    BOOST_TEST(has_text(run, other + "!"));
+    BOOST_TEST(append_while(run, "", {"DEL", "a"}) == ":0\r\n");
+    BOOST_TEST(has_text(run, ""));
+    append_while(run, text, {"SET", "a", "tea"});
+    BOOST_TEST(has_text(run, "tea" + text));
+    run({"DEL", "a"});
+    BOOST_TEST(append_while(run, text, {"SADD", "a", "tea"}).starts_with("-WRONGTYPE"));
 }
 
 BOOST_AUTO_TEST_SUITE_END()
