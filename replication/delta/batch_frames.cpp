@@ -57,18 +57,42 @@ void join_entries(object_store& objects, const codec::batch_view& batch, std::ve
     }
 }
 
+namespace {
+
+/// Joins a batch, or adds a part to `object` and joins the object if that was its last part.
+void join_frame(object_store& objects, const codec::frame& frame, part_assembly& object,
+                const codec::limits& limits, crdt::buffer_allocator& buffers,
+                std::vector<std::size_t>& changed) {
+    if (frame.kind() == codec::frame_kind::batch) {
+        join_entries(objects, codec::batch_view::read(frame.payload(), limits), changed);
+    } else if (object.take(codec::decode<codec::batch_part>(frame, limits).part, limits.object_bytes_max,
+                           &buffers)) {
+        const part_assembly parts = std::exchange(object, {});
+        if (const auto place = objects.join(parts.type(), parts.key(), parts.whole())) {
+            changed.push_back(*place);
+        }
+    }
+}
+
+} // namespace
+
 void join_frames(object_store& objects, std::span<const codec::frame> frames, const codec::limits& limits,
                  crdt::buffer_allocator& buffers, std::vector<std::size_t>& changed) {
     part_assembly object;
     for (const codec::frame& each : frames) {
-        if (each.kind() == codec::frame_kind::batch) {
-            join_entries(objects, codec::batch_view::read(each.payload(), limits), changed);
-        } else if (object.take(codec::decode<codec::batch_part>(each, limits).part, limits.object_bytes_max,
-                               &buffers)) {
-            const part_assembly parts = std::exchange(object, {});
-            if (const auto place = objects.join(parts.type(), parts.key(), parts.whole())) {
-                changed.push_back(*place);
-            }
+        join_frame(objects, each, object, limits, buffers, changed);
+    }
+}
+
+void join_pieces(object_store& objects, std::span<const batch_piece> pieces, const codec::limits& limits,
+                 crdt::buffer_allocator& buffers, std::vector<std::size_t>& changed) {
+    part_assembly object;
+    for (const batch_piece& each : pieces) {
+        const auto* const large = std::get_if<large_delta>(&each);
+        if (large == nullptr) {
+            join_frame(objects, std::get<codec::frame>(each), object, limits, buffers, changed);
+        } else if (const auto place = objects.join(large->type(), large->key(), large->delta())) {
+            changed.push_back(*place);
         }
     }
 }

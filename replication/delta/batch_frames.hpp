@@ -10,6 +10,7 @@
 #include <phoenix/codec/frame.hpp>
 #include <phoenix/codec/limits.hpp>
 #include <phoenix/crdt/buffer_builder.hpp>
+#include <phoenix/replication/delta/large_batch.hpp>
 #include <phoenix/replication/store/object_prefetcher.hpp>
 #include <phoenix/replication/store/object_store.hpp>
 
@@ -50,6 +51,10 @@ void join_entries(object_store& objects, const codec::batch_view& batch, std::ve
 /// Joins all entries in these frames. An object that spans several frames is joined after its last part. Throws
 /// std::system_error if a frame is invalid.
 void join_frames(object_store& objects, std::span<const codec::frame> frames, const codec::limits& limits,
+                 crdt::buffer_allocator& buffers, std::vector<std::size_t>& changed);
+
+/// Like join_frames(), but some of the batches may be large deltas, whose large strings the objects then share.
+void join_pieces(object_store& objects, std::span<const batch_piece> pieces, const codec::limits& limits,
                  crdt::buffer_allocator& buffers, std::vector<std::size_t>& changed);
 
 } // namespace phoenix::replication

@@ -127,10 +127,9 @@ batch_receiver::incoming_batch& batch_receiver::find_or_begin_parts(net::monoton
     parts_->head = message.head;
     parts_->is_new = is_wanted;
     const codec::object_part& first = message.part;
-    const bool is_large =
-        !group_ && first.total > with_.options.step_bytes && first.total > first.bytes.size();
-    // A large batch is later re-encoded with the size of its first part. Another implementation may send parts that are
-    // too large for that, or so small that repeated keys and heads would dominate. Such frames are kept as they are.
+    const bool is_large = first.total > with_.options.step_bytes && first.total > first.bytes.size();
+    // A large delta is encoded again in parts of this size. Another implementation may send parts that are too large for
+    // that, or so small that the repeated keys and heads would multiply the size. Its frames are then kept as they are.
     const bool has_usual_size =
         first.bytes.size() >= first.key.size() + part_overhead_bytes &&
         first.bytes.size() <= codec::part_bytes_max(first.key.size(), with_.options.frames);
@@ -146,10 +145,13 @@ void batch_receiver::receive_part(net::monotonic_time now, const codec::received
     incoming_batch& batch = find_or_begin_parts(now, message);
     bool is_whole = message.part.offset + message.part.bytes.size() == message.part.total;
     if (batch.is_new) {
-        if (group_) {
-            hold(frame.share());
-        } else if (batch.part_bytes > 0) {
+        if (batch.part_bytes > 0) {
             batch.checksum = codec::crc32c(message.part.bytes, batch.checksum);
+            if (group_) {
+                count_in_group(frame.bytes().size());
+            }
+        } else if (group_) {
+            hold(frame.share());
         } else {
             batch.frames.push_back(frame.share());
         }
@@ -167,6 +169,9 @@ void batch_receiver::receive_part(net::monotonic_time now, const codec::received
 void batch_receiver::end_parts(net::monotonic_time now) {
     incoming_batch whole = *std::exchange(parts_, std::nullopt);
     if (group_) {
+        if (whole.is_new && whole.part_bytes > 0) {
+            group_->pieces.emplace_back(to_large_delta(whole));
+        }
         end_member(now, whole.head);
     } else if (whole.is_new && is_new(now, whole.head)) {
         // Another peer may have delivered the batch in the meantime, so is_new() is called again.
@@ -174,13 +179,18 @@ void batch_receiver::end_parts(net::monotonic_time now) {
         const part_assembly& parts = whole.object;
         std::shared_ptr<large_batch> large;
         if (whole.part_bytes > 0) {
-            large = std::make_shared<large_batch>(whole.head, parts.type(), parts.key(), parts.whole(),
-                                                  whole.part_bytes);
-            large->set_checksum(whole.checksum);
+            large = std::make_shared<large_batch>(std::vector<batch_piece>{to_large_delta(whole)});
         }
         with_.objects.join(parts.type(), parts.key(), parts.whole());
         log(now, whole.head, std::move(whole.frames), std::move(large));
     }
+}
+
+large_delta batch_receiver::to_large_delta(const incoming_batch& whole) {
+    const part_assembly& parts = whole.object;
+    large_delta made(whole.head, parts.type(), parts.key(), parts.whole(), whole.part_bytes);
+    made.set_checksum(whole.checksum);
+    return made;
 }
 
 void batch_receiver::acknowledge() {
@@ -224,13 +234,17 @@ bool batch_receiver::begin_batch(net::monotonic_time now, const codec::batch_hea
 }
 
 void batch_receiver::hold(const codec::frame& frame) {
-    group_->bytes += frame.bytes().size();
+    count_in_group(frame.bytes().size());
+    group_->pieces.emplace_back(frame);
+}
+
+void batch_receiver::count_in_group(std::size_t bytes) {
+    group_->bytes += bytes;
     if (group_->bytes > with_.options.frames.object_bytes_max) {
         throw_error(errc::limit_exceeded, "receiving a group of batches: expected at most " +
                                               std::to_string(with_.options.frames.object_bytes_max) +
                                               " bytes (frames.object_bytes_max), found more");
     }
-    group_->frames.push_back(frame);
 }
 
 void batch_receiver::end_member(net::monotonic_time now, const codec::batch_head& head) {
@@ -249,12 +263,14 @@ void batch_receiver::join_group(net::monotonic_time now, incoming_group whole) {
     std::vector<std::size_t> touched;
     with_.reports.receive_timestamp({whole.head.latest.wall_us, whole.head.latest.logical});
     try {
-        join_frames(with_.objects, whole.frames, with_.options.frames, with_.buffers, touched);
+        join_pieces(with_.objects, whole.pieces, with_.options.frames, with_.buffers, touched);
     } catch (...) {
         cover_partly_joined(now, whole.head, touched);
         throw;
     }
-    log(now, whole.head, std::move(whole.frames));
+    std::vector<codec::frame> frames;
+    std::shared_ptr<large_batch> large = to_large_batch(std::move(whole.pieces), frames);
+    log(now, whole.head, std::move(frames), std::move(large));
 }
 
 void batch_receiver::check() const noexcept {

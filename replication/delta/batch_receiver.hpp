@@ -61,9 +61,9 @@ private:
         /// False if the batch was joined already: its parts are skipped.
         bool is_new = false;
         part_assembly object;
-        /// The frames for the log. Empty for a large batch, whose frames are encoded on demand (large_batch.hpp).
+        /// The frames for the log. Empty in a group, and for a large_delta, which can encode them again.
         std::vector<codec::frame> frames;
-        /// Only for a large batch: the size of its first part, and the checksum of all parts so far.
+        /// Only for a large delta: the size of its first part, and the checksum of all parts so far.
         std::size_t part_bytes = 0;
         std::uint32_t checksum = 0;
     };
@@ -73,7 +73,8 @@ private:
         codec::batch_head head;
         bool is_new = false;
         std::uint64_t next = 0;
-        std::vector<codec::frame> frames;
+        std::vector<batch_piece> pieces;
+        /// The size of the frames that have arrived.
         std::size_t bytes = 0;
     };
 
@@ -87,6 +88,9 @@ private:
     [[nodiscard]] incoming_batch& find_or_begin_parts(net::monotonic_time now,
                                                       const codec::batch_part& message);
     void hold(const codec::frame& frame);
+    /// Adds a frame to the size of the group. Throws errc::limit_exceeded if the group is too large.
+    void count_in_group(std::size_t bytes);
+    [[nodiscard]] static large_delta to_large_delta(const incoming_batch& whole);
     void end_member(net::monotonic_time now, const codec::batch_head& head);
     void join_group(net::monotonic_time now, incoming_group whole);
     /// Called if joining a batch threw an exception. Adds the objects that had changed by then (`touched`) to

@@ -8,6 +8,7 @@
 #include <algorithm>
 #include <chrono>
 #include <string>
+#include <variant>
 
 namespace phoenix::replication {
 
@@ -208,16 +209,22 @@ bool batch_sender::is_damaged(net::monotonic_time now, const logged_batch& batch
 }
 
 bool batch_sender::is_accepted(const logged_batch& batch) const {
+    // A group of batches spans several numbers. Its receiver buffers all frames until the last one arrives, and accepts
+    // at most `object_bytes_max` bytes in total. A large group may have grown, since its deltas are encoded again.
+    if (batch.first != batch.last && batch.bytes > accepted_.object_bytes_max) [[unlikely]] {
+        return false;
+    }
     if (accepted_ == with_.options.frames && readable_.empty()) [[likely]] {
         return true;
     }
+    const auto accepts = [this](const auto& piece) {
+        return is_accepted(piece);
+    };
     if (batch.large != nullptr) {
-        return is_accepted(*batch.large);
+        return std::ranges::all_of(batch.large->pieces(),
+                                   [&](const batch_piece& each) { return std::visit(accepts, each); });
     }
-    // A group of batches spans several numbers. Its receiver buffers all frames until the last one arrives, and accepts
-    // at most `object_bytes_max` bytes in total.
-    return (batch.first == batch.last || batch.bytes <= accepted_.object_bytes_max) &&
-           std::ranges::all_of(batch.frames, [&](const codec::frame& each) { return is_accepted(each); });
+    return std::ranges::all_of(batch.frames, accepts);
 }
 
 bool batch_sender::is_accepted(const codec::frame& frame) const {
@@ -237,10 +244,10 @@ bool batch_sender::is_accepted(const codec::frame& frame) const {
            });
 }
 
-bool batch_sender::is_accepted(const large_batch& batch) const {
-    return batch.payload_bytes_max() <= accepted_.frame_bytes_max &&
-           batch.delta().size() <= accepted_.object_bytes_max &&
-           batch.key().size() <= accepted_.key_bytes_max && !readable_.needs_other_version(batch.type());
+bool batch_sender::is_accepted(const large_delta& delta) const {
+    return delta.payload_bytes_max() <= accepted_.frame_bytes_max &&
+           delta.delta().size() <= accepted_.object_bytes_max &&
+           delta.key().size() <= accepted_.key_bytes_max && !readable_.needs_other_version(delta.type());
 }
 
 void batch_sender::apply_peer_vector(net::monotonic_time now, const crdt::version_vector& reported) {

@@ -101,7 +101,7 @@ private:
     [[nodiscard]] bool is_damaged(net::monotonic_time now, const logged_batch& batch) const;
     [[nodiscard]] bool is_accepted(const logged_batch& batch) const;
     [[nodiscard]] bool is_accepted(const codec::frame& frame) const;
-    [[nodiscard]] bool is_accepted(const large_batch& batch) const;
+    [[nodiscard]] bool is_accepted(const large_delta& delta) const;
     void check() const noexcept;
 
     delta_context& with_;

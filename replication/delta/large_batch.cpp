@@ -1,89 +1,70 @@
 #include <phoenix/replication/delta/large_batch.hpp>
 
-#include <phoenix/codec/crc32c.hpp>
-#include <phoenix/codec/object_part.hpp>
 #include <phoenix/config.hpp>
-#include <phoenix/replication/core/identity.hpp>
 
 #include <algorithm>
-#include <array>
-#include <limits>
-#include <utility>
 
 namespace phoenix::replication {
 
-large_batch::large_batch(const codec::batch_head& head, std::uint64_t type, std::string_view key,
-                         crdt::byte_rope delta, std::size_t part_bytes)
-    : head_(head), type_(type), key_(key), delta_(std::move(delta)), part_bytes_(part_bytes),
-      head_checksum_(head_checksum()) {
-    PHOENIX_ASSERT(delta_.size() > 0 && part_bytes_ > 0, "a part has at least one byte", delta_.size(),
-                   part_bytes_);
-    // The first frame differs from the others, since it has no offset field.
-    const std::size_t frames = (delta_.size() + part_bytes_ - 1) / part_bytes_;
-    count_frames(0, 1);
-    if (frames > 1) {
-        count_frames(part_bytes_, frames - 2);
-        count_frames((frames - 1) * part_bytes_, 1);
+large_batch::large_batch(std::vector<batch_piece> pieces) : pieces_(std::move(pieces)) {
+    for (const batch_piece& each : pieces_) {
+        if (const auto* const delta = std::get_if<large_delta>(&each)) {
+            piece_bytes_.push_back(delta->bytes());
+            part_bytes_ = std::max(part_bytes_, delta->part_bytes());
+        } else {
+            piece_bytes_.push_back(std::get<codec::frame>(each).bytes().size());
+        }
+        bytes_ += piece_bytes_.back();
     }
 }
 
-void large_batch::count_frames(std::size_t offset, std::size_t count) {
-    // Removing multiples of 8 bytes from a part does not change the padding, so a frame with 1 to 8 bytes gives the size.
-    constexpr std::array<std::byte, 8> word{};
-    const std::size_t part = std::min(part_bytes_, delta_.size() - offset);
-    const std::size_t rest = (part - 1) % word.size() + 1;
-    const std::size_t payload = encode(offset, std::span(word).first(rest)).header().length + part - rest;
-    bytes_ += count * codec::frame_bytes(payload);
-    payload_bytes_max_ = std::max(payload_bytes_max_, count > 0 ? payload : 0);
-}
-
-codec::frame large_batch::encode(std::size_t offset, std::span<const std::byte> part) const {
-    // No limits apply here: they were checked when the batch was made, and batch_sender checks each peer's limits.
-    constexpr codec::limits any{.frame_bytes_max = std::numeric_limits<std::uint32_t>::max(),
-                                .key_bytes_max = std::numeric_limits<std::uint32_t>::max(),
-                                .object_bytes_max = std::numeric_limits<std::uint64_t>::max()};
-    return codec::encode(codec::batch_part{head_, {type_, key_bytes_of(key_), offset, delta_.size(), part}},
-                         any);
-}
-
-std::uint32_t large_batch::head_checksum() const noexcept {
-    const std::array<std::uint64_t, 8> fields{
-        head_.origin.node,    head_.origin.incarnation, head_.first,      head_.last,
-        head_.latest.wall_us, head_.latest.logical,     head_.group_last, type_};
-    return codec::crc32c(key_bytes_of(key_), codec::crc32c(std::as_bytes(std::span(fields))));
-}
-
-bool large_batch::extend_checksum(std::size_t bytes) noexcept {
-    while (bytes > 0 && checked_ < delta_.size()) {
-        const std::span<const std::byte> next = delta_.piece(checked_, bytes);
-        checksum_ = codec::crc32c(next, checksum_);
-        checked_ += next.size();
-        bytes -= next.size();
+bool large_batch::extend_checksums(std::size_t bytes) noexcept {
+    while (checked_ < pieces_.size()) {
+        if (auto* const delta = std::get_if<large_delta>(&pieces_[checked_])) {
+            checked_ += delta->extend_checksum(bytes) ? 1 : 0;
+            break;
+        }
+        ++checked_;
     }
-    return checked_ == delta_.size();
-}
-
-void large_batch::set_checksum(std::uint32_t of_delta) noexcept {
-    checksum_ = of_delta;
-    checked_ = delta_.size();
+    return checked_ == pieces_.size();
 }
 
 codec::frame large_batch::reader::next() {
     large_batch& batch = *batch_;
-    PHOENIX_ASSERT(!is_done(), "a batch is read only up to its last frame", offset_);
-    const std::size_t end = std::min(offset_ + batch.part_bytes_, batch.delta_.size());
-    batch.extend_checksum(end - std::min(end, batch.checked_));
-    const std::span<const std::byte> part = batch.delta_.read(offset_, end - offset_, scratch_);
-    const std::uint32_t checksum = codec::crc32c(part, checksum_);
-    batch.is_damaged_ = batch.is_damaged_ || (end == batch.delta_.size() && checksum != batch.checksum_) ||
-                        batch.head_checksum() != batch.head_checksum_;
+    PHOENIX_ASSERT(!is_done(), "a batch is read only up to its last frame", piece_);
     if (batch.is_damaged_) {
         return {};
     }
-    codec::frame made = batch.encode(offset_, part);
-    offset_ = end;
-    checksum_ = checksum;
+    codec::frame made;
+    bool ends_piece = true;
+    if (auto* const delta = std::get_if<large_delta>(&batch.pieces_[piece_])) {
+        made = delta->next_frame(within_);
+        ends_piece = within_.offset == delta->delta().size();
+    } else {
+        // The length is checked first, since a damaged length could cause a read past the end of the frame.
+        const codec::frame& kept = std::get<codec::frame>(batch.pieces_[piece_]);
+        if (kept.bytes().size() == batch.piece_bytes_[piece_] && kept.has_correct_checksum()) {
+            made = kept;
+        }
+    }
+    batch.is_damaged_ = made.empty();
+    if (ends_piece && !batch.is_damaged_) {
+        ++piece_;
+        within_ = {};
+    }
     return made;
+}
+
+std::shared_ptr<large_batch> to_large_batch(std::vector<batch_piece> pieces,
+                                            std::vector<codec::frame>& frames) {
+    if (std::ranges::any_of(pieces,
+                            [](const auto& each) { return std::holds_alternative<large_delta>(each); })) {
+        return std::make_shared<large_batch>(std::move(pieces));
+    }
+    for (batch_piece& each : pieces) {
+        frames.push_back(std::get<codec::frame>(std::move(each)));
+    }
+    return nullptr;
 }
 
 } // namespace phoenix::replication

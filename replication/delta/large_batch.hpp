@@ -1,100 +1,79 @@
-// A batch that consists of one large delta. Its frames are encoded one by one, when they are needed.
+// A batch, or a group of batches, that contains large deltas. Their frames are encoded one by one, when they are needed.
 //
-//   const auto batch = std::make_shared<large_batch>(head, type, key, std::move(delta), part_bytes);
-//   for (large_batch::reader parts(batch); !parts.is_done();) {
-//       const codec::frame next = parts.next();         // a few in each turn of the event loop
+//   const auto batch = std::make_shared<large_batch>(std::move(pieces));
+//   for (large_batch::reader frames(batch); !frames.is_done();) {
+//       const codec::frame next = frames.next();        // a few in each turn of the event loop
 //   }
 //
-// The delta shares its large strings with the store, so making a batch takes little time and memory. The frames are the
-// same on each reading, and on each node that forwards the batch.
-//
-// Encoding a frame late would give a valid checksum to bytes that were damaged in memory meanwhile. So the batch has a
-// checksum of its own, which a reader verifies before it returns the last frame. Not thread-safe.
+// A batch that belongs to no group has a single piece. Not thread-safe.
 #pragma once
 
-#include <phoenix/codec/batch.hpp>
 #include <phoenix/codec/frame.hpp>
-#include <phoenix/crdt/byte_rope.hpp>
+#include <phoenix/replication/delta/large_delta.hpp>
 
 #include <cstddef>
-#include <cstdint>
 #include <memory>
 #include <span>
-#include <string>
-#include <string_view>
+#include <utility>
+#include <variant>
 #include <vector>
 
 namespace phoenix::replication {
+
+/// A frame that is encoded already, or a delta that stands for several frames.
+using batch_piece = std::variant<codec::frame, large_delta>;
 
 class large_batch {
 public:
     class reader;
 
-    /// Each frame but the last carries `part_bytes` bytes of `delta`, which must not be empty.
-    large_batch(const codec::batch_head& head, std::uint64_t type, std::string_view key,
-                crdt::byte_rope delta, std::size_t part_bytes);
+    /// `pieces` are in the order in which they are sent.
+    explicit large_batch(std::vector<batch_piece> pieces);
 
-    [[nodiscard]] std::uint64_t type() const noexcept { return type_; }
-
-    [[nodiscard]] const std::string& key() const noexcept { return key_; }
-
-    [[nodiscard]] const crdt::byte_rope& delta() const noexcept { return delta_; }
+    [[nodiscard]] std::span<const batch_piece> pieces() const noexcept { return pieces_; }
 
     /// The total size of the frames.
     [[nodiscard]] std::size_t bytes() const noexcept { return bytes_; }
 
-    /// The size of the largest payload of a frame.
-    [[nodiscard]] std::size_t payload_bytes_max() const noexcept { return payload_bytes_max_; }
+    /// Extends the checksum of one delta over `bytes` more bytes. Returns true once all deltas are covered.
+    bool extend_checksums(std::size_t bytes) noexcept;
 
-    /// Extends the checksum over `bytes` more bytes of the delta. Returns true once it covers the whole delta.
-    bool extend_checksum(std::size_t bytes) noexcept;
-
-    /// Sets the checksum, if the caller has computed the CRC-32C of the whole delta.
-    void set_checksum(std::uint32_t of_delta) noexcept;
-
-    /// True if a reader has found that the batch no longer matches its checksum.
+    /// True if a reader has found that a piece no longer matches its checksum.
     [[nodiscard]] bool is_damaged() const noexcept { return is_damaged_; }
 
 private:
-    [[nodiscard]] codec::frame encode(std::size_t offset, std::span<const std::byte> part) const;
-    /// Adds `count` frames to bytes(). Each has the size of the frame that begins at `offset`.
-    void count_frames(std::size_t offset, std::size_t count);
-    /// Returns the checksum of everything in the frames except the delta.
-    [[nodiscard]] std::uint32_t head_checksum() const noexcept;
-
-    codec::batch_head head_;
-    std::uint64_t type_;
-    std::string key_;
-    crdt::byte_rope delta_;
-    std::size_t part_bytes_;
+    std::vector<batch_piece> pieces_;
+    /// The size of the frames of each piece.
+    std::vector<std::size_t> piece_bytes_;
     std::size_t bytes_ = 0;
-    std::size_t payload_bytes_max_ = 0;
-    std::uint32_t head_checksum_;
-    /// The checksum of the first `checked_` bytes of the delta.
-    std::uint32_t checksum_ = 0;
+    std::size_t part_bytes_ = 0;
+    /// The number of leading pieces whose checksums are complete.
     std::size_t checked_ = 0;
     bool is_damaged_ = false;
 };
 
-/// Encodes the frames of a batch in order, and keeps the batch alive.
+/// Returns the frames of a batch in order, and keeps the batch alive.
 class large_batch::reader {
 public:
     explicit reader(std::shared_ptr<large_batch> batch) noexcept : batch_(std::move(batch)) {}
 
-    [[nodiscard]] bool is_done() const noexcept { return offset_ == batch_->delta_.size(); }
+    [[nodiscard]] bool is_done() const noexcept { return piece_ == batch_->pieces_.size(); }
 
     /// Returns the next frame, or an empty one if the batch is damaged. Precondition: not is_done().
     [[nodiscard]] codec::frame next();
 
-    /// The number of bytes of the delta in each frame but the last.
+    /// The largest number of bytes of a delta in one frame.
     [[nodiscard]] std::size_t part_bytes() const noexcept { return batch_->part_bytes_; }
 
 private:
     std::shared_ptr<large_batch> batch_;
-    std::size_t offset_ = 0;
-    /// The checksum of the first `offset_` bytes, as they were encoded.
-    std::uint32_t checksum_ = 0;
-    std::vector<std::byte> scratch_;
+    std::size_t piece_ = 0;
+    /// The position within that piece, if it is a delta.
+    large_delta::cursor within_;
 };
+
+/// Makes a large batch of `pieces` if one of them is a delta. Otherwise, moves them to `frames` and returns null.
+[[nodiscard]] std::shared_ptr<large_batch> to_large_batch(std::vector<batch_piece> pieces,
+                                                          std::vector<codec::frame>& frames);
 
 } // namespace phoenix::replication

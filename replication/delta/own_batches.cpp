@@ -6,7 +6,6 @@
 #include <phoenix/replication/delta/part_assembly.hpp>
 
 #include <algorithm>
-#include <iterator>
 #include <string>
 #include <utility>
 
@@ -150,18 +149,24 @@ void own_batches::add_large(net::monotonic_time now, closing& run, std::uint64_t
 void own_batches::log_parts(net::monotonic_time now, std::uint64_t type, std::string_view key,
                             crdt::byte_rope delta) {
     const codec::batch_head head = next_head();
-    if (delta.size() <= with_.options.step_bytes) {
-        return log(now, head.first, head.last, parts_of(head, type, key, delta));
+    std::vector<batch_piece> pieces;
+    add_parts(pieces, head, type, key, std::move(delta));
+    log_pieces(now, head.first, head.last, std::move(pieces));
+}
+
+void own_batches::log_pieces(net::monotonic_time now, std::uint64_t first, std::uint64_t last,
+                             std::vector<batch_piece> pieces) {
+    std::vector<codec::frame> frames;
+    std::shared_ptr<large_batch> large = to_large_batch(std::move(pieces), frames);
+    if (large != nullptr) {
+        unchecked_.push_back(large);
     }
-    const std::size_t part_bytes = codec::part_bytes_max(key.size(), with_.options.filled(with_.lowest));
-    auto made = std::make_shared<large_batch>(head, type, key, std::move(delta), part_bytes);
-    unchecked_.push_back(made);
-    log(now, head.first, head.last, {}, std::move(made));
+    log(now, first, last, std::move(frames), std::move(large));
 }
 
 bool own_batches::checksum_first() {
     const std::shared_ptr<large_batch> first = unchecked_.front().lock();
-    if (first == nullptr || first->extend_checksum(with_.options.step_bytes)) {
+    if (first == nullptr || first->extend_checksums(with_.options.step_bytes)) {
         unchecked_.erase(unchecked_.begin());
     }
     return !unchecked_.empty();
@@ -182,23 +187,21 @@ void own_batches::end_group(net::monotonic_time now, closing& run) {
     const bool is_group = run.is_to_group && run.group.size() > 1;
     const std::uint64_t first = next_head().first;
     const std::uint64_t last = first + run.group.size() - 1;
-    std::vector<codec::frame> all;
+    std::vector<batch_piece> pieces;
     for (std::size_t index = 0; index < run.group.size(); ++index) {
-        if (group_member& member = run.group[index]; !is_group && !member.entries) {
-            log_parts(now, member.type, member.key, std::move(member.delta));
-            continue;
-        }
         codec::batch_head head = next_head(is_group ? index : 0);
         head.group_last = is_group ? last : 0;
-        std::vector<codec::frame> frames = frames_of(run.group[index], head);
-        if (is_group) {
-            std::ranges::move(frames, std::back_inserter(all));
+        if (group_member& member = run.group[index]; member.entries) {
+            pieces.emplace_back(member.entries->finish(head));
         } else {
-            log(now, head.first, head.last, std::move(frames));
+            add_parts(pieces, head, member.type, member.key, std::move(member.delta));
+        }
+        if (!is_group) {
+            log_pieces(now, head.first, head.last, std::exchange(pieces, {}));
         }
     }
     if (is_group) {
-        log(now, first, last, std::move(all));
+        log_pieces(now, first, last, std::move(pieces));
     }
     run.group.clear();
 }
@@ -226,26 +229,21 @@ codec::batch_head own_batches::next_head(std::uint64_t batches) const {
     return {to_wire(self), number, number, {latest.wall_us, latest.logical}, 0};
 }
 
-std::vector<codec::frame> own_batches::frames_of(group_member& member, const codec::batch_head& head) const {
-    if (member.entries) {
-        return {member.entries->finish(head)};
-    }
-    return parts_of(head, member.type, member.key, member.delta);
-}
-
-std::vector<codec::frame> own_batches::parts_of(const codec::batch_head& head, std::uint64_t type,
-                                                std::string_view key, const crdt::byte_rope& delta) const {
+void own_batches::add_parts(std::vector<batch_piece>& to, const codec::batch_head& head, std::uint64_t type,
+                            std::string_view key, crdt::byte_rope delta) const {
     const std::size_t part_max = codec::part_bytes_max(key.size(), with_.options.filled(with_.lowest));
-    std::vector<codec::frame> frames;
+    if (delta.size() > with_.options.step_bytes) {
+        to.emplace_back(large_delta(head, type, key, std::move(delta), part_max));
+        return;
+    }
     std::vector<std::byte> scratch;
     for (std::size_t offset = 0; offset < delta.size(); offset += part_max) {
         const auto bytes = delta.read(offset, std::min(part_max, delta.size() - offset), scratch);
         codec::batch_part part;
         part.head = head;
         part.part = {type, key_bytes_of(key), offset, delta.size(), bytes};
-        frames.push_back(codec::encode(part, with_.lowest));
+        to.emplace_back(codec::encode(part, with_.lowest));
     }
-    return frames;
 }
 
 void own_batches::log(net::monotonic_time now, std::uint64_t first, std::uint64_t last,

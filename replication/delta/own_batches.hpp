@@ -101,13 +101,13 @@ private:
     void settle(closing& run, std::size_t end);
     /// Returns the head of the next batch, with its number increased by `batches`.
     [[nodiscard]] codec::batch_head next_head(std::uint64_t batches = 0) const;
-    [[nodiscard]] std::vector<codec::frame> frames_of(group_member& member,
-                                                      const codec::batch_head& head) const;
-    [[nodiscard]] std::vector<codec::frame> parts_of(const codec::batch_head& head, std::uint64_t type,
-                                                     std::string_view key,
-                                                     const crdt::byte_rope& delta) const;
-    /// Appends a batch with a single change that needs several frames. The batch belongs to no group.
+    /// Appends the frames of a batch that consists of one delta, or the delta itself if it is large.
+    void add_parts(std::vector<batch_piece>& to, const codec::batch_head& head, std::uint64_t type,
+                   std::string_view key, crdt::byte_rope delta) const;
+    /// Appends a batch that consists of one change in several frames, and that belongs to no group.
     void log_parts(net::monotonic_time now, std::uint64_t type, std::string_view key, crdt::byte_rope delta);
+    void log_pieces(net::monotonic_time now, std::uint64_t first, std::uint64_t last,
+                    std::vector<batch_piece> pieces);
     [[nodiscard]] bool checksum_first();
     void log(net::monotonic_time now, std::uint64_t first, std::uint64_t last,
              std::vector<codec::frame> frames, std::shared_ptr<large_batch> large = nullptr);

@@ -66,6 +66,14 @@ def appends(pair, value):
             write(client, "APPEND", "text", "x")
 
 
+def groups(pair, value):
+    """Writes groups that stay below the limit of 16 MiB, so that the other peer applies each in one step."""
+    with pair.server.client(90) as client:
+        for key in range(KEYS):
+            write(client, "MSET", key, value[:10 << 20], "small", "tea", "other", value[:5 << 20])
+        expect_value(client, ("ECHO", value), value)
+
+
 def comparison(pair, _):
     """Makes the peers hash all values, check their memory, and compare the results."""
     with pair.server.client() as client:
@@ -85,8 +93,8 @@ def transfer(pair, value):
 
 
 class Scene:
-    def __init__(self, name, play, prepare=None, has_rival=False, has_disk=False, aim=TURN_AIM):
-        self.name, self.play, self.prepare, self.has_rival, self.has_disk, self.aim = name, play, prepare, has_rival, has_disk, aim
+    def __init__(self, name, play, prepare=None, has_rival=False, has_disk=False):
+        self.name, self.play, self.prepare, self.has_rival, self.has_disk = name, play, prepare, has_rival, has_disk
 
 
 SCENES = (Scene("SET, GET, DEL", strings, has_rival=True),
@@ -94,7 +102,8 @@ SCENES = (Scene("SET, GET, DEL", strings, has_rival=True),
           Scene("comparison", comparison, prepare=fill),
           Scene("state transfer", transfer),
           Scene("SET, GET, DEL with --data", strings, has_disk=True),
-          Scene("APPEND", appends, has_rival=True, aim=""))
+          Scene("APPEND", appends, has_rival=True),
+          Scene("MSET, ECHO", groups, has_rival=True))
 
 
 def ping(port, pipe):
@@ -158,7 +167,7 @@ def play_redis(program, scene, value):
 def results_of(scene, ours, theirs):
     for name in ("serving peer", "follower"):
         turns, label = [run[name] for run in ours], f"longest turn, {name}"
-        yield of_values(f"{scene.name}: {label}", turns, "ms", scene=scene.name, label=label, aim=scene.aim)
+        yield of_values(f"{scene.name}: {label}", turns, "ms", scene=scene.name, label=label, aim=TURN_AIM)
         yield Result(f"{scene.name}: {label}, worst round", max(turns), "ms", scene=scene.name, label=f"{label}, worst round")
     for name in ("slowest PING", "CPU time in all"):
         values = [run[name] for run in ours]

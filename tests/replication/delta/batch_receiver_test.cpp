@@ -6,6 +6,7 @@
 
 #include <boost/test/unit_test.hpp>
 
+#include <algorithm>
 #include <system_error>
 
 namespace phoenix::replication::testing {
@@ -82,6 +83,46 @@ BOOST_AUTO_TEST_CASE(a_batch_in_parts_is_joined_when_its_last_part_arrives) {
     node.receiver.receive_part(node.now, parts[1]);
     BOOST_TEST(node.joined_of(3) == 1U);
     BOOST_TEST(node.receiver.held_bytes() == 0U);
+}
+
+BOOST_AUTO_TEST_CASE(a_large_batch_keeps_its_frames_if_its_first_part_is_tiny) {
+    const std::string element(300'000, 'x');
+    const std::vector<std::byte> delta = crdt::encode(text_set().add({3, 1}, element));
+    constexpr std::size_t usual = 100'000;
+    for (const std::size_t first : {part_bytes_min, usual}) {
+        receiver_lab node;
+        std::size_t received = 0;
+        for (std::size_t at = 0, size = first; at < delta.size(); at += size, size = usual) {
+            const auto bytes = std::span(delta).subspan(at, std::min(size, delta.size() - at));
+            const codec::batch_part part{
+                {{3, 1}, 1, 1, {}, 0},
+                {lab_types().at<text_set>().id(), key_bytes_of("basket"), at, delta.size(), bytes}};
+            const codec::frame sent = codec::encode(part, codec::limits());
+            node.receiver.receive_part(node.now, sent);
+            received += sent.bytes().size();
+        }
+        BOOST_TEST(node.has("basket", element));
+        // Frames with the size of the tiny part would need much more room in the log, and on the next link.
+        BOOST_TEST(node.joined.log.bytes() == received);
+        BOOST_TEST((node.joined.log.find({3, 1}, 1)->large != nullptr) == (first == usual));
+    }
+}
+
+BOOST_AUTO_TEST_CASE(a_large_delta_counts_towards_the_limit_of_its_group) {
+    delta_options how;
+    how.frames.object_bytes_max = 1024UL * 1024;
+    receiver_lab node(how);
+    const std::vector<std::byte> bytes(100'000);
+    const auto receive = [&](std::uint64_t number) {
+        for (std::size_t at = 0; at < 6 * bytes.size(); at += bytes.size()) {
+            const codec::batch_part part{{{3, 1}, number, number, {}, 3},
+                                         {7, key_bytes_of("basket"), at, 6 * bytes.size(), bytes}};
+            node.receiver.receive_part(node.now, codec::encode(part, codec::limits()));
+        }
+    };
+    receive(1);
+    BOOST_CHECK_EXCEPTION(receive(2), std::system_error,
+                          [](const auto& e) { return e.code() == errc::limit_exceeded; });
 }
 
 BOOST_AUTO_TEST_CASE(a_group_is_joined_when_its_last_batch_arrives) {

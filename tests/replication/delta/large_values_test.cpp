@@ -15,6 +15,7 @@
 #include <memory>
 #include <string>
 #include <string_view>
+#include <variant>
 #include <vector>
 
 namespace phoenix::replication::testing {
@@ -85,23 +86,45 @@ std::size_t step_max() {
     return delta_options().step_bytes + delta_options().filled_frame_bytes;
 }
 
+/// Returns the first large delta in the first batch of node 0, as `node` has logged it.
+const crdt::byte_rope& first_delta(lab& bench, std::size_t node) {
+    const logged_batch* const batch = bench.machine(node).log().find(bench.replica(0), 1);
+    BOOST_TEST_REQUIRE((batch != nullptr && batch->large != nullptr));
+    const auto is_delta = [](const batch_piece& each) {
+        return std::holds_alternative<large_delta>(each);
+    };
+    return std::get<large_delta>(*std::ranges::find_if(batch->large->pieces(), is_delta)).delta();
+}
+
+/// Makes a group at node 0: small pictures, a picture of a few frames, and two large ones, of which "wall" is the last.
+void paint_together(lab& bench, const crdt::shared_string& value) {
+    const auto put = [&](const char* key, const crdt::shared_string& content) {
+        bench.objects(0).edit<picture>(key, [&](auto&& place) { place.set(content, {1, 0}); });
+    };
+    put("ceiling", crdt::shared_string("white"));
+    put("door", pixels(7));
+    put("floor", crdt::shared_string(std::string(200'000, 'f')));
+    put("stairs", crdt::shared_string("red"));
+    put("wall", value);
+    bench.objects(0).keep_together();
+}
+
 } // namespace
 
-BOOST_AUTO_TEST_CASE(a_large_batch_knows_the_size_of_its_frames_without_encoding_them) {
+BOOST_AUTO_TEST_CASE(a_large_delta_knows_the_size_of_its_frames_without_encoding_them) {
     for (std::size_t total = 100; total < 450; ++total) {
         const std::size_t part = 128 + total % 11;
-        const auto batch = std::make_shared<large_batch>(
-            codec::batch_head{{1, 1}, 2, 2, {total % 2, 0}, 0}, 7, std::string(total % 9, 'k'),
-            crdt::byte_rope(crdt::shared_bytes(std::vector<std::byte>(total))), part);
+        large_delta delta(codec::batch_head{{1, 1}, 2, 2, {total % 2, 0}, 0}, 7, std::string(total % 9, 'k'),
+                          crdt::byte_rope(crdt::shared_bytes(std::vector<std::byte>(total))), part);
         std::size_t bytes = 0;
         std::size_t longest = 0;
-        for (large_batch::reader frames(batch); !frames.is_done();) {
-            const codec::frame next = frames.next();
+        for (large_delta::cursor at; at.offset < total;) {
+            const codec::frame next = delta.next_frame(at);
             bytes += next.bytes().size();
             longest = std::max(longest, next.payload().size());
         }
-        BOOST_TEST_REQUIRE(batch->bytes() == bytes);
-        BOOST_TEST_REQUIRE(batch->payload_bytes_max() == longest);
+        BOOST_TEST_REQUIRE(delta.bytes() == bytes);
+        BOOST_TEST_REQUIRE(delta.payload_bytes_max() == longest);
     }
 }
 
@@ -112,12 +135,11 @@ BOOST_AUTO_TEST_CASE(a_batch_is_closed_without_a_copy_and_sent_in_steps) {
     const crdt::shared_string value = pixels(0);
     paint(bench.objects(0), value);
     BOOST_TEST(bench.machine(0).close_batch(bench.now()) == 1U);
-    BOOST_TEST(bench.machine(0).log().find(bench.replica(0), 1)->large->delta().base().size() < 100U);
+    BOOST_TEST(first_delta(bench, 0).base().size() < 100U);
     BOOST_TEST(bench.machine(0).log().bytes() > picture_bytes);
     BOOST_TEST(largest_step(bench, value) < step_max());
     // The receiver's object and its log share the buffer in which the parts were assembled.
-    const std::string_view received =
-        bench.machine(1).log().find(bench.replica(0), 1)->large->delta().base().text();
+    const std::string_view received = first_delta(bench, 1).base().text();
     const std::string_view stored = *bench.objects(1).read<picture>("wall").value();
     BOOST_TEST((stored.data() == received.data() + received.find("0...")));
 }
@@ -137,6 +159,61 @@ BOOST_AUTO_TEST_CASE(encoding_in_steps_and_forwarding_give_the_same_frames_as_en
     BOOST_TEST(expected.size() > 20U);
     BOOST_TEST(std::ranges::equal(line.sent(0, 1, frame_kind::batch_part), expected, are_same));
     BOOST_TEST(std::ranges::equal(line.sent(1, 2, frame_kind::batch_part), expected, are_same));
+}
+
+BOOST_AUTO_TEST_CASE(a_group_with_large_values_is_sent_in_steps_and_joined_in_one_without_a_copy) {
+    lab bench(2, narrow_window(), picture_types());
+    bench.connect(0, 1);
+    bench.settle();
+    const crdt::shared_string value = pixels(0);
+    paint_together(bench, value);
+    bench.hold(0, 1);
+    bench.pass(1ms);
+    bench.let_through(0, 1, 1000);
+    BOOST_TEST(bench.sent(0, 1, frame_kind::batch).size() == 1U);
+    BOOST_TEST(bench.objects(1).size() == 0U);
+    BOOST_TEST(largest_step(bench, value) < step_max());
+    BOOST_TEST(bench.objects(1).size() == 5U);
+    BOOST_TEST(first_delta(bench, 0).base().size() < 100U);
+    const std::string_view received = first_delta(bench, 1).base().text();
+    const std::string_view stored = *bench.objects(1).read<picture>("door").value();
+    BOOST_TEST((stored.data() == received.data() + received.find("7...")));
+}
+
+BOOST_AUTO_TEST_CASE(a_large_group_has_the_frames_of_one_that_is_encoded_at_once_even_if_it_is_forwarded) {
+    delta_options at_once;
+    at_once.step_bytes = 2 * picture_bytes;
+    lab reference(2, at_once, picture_types());
+    lab line(3, {}, picture_types());
+    line.connect(1, 2);
+    for (lab* const bench : {&reference, &line}) {
+        bench->connect(0, 1);
+        paint_together(*bench, pixels(0));
+        bench->settle();
+    }
+    for (const frame_kind kind : {frame_kind::batch, frame_kind::batch_part}) {
+        const std::vector<codec::frame> expected = reference.sent(0, 1, kind);
+        BOOST_TEST(expected.size() >= 2U);
+        BOOST_TEST(std::ranges::equal(line.sent(0, 1, kind), expected, are_same));
+        BOOST_TEST(std::ranges::equal(line.sent(1, 2, kind), expected, are_same));
+    }
+    BOOST_TEST(shows(line.objects(2), pixels(0)));
+    BOOST_TEST(line.machine(1).log().bytes() == reference.machine(1).log().bytes());
+}
+
+BOOST_AUTO_TEST_CASE(a_large_group_with_a_damaged_frame_is_replaced_by_a_state_transfer) {
+    lab bench(2, {}, picture_types());
+    paint_together(bench, pixels(0));
+    bench.settle();
+    const batch_piece& first = bench.machine(0).log().find(bench.replica(0), 1)->large->pieces().front();
+    const_cast<std::byte&>(std::get<codec::frame>(first).payload().back()) ^= std::byte{1};
+    bench.connect(0, 1);
+    bench.settle();
+    BOOST_TEST(bench.sent(0, 1, frame_kind::batch).empty());
+    bench.connect(0, 1);
+    bench.settle();
+    BOOST_TEST(bench.objects(1).size() == 5U);
+    BOOST_TEST(bench.machine(1).counters().transfers_joined == 1U);
 }
 
 BOOST_AUTO_TEST_CASE(later_batches_and_the_request_for_a_report_wait_for_the_last_part) {
@@ -206,10 +283,12 @@ BOOST_AUTO_TEST_CASE(a_state_transfer_is_sent_in_steps_and_an_overwritten_value_
     bench.settle();
     BOOST_TEST(bench.machine(1).counters().transfers_joined == 1U);
     paint(bench.objects(1), crdt::shared_string("white"));
+    // Its memory is kept for reuse for a second at most.
+    const crdt::buffer_allocator& buffers = bench.machine(1).buffers();
     bench.tick(1);
-    BOOST_TEST(bench.machine(1).buffers().bytes() > picture_bytes / 2);
-    bench.pass(1ms);
-    BOOST_TEST(bench.machine(1).buffers().bytes() == 0U);
+    BOOST_TEST(buffers.spare_bytes() > picture_bytes);
+    bench.pass(1001ms);
+    BOOST_TEST(buffers.bytes() + buffers.spare_bytes() == 0U);
 }
 
 BOOST_AUTO_TEST_CASE(a_value_is_hashed_in_steps_even_if_it_changes_meanwhile) {
