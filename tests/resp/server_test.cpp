@@ -418,6 +418,29 @@ net::task<> sends_while_it_waits(bench& here) {
     BOOST_TEST((on.now() - began >= 90ms));
 }
 
+net::task<> set_large_value(bench* here, const std::string* request) {
+    net::stream peer = co_await net::connect(here->door.local_endpoint());
+    co_await peer.write(*request);
+    const std::string said = co_await read_to(peer, "\r\n");
+    BOOST_TEST(said == "+OK\r\n");
+}
+
+net::task<> write_long_requests(bench& here) {
+    constexpr std::size_t clients = 16;
+    const std::string request =
+        "*3\r\n$3\r\nSET\r\n$1\r\na\r\n$1000000\r\n" + std::string(1'000'000, 'x') + "\r\n";
+    net::loop& owner = co_await net::this_loop();
+    const std::uint64_t before = owner.statistics().turns;
+    net::scope writers(owner);
+    for (std::size_t each = 0; each < clients; ++each) {
+        writers.spawn(set_large_value(&here, &request));
+    }
+    co_await writers.join();
+    // A link sends 256 KiB of large values in each turn, and must keep up with all clients together.
+    const std::size_t bytes_a_turn = clients * request.size() / (owner.statistics().turns - before);
+    BOOST_TEST(bytes_a_turn < replication::delta_options().step_bytes);
+}
+
 } // namespace
 
 BOOST_AUTO_TEST_CASE(replies_follow_the_request_order_and_a_protocol_error_closes_the_connection) {
@@ -498,6 +521,10 @@ BOOST_AUTO_TEST_CASE(a_client_that_stays_silent_after_a_loading_error_is_disconn
 
 BOOST_AUTO_TEST_CASE(other_clients_are_served_during_a_long_pipeline) {
     on_a_port(is_served_beside_a_pipeline);
+}
+
+BOOST_AUTO_TEST_CASE(all_clients_share_one_limit_for_long_requests_in_each_turn) {
+    on_a_port(write_long_requests);
 }
 
 BOOST_AUTO_TEST_SUITE_END()

@@ -202,6 +202,15 @@ net::task<> interrupt_on_full_disk(journal& log, journal_lab* here) {
     co_await log.until_durable(log.last());
 }
 
+/// Appends the text once for each element of `most`, which receives the largest step for that record.
+net::task<> append_backlog(journal& log, const std::string* text, std::vector<std::size_t>* most) {
+    const net::loop& here = co_await net::this_loop();
+    for (std::size_t& each : *most) {
+        log.append(text_record, std::make_unique<text_payload>(*text, here, each));
+    }
+    co_await log.until_durable(log.last());
+}
+
 } // namespace
 
 BOOST_AUTO_TEST_CASE(durable_records_survive_a_loss_of_power) {
@@ -312,6 +321,16 @@ BOOST_AUTO_TEST_CASE(a_large_payload_is_written_in_steps_and_keeps_the_order_of_
         BOOST_TEST((here.read() == texts{"before", text, "after"}));
         BOOST_TEST(most < 700'000U);
     }
+}
+
+BOOST_AUTO_TEST_CASE(the_steps_for_large_payloads_grow_with_the_backlog) {
+    const std::string text(1'500'000, '.');
+    std::vector<std::size_t> most(12);
+    journal_lab here;
+    here.start([&](journal& log) { return append_backlog(log, &text, &most); });
+    // A step is a sixteenth of the backlog behind the record, but at least 512 KiB. It ends after a whole piece.
+    BOOST_TEST(most.front() == 1'100'000U);
+    BOOST_TEST(most.back() == 600'000U);
 }
 
 BOOST_AUTO_TEST_SUITE_END()

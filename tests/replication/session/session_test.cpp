@@ -6,6 +6,7 @@
 #include <phoenix/net/loop.hpp>
 #include <phoenix/net/scope.hpp>
 #include <phoenix/net/sleep.hpp>
+#include <phoenix/net/turn_budget.hpp>
 #include <phoenix/replication/session/session.hpp>
 
 #include "lone_session.hpp"
@@ -213,6 +214,38 @@ net::task<> stop(net::loop& here) {
     check_bye(sent, close_reason::leaving, "the program is stopping the node");
 }
 
+/// Sends or receives 4 MiB in frames of one kind. Returns the number of turns of the loop that this takes.
+net::task<int> turns_for(net::loop& here, codec::frame_kind kind, bool is_sent) {
+    constexpr std::size_t frames = 32;
+    const codec::frame each = frame_of(kind, std::string(128UL * 1024, 'x'));
+    lone_session one(here, {}, 2 * frames * each.bytes().size());
+    for (std::size_t count = 0; count < frames; ++count) {
+        if (is_sent) {
+            one->send(each);
+        } else {
+            BOOST_TEST_REQUIRE(one.peer().try_write(each));
+        }
+    }
+    int turns = 0;
+    for (; is_sent ? one->queued_bytes() > 0 : one.received_texts.size() < frames; ++turns) {
+        co_await net::next_turn();
+    }
+    co_await one.stop();
+    co_return turns;
+}
+
+net::task<> limit_turns(net::loop& here) {
+    for (const bool is_sent : {true, false}) {
+        for (const codec::frame_kind kind :
+             {codec::frame_kind::batch_part, codec::frame_kind::transfer_part}) {
+            const int turns = co_await turns_for(here, kind, is_sent);
+            BOOST_TEST((turns >= 7 && turns <= 9), "512 KiB in each turn, but found " << turns << " turns");
+        }
+        const int turns = co_await turns_for(here, codec::frame_kind::batch, is_sent);
+        BOOST_TEST(turns <= 2);
+    }
+}
+
 } // namespace
 
 BOOST_AUTO_TEST_CASE(control_frames_overtake_queued_bulk_frames) {
@@ -261,6 +294,10 @@ BOOST_AUTO_TEST_CASE(an_exception_of_the_receiver_is_sent_to_the_peer) {
 
 BOOST_AUTO_TEST_CASE(a_stopped_session_tells_the_peer_that_the_node_leaves) {
     run_simulated(&stop);
+}
+
+BOOST_AUTO_TEST_CASE(only_the_parts_of_large_objects_are_limited_in_each_turn) {
+    run_simulated(&limit_turns);
 }
 
 BOOST_AUTO_TEST_SUITE_END()
