@@ -25,13 +25,13 @@ class mapped_pages;
 class page_pool;
 } // namespace detail
 
-/// Counts the memory of buffers, and keeps the buffers that have no owner any more until they are reused or released.
+/// Counts the memory of buffers. Keeps each buffer that has lost its last owner until it is reused or released.
 class buffer_allocator {
 public:
     /// The number of bytes that release_some() frees by default. Freeing them takes about 0.1 ms.
     static constexpr std::size_t step_bytes = 1024UL * 1024;
 
-    /// Keeps up to `spare_bytes_max` bytes for reuse, since new pages cost more time than filling them does.
+    /// Keeps up to `spare_bytes_max` bytes for reuse, since getting new pages takes longer than filling them.
     explicit buffer_allocator(std::size_t spare_bytes_max = 0);
     buffer_allocator(const buffer_allocator&) = delete;
     buffer_allocator& operator=(const buffer_allocator&) = delete;

@@ -157,7 +157,7 @@ net::task<> release_free_memory(net::loop* here, replication::object_store* obje
         const std::uint64_t rebuilds = all.rebuilds();
         const std::size_t keys = all.size();
         co_await net::sleep_for(500ms);
-        // Frees the buffers of clients that left in the middle of a large request. An idle node has no tick for that.
+        // Frees the buffers of clients that left in the middle of a large request. An idle node would not free them.
         buffers->give_up_spares();
         while (buffers->release_some()) {
             co_await net::next_turn();

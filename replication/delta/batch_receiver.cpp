@@ -128,8 +128,8 @@ batch_receiver::incoming_batch& batch_receiver::find_or_begin_parts(net::monoton
     parts_->is_new = is_wanted;
     const codec::object_part& first = message.part;
     const bool is_large = first.total > with_.options.step_bytes && first.total > first.bytes.size();
-    // A large delta is encoded again in parts of this size. Another implementation may send parts that are too large for
-    // that, or so small that the repeated keys and heads would multiply the size. Its frames are then kept as they are.
+    // A large delta is later re-encoded with the size of its first part. Another implementation may send parts that are
+    // too large for that, or so small that repeated keys and heads would dominate. Such frames are kept as they are.
     const bool has_usual_size =
         first.bytes.size() >= first.key.size() + part_overhead_bytes &&
         first.bytes.size() <= codec::part_bytes_max(first.key.size(), with_.options.frames);

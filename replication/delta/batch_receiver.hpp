@@ -61,7 +61,7 @@ private:
         /// False if the batch was joined already: its parts are skipped.
         bool is_new = false;
         part_assembly object;
-        /// The frames for the log. Empty in a group, and for a large_delta, which can encode them again.
+        /// The frames for the log. Empty in a group, and for a large_delta, whose frames are encoded on demand.
         std::vector<codec::frame> frames;
         /// Only for a large delta: the size of its first part, and the checksum of all parts so far.
         std::size_t part_bytes = 0;

@@ -240,7 +240,7 @@ void delta_machine::serve_large_values(net::monotonic_time now) {
             buffers.give_up_spares();
             spares_kept_until_ = net::later(now, between_releases);
         }
-        // The last owner of a buffer may be on another thread, and does not cause a tick.
+        // Poll, because dropping a buffer causes no tick. Its last owner may even be on another thread.
         wake_at(buffers.release_some() ? now : spares_kept_until_);
     }
 }

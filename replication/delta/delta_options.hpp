@@ -26,7 +26,7 @@ struct delta_options {
     std::size_t transfer_window_bytes = 1024UL * 1024;
 
     /// Bytes of a large delta or a state transfer that are encoded per link in one tick, rounded up to whole frames. A
-    /// delta counts as large if it exceeds this size and needs several frames (large_batch.hpp).
+    /// delta counts as large if it exceeds this size and needs several frames (large_delta.hpp).
     std::size_t step_bytes = 256UL * 1024;
 
     /// Minimum time between two batches of this node while changes are frequent and the earlier batch is

@@ -18,7 +18,7 @@ large_delta::large_delta(const codec::batch_head& head, std::uint64_t type, std:
       head_checksum_(head_checksum()) {
     PHOENIX_ASSERT(delta_.size() > 0 && part_bytes_ > 0, "a part has at least one byte", delta_.size(),
                    part_bytes_);
-    // The first frame differs from the others, since it omits its offset.
+    // The first frame differs from the others, since it has no offset field.
     const std::size_t frames = (delta_.size() + part_bytes_ - 1) / part_bytes_;
     count_frames(0, 1);
     if (frames > 1) {

@@ -1,4 +1,4 @@
-// The delta of a batch in a large_batch, together with all else that the batch's frames contain.
+// The delta of a batch in a large_batch, together with the other contents of the batch's frames.
 //
 //   large_delta made(head, type, key, std::move(delta), part_bytes);
 //   for (large_delta::cursor at; at.offset < made.delta().size();) {
@@ -67,7 +67,7 @@ private:
     [[nodiscard]] codec::frame encode(std::size_t offset, std::span<const std::byte> part) const;
     /// Adds `count` frames to bytes(). Each has the size of the frame that begins at `offset`.
     void count_frames(std::size_t offset, std::size_t count);
-    /// Returns the checksum of all that the frames contain apart from the delta.
+    /// Returns the checksum of everything in the frames except the delta.
     [[nodiscard]] std::uint32_t head_checksum() const noexcept;
 
     codec::batch_head head_;

@@ -104,7 +104,7 @@ private:
     /// Appends the frames of a batch that consists of one delta, or the delta itself if it is large.
     void add_parts(std::vector<batch_piece>& to, const codec::batch_head& head, std::uint64_t type,
                    std::string_view key, crdt::byte_rope delta) const;
-    /// Appends a batch that consists of one change in several frames, and that belongs to no group.
+    /// Appends a batch with a single change that needs several frames. The batch belongs to no group.
     void log_parts(net::monotonic_time now, std::uint64_t type, std::string_view key, crdt::byte_rope delta);
     void log_pieces(net::monotonic_time now, std::uint64_t first, std::uint64_t last,
                     std::vector<batch_piece> pieces);

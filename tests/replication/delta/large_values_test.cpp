@@ -180,7 +180,8 @@ BOOST_AUTO_TEST_CASE(a_group_with_large_values_is_sent_in_steps_and_joined_in_on
     BOOST_TEST((stored.data() == received.data() + received.find("7...")));
 }
 
-BOOST_AUTO_TEST_CASE(a_large_group_has_the_frames_of_one_that_is_encoded_at_once_even_if_it_is_forwarded) {
+BOOST_AUTO_TEST_CASE(
+    a_group_has_the_same_frames_whether_it_is_encoded_in_steps_forwarded_or_encoded_at_once) {
     delta_options at_once;
     at_once.step_bytes = 2 * picture_bytes;
     lab reference(2, at_once, picture_types());
