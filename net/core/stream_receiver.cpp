@@ -8,6 +8,7 @@
 #include <cerrno>
 #include <cstring>
 #include <new>
+#include <utility>
 
 namespace phoenix::net::detail {
 
@@ -116,8 +117,11 @@ void stream_receiver::request_more() noexcept {
         return;
     }
     driver& backend = loop_.backend();
-    if (backend.capabilities().recv_stream && backend.can_lend()) {
+    // If other streams took the free buffers at the last attempt, they would probably do so again.
+    const bool was_starved = std::exchange(is_starved_, false);
+    if (backend.capabilities().recv_stream && backend.can_lend() && !was_starved) {
         drop_own_buffer();
+        has_borrowed_ = false;
         submit(stream_);
         return;
     }
@@ -133,6 +137,7 @@ void stream_receiver::take_result(const op& ended) noexcept {
     } else if (ended.kind == op_kind::recv) {
         note_received(ended.result);
     } else {
+        is_starved_ = ended.result == -ENOBUFS && !has_borrowed_;
         note_end(ended.result);
     }
 }
@@ -199,6 +204,7 @@ void stream_receiver::arrived(recv_stream_op& self, lent_buffer& buffer) noexcep
     (here.first_ != nullptr ? here.last_->next : here.first_) = &buffer;
     here.last_ = &buffer;
     ++here.queued_;
+    here.has_borrowed_ = true;
     here.has_arrived();
 }
 

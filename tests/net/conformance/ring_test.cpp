@@ -1,7 +1,9 @@
 // Tests known pitfalls of io_uring and of fork(), and checks which driver is in use.
 #include <phoenix/net/asio/asio_driver.hpp>
+#include <phoenix/net/deadline.hpp>
 #include <phoenix/net/file.hpp>
 #include <phoenix/net/file_system.hpp>
+#include <phoenix/net/turn_budget.hpp>
 #include <phoenix/net/when_all.hpp>
 #include <phoenix/net/with_scope.hpp>
 
@@ -156,6 +158,36 @@ task<> run_out_of_buffers(scope& readers, std::size_t count) {
     }
 }
 
+task<> read_slowly(stream& from) {
+    for (;;) {
+        co_await from.read_some();
+        co_await next_turn();
+    }
+}
+
+task<> read_beside_busy_streams(scope& readers, std::vector<connection>* busy) {
+    loop& here = co_await this_loop();
+    listener door(here, endpoint::loopback_v4(0));
+    co_await open_many(door, 16, *busy);
+    connection quiet = co_await connect_pair(door);
+    const std::string sent = text_of(pattern(60'000, 60));
+    for (connection& each : *busy) {
+        send_behind(each.client, sent);
+        readers.spawn(read_slowly(each.server));
+    }
+    std::uint64_t turns_max = 0;
+    for (int round = 0; round < 5; ++round) {
+        const std::uint64_t before = here.statistics().turns;
+        send_behind(quiet.client, "ping");
+        const std::string found = co_await read_text(quiet.server, 4);
+        BOOST_TEST(found == "ping");
+        turns_max = std::max(turns_max, here.statistics().turns - before);
+    }
+    BOOST_TEST(turns_max <= 4U);
+    readers.cancel();
+    co_await readers.join();
+}
+
 task<> release_buffers() {
     loop& here = co_await this_loop();
     listener door(here, endpoint::loopback_v4(0));
@@ -272,6 +304,15 @@ CONFORMANCE_CASE(trap_multishot_enobufs, needs_kernel) {
         few.receive_buffer_bytes = 1024;
         row.open(few)->run(with_scope(run_out_of_buffers, std::size_t{64}));
     }
+}
+
+CONFORMANCE_CASE(busy_streams_do_not_starve_another_stream_of_receive_buffers, needs_kernel | needs_ring) {
+    loop_options few;
+    few.receive_buffers = 4;
+    few.receive_buffer_bytes = 1024;
+    const auto here = row.open(few);
+    std::vector<connection> busy;
+    here->run(with_scope(read_beside_busy_streams, &busy));
 }
 
 CONFORMANCE_CASE(receive_buffers_are_freed_on_request_and_return_under_load, needs_kernel | needs_ring) {
