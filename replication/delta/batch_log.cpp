@@ -55,9 +55,23 @@ std::optional<batch_log::tail> batch_log::after(const crdt::replica_id& origin, 
     return tail{log.back().offset + log.back().bytes - first.offset, first.arrived};
 }
 
+std::optional<net::monotonic_time> batch_log::evicted_after(const crdt::replica_id& origin,
+                                                            std::uint64_t number) const {
+    const auto found = std::ranges::find_if(
+        samples_, [&](const evicted_sample& each) { return each.origin == origin && each.last > number; });
+    return found != samples_.end() ? std::optional(found->arrived) : std::nullopt;
+}
+
 void batch_log::evict_oldest() {
     const auto log = by_origin_.find(arrivals_.front());
-    bytes_ -= log->second.front().bytes;
+    const logged_batch& oldest = log->second.front();
+    if (samples_.empty() || oldest.arrived - samples_.back().arrived >= std::chrono::seconds(1)) {
+        samples_.push_back({log->first, oldest.last, oldest.arrived});
+        if (samples_.size() > samples_max) {
+            samples_.pop_front();
+        }
+    }
+    bytes_ -= oldest.bytes;
     log->second.pop_front();
     if (log->second.empty()) {
         by_origin_.erase(log);

@@ -55,6 +55,11 @@ public:
     /// if there are none.
     [[nodiscard]] std::optional<tail> after(const crdt::replica_id& origin, std::uint64_t number) const;
 
+    /// Returns the arrival time of an evicted batch of `origin` whose number is above `number`: of the oldest one that
+    /// the log remembers, if any. The log remembers one evicted batch for each second, up to `samples_max` in all.
+    [[nodiscard]] std::optional<net::monotonic_time> evicted_after(const crdt::replica_id& origin,
+                                                                   std::uint64_t number) const;
+
     /// Evicts the oldest batch repeatedly, as long as the log is larger than `bytes_kept` and
     /// `is_unneeded(origin, last number)` returns true for that batch.
     template <class Predicate>
@@ -68,6 +73,7 @@ public:
     void clear() noexcept {
         by_origin_.clear();
         arrivals_.clear();
+        samples_.clear();
         bytes_ = 0;
     }
 
@@ -77,12 +83,21 @@ public:
 
     [[nodiscard]] std::uint64_t evicted() const noexcept { return evicted_; }
 
+    static constexpr std::size_t samples_max = 1024;
+
 private:
+    struct evicted_sample {
+        crdt::replica_id origin;
+        std::uint64_t last;
+        net::monotonic_time arrived;
+    };
+
     void evict_oldest();
     void check() const noexcept;
 
     std::map<crdt::replica_id, std::deque<logged_batch>> by_origin_;
     std::deque<crdt::replica_id> arrivals_;
+    std::deque<evicted_sample> samples_;
     std::size_t bytes_max_;
     std::size_t batches_max_;
     std::size_t bytes_ = 0;

@@ -19,6 +19,9 @@ void add_backlog(lag_status& lag, net::monotonic_time now, const batch_log& log,
         lag.bytes += kept->bytes;
         lag.age = std::max(lag.age, now - kept->oldest);
     }
+    if (const std::optional<net::monotonic_time> evicted = log.evicted_after(origin, acknowledged)) {
+        lag.age = std::max(lag.age, now - *evicted);
+    }
 }
 
 [[nodiscard]] lag_reason reason_of_link(const delta_machine& delta, const delta_machine::link_state& link,

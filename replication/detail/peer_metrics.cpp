@@ -17,7 +17,7 @@ void write_lag(metric_writer& out, const std::string& peer, const lag_status& la
         .add(labels, lag.batches);
     out.gauge("phoenix_peer_backlog_bytes", "Size of the unacknowledged batches that are still in the log.")
         .add(labels, lag.bytes);
-    out.gauge("phoenix_peer_backlog_age_seconds", "Age of the oldest unacknowledged batch in the log.")
+    out.gauge("phoenix_peer_backlog_age_seconds", "Age of the oldest unacknowledged batch.")
         .add(labels, lag.age);
     out.gauge("phoenix_peer_lag_reason", "1 for the reason why no batches are being sent to the peer.")
         .add({{"peer", peer}, {"reason", std::string(to_text(lag.reason))}}, 1);

@@ -138,6 +138,23 @@ BOOST_FIXTURE_TEST_CASE(a_node_that_is_cut_off_is_silent_and_then_times_out, two
     BOOST_TEST(reaches("idle"));
 }
 
+BOOST_FIXTURE_TEST_CASE(the_age_of_a_backlog_keeps_growing_after_its_batches_were_evicted, two_nodes) {
+    one.how.delta.buffer_batches_max = 16;
+    link();
+    write(1);
+    lab.all.run_for(1s);
+    lab.all.cut(one.machine(), two.machine());
+    for (int batch = 0; batch < 60; ++batch) {
+        write(1);
+        lab.all.run_for(500ms);
+    }
+    BOOST_TEST(scrape(*one).value("phoenix_peer_backlog_age_seconds") >= 29);
+    BOOST_TEST(scrape(*one).value("phoenix_peer_backlog_age_seconds") <= 30);
+    lab.all.heal(one.machine(), two.machine());
+    BOOST_TEST(reaches("idle"));
+    BOOST_TEST(scrape(*one).value("phoenix_peer_backlog_age_seconds") == 0);
+}
+
 BOOST_FIXTURE_TEST_CASE(a_healed_link_no_longer_counts_as_cut, two_nodes) {
     link();
     one->cut(2);
