@@ -22,6 +22,16 @@ namespace resp {
            value == std::numeric_limits<std::int64_t>::min();
 }
 
+/// Writes the value of an existing string or field.
+inline void write_scalar(reply_writer& reply, const scalar& value) {
+    if (const crdt::shared_bytes* const large = value.shared()) [[unlikely]] {
+        reply.bulk(*large);
+        return;
+    }
+    scalar::digits room;
+    reply.bulk(value.text(room));
+}
+
 /// A request in progress. Its views are valid until the request has been answered.
 struct call {
     executor& owner;
@@ -50,15 +60,7 @@ struct call {
         return nullptr;
     }
 
-    /// Replies with the value of an existing string or field.
-    void reply_with(const scalar& value) const {
-        if (const crdt::shared_bytes* const large = value.shared()) [[unlikely]] {
-            reply.bulk(*large);
-            return;
-        }
-        scalar::digits room;
-        reply.bulk(value.text(room));
-    }
+    void reply_with(const scalar& value) const { write_scalar(reply, value); }
 
     /// Replies with one of the arguments.
     void echo(std::string_view argument) const {

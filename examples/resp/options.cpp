@@ -247,7 +247,11 @@ parsed_options parse_options(int argc, char** argv) {
                                             std::to_string(static_cast<std::int64_t>(made.memory_max)));
             }
             server_options& all = made.clients;
-            all.total_backlog_bytes_max = std::min(all.total_backlog_bytes_max, made.memory_max / 4);
+            // Leaves room for the largest value that can be stored, behind a few other replies.
+            const std::size_t one_value =
+                std::min(all.requests.bulk_bytes_max, made.memory_max) + (2UL << 20);
+            all.total_backlog_bytes_max =
+                std::min(all.total_backlog_bytes_max, std::max(made.memory_max / 4, one_value));
             all.backlog_bytes_max = std::min(all.backlog_bytes_max, all.total_backlog_bytes_max);
         }
         made.driver = drivers.at(driver);

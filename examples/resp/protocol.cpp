@@ -416,6 +416,15 @@ void reply_writer::bulk(const crdt::shared_bytes& bytes) {
     bytes_ += "\r\n";
 }
 
+void reply_writer::append(const reply_writer& others) {
+    expect_room(others.size());
+    for (const auto& [at, value] : others.insertions_) {
+        insertions_.push_back({bytes_.size() + at, value});
+        inserted_bytes_ += value.size();
+    }
+    bytes_ += others.bytes_;
+}
+
 void reply_writer::cut_back(std::size_t size) {
     while (!insertions_.empty() && insertions_.back().at + inserted_bytes_ > size) {
         inserted_bytes_ -= insertions_.back().bytes.size();

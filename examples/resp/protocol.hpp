@@ -153,8 +153,12 @@ public:
     /// Lets bulk() refer to shared bytes. The user of this writer must then send insertions(), too.
     void share_large_values() noexcept { shares_ = true; }
 
-    /// Returns an empty writer with the same protocol and limit, for the elements of an aggregate.
-    [[nodiscard]] reply_writer for_elements() const noexcept { return reply_writer(protocol_, bytes_max_); }
+    /// Returns an empty writer with the same settings, for the elements of an aggregate.
+    [[nodiscard]] reply_writer for_elements() const noexcept {
+        reply_writer made(protocol_, bytes_max_);
+        made.shares_ = shares_;
+        return made;
+    }
 
     void simple(std::string_view text);
     /// `text` begins with an error code, as in "ERR syntax error". Line breaks in `text` become spaces.
@@ -188,10 +192,7 @@ public:
     }
 
     /// Appends the replies of another writer, as the elements of an aggregate.
-    void append(const reply_writer& others) {
-        expect_room(others.size());
-        bytes_ += others.bytes_;
-    }
+    void append(const reply_writer& others);
 
     /// The replies, without insertions().
     [[nodiscard]] const std::string& bytes() const noexcept { return bytes_; }

@@ -5,6 +5,7 @@
 #include <algorithm>
 #include <cstring>
 #include <new>
+#include <utility>
 
 #include <sys/mman.h>
 
@@ -12,6 +13,10 @@ namespace resp {
 
 backlog_pool::~backlog_pool() {
     PHOENIX_ASSERT(all_.empty() && bytes_ == 0, "a backlog outlived its pool");
+}
+
+bool backlog_pool::is_full_without(const reply_backlog& one) const noexcept {
+    return bytes_ - (one.is_in_pool() ? one.bytes() : 0) > bytes_max_;
 }
 
 reply_backlog& backlog_pool::largest() const noexcept {
@@ -23,9 +28,18 @@ void reply_backlog::unmap::operator()(char* block) const noexcept {
     ::munmap(block, block_bytes);
 }
 
-reply_backlog::~reply_backlog() {
-    pool_.bytes_ -= bytes_;
-    pool_.all_.erase(place_);
+void reply_backlog::leave_pool() noexcept {
+    if (backlog_pool* const left = std::exchange(pool_, nullptr)) {
+        left->bytes_ -= bytes_;
+        left->all_.erase(place_);
+    }
+}
+
+void reply_backlog::set_bytes(std::size_t bytes) noexcept {
+    if (pool_ != nullptr) {
+        pool_->bytes_ = pool_->bytes_ - bytes_ + bytes;
+    }
+    bytes_ = bytes;
 }
 
 void reply_backlog::push(std::string_view replies) {
@@ -45,8 +59,7 @@ void reply_backlog::push(std::string_view replies) {
         std::memcpy(blocks_.back().get() + used, replies.data(), size);
         replies.remove_prefix(size);
         copied_ += size;
-        bytes_ += size;
-        pool_.bytes_ += size;
+        set_bytes(bytes_ + size);
     }
 }
 
@@ -57,8 +70,7 @@ void reply_backlog::push(std::string_view replies,
         push(replies.substr(from, at - from));
         from = at;
         values_.push_back({popped_ + copied_, value});
-        bytes_ += value.size();
-        pool_.bytes_ += value.size();
+        set_bytes(bytes_ + value.size());
     }
     push(replies.substr(from));
 }
@@ -74,8 +86,7 @@ std::string_view reply_backlog::front() const noexcept {
 
 void reply_backlog::pop(std::size_t bytes) noexcept {
     PHOENIX_ASSERT(bytes <= front().size(), "expected to drop no more than front() has");
-    bytes_ -= bytes;
-    pool_.bytes_ -= bytes;
+    set_bytes(bytes_ - bytes);
     if (is_value_next()) {
         shared_value& value = values_.front();
         value.sent += bytes;

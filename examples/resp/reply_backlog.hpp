@@ -40,6 +40,9 @@ public:
 
     [[nodiscard]] bool is_full() const noexcept { return bytes_ > bytes_max_; }
 
+    /// True if the other backlogs alone exceed the limit.
+    [[nodiscard]] bool is_full_without(const reply_backlog& one) const noexcept;
+
     /// The backlog with the most bytes. Precondition: there is a backlog.
     [[nodiscard]] reply_backlog& largest() const noexcept;
 
@@ -55,11 +58,12 @@ private:
 class reply_backlog {
 public:
     reply_backlog(backlog_pool& pool, std::size_t bytes_max)
-        : pool_(pool), bytes_max_(bytes_max), place_(pool.all_.insert(pool.all_.end(), this)) {}
+        : pool_(&pool), bytes_max_(bytes_max), place_(pool.all_.insert(pool.all_.end(), this)) {}
 
     reply_backlog(const reply_backlog&) = delete;
     reply_backlog& operator=(const reply_backlog&) = delete;
-    ~reply_backlog();
+
+    ~reply_backlog() { leave_pool(); }
 
     /// Appends a copy of `replies`, even if the backlog then exceeds a limit. Throws std::bad_alloc.
     void push(std::string_view replies);
@@ -78,6 +82,11 @@ public:
     [[nodiscard]] std::size_t bytes() const noexcept { return bytes_; }
 
     [[nodiscard]] bool is_full() const noexcept { return bytes_ > bytes_max_; }
+
+    /// Stops counting towards the pool's limit. For a backlog that is about to be destroyed, but may still be in use.
+    void leave_pool() noexcept;
+
+    [[nodiscard]] bool is_in_pool() const noexcept { return pool_ != nullptr; }
 
     static constexpr std::size_t block_bytes = 256UL * 1024;
 
@@ -98,7 +107,9 @@ private:
         return !values_.empty() && values_.front().after == popped_;
     }
 
-    backlog_pool& pool_;
+    void set_bytes(std::size_t bytes) noexcept;
+
+    backlog_pool* pool_;
     const std::size_t bytes_max_;
     const std::list<reply_backlog*>::iterator place_;
     std::size_t bytes_ = 0;

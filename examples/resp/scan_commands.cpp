@@ -116,9 +116,8 @@ void run_hscan(call& c) {
         return each.first;
     };
     const auto write = [](reply_writer& reply, const field& each) {
-        scalar::digits room;
         reply.bulk(each.first);
-        reply.bulk(each.second.text(room));
+        write_scalar(reply, each.second);
     };
     c.begin(scan_elements(c, options.pattern, 2, collect, name, write));
 }

@@ -2,6 +2,9 @@
 
 #include <phoenix/net/deadline.hpp>
 #include <phoenix/net/error.hpp>
+#include <phoenix/net/event.hpp>
+#include <phoenix/net/event_timer.hpp>
+#include <phoenix/net/semaphore.hpp>
 #include <phoenix/net/serve.hpp>
 #include <phoenix/net/sleep.hpp>
 #include <phoenix/net/stream.hpp>
@@ -50,6 +53,12 @@ constexpr std::size_t bytes_a_turn = 256UL * 1024;
 constexpr std::size_t long_request_bytes = 32UL * 1024;
 constexpr std::size_t long_request_bytes_a_turn = 128UL * 1024;
 
+/// While a client's backlog is larger than this, its next request waits, so that replies are not made faster than they
+/// are sent. However, a client may read nothing until it has sent all its requests. So the wait ends once no part of the
+/// backlog has been sent for `reading_pause_max`.
+constexpr std::size_t paced_backlog_bytes = 1024UL * 1024;
+constexpr net::nanoseconds reading_pause_max = 100ms;
+
 /// The delay before each -LOADING reply, since many clients retry immediately.
 constexpr net::nanoseconds loading_pause = 100ms;
 /// Maximum time for which the reply to a write is delayed when the disk cannot keep up.
@@ -85,6 +94,8 @@ struct service {
     /// Until this time, a request that arrives during loading waits, instead of being refused.
     net::monotonic_time opening_until;
     net::turn_budget long_requests;
+    /// Clients take turns in using `long_requests`. Only the one with the permit wakes up in each turn of the loop.
+    net::semaphore long_request_line{1};
     backlog_pool backlogs{options.total_backlog_bytes_max};
     /// The size of the incomplete requests of all clients.
     std::size_t request_bytes = 0;
@@ -188,6 +199,8 @@ private:
     /// Sends the replies, or queues them if the client is not reading. Returns false if too many are queued.
     net::task<bool> flush();
     bool let_replies_wait();
+    /// Waits until the backlog is small, or until the client stops reading.
+    net::task<> wait_for_reader();
     void start_sending();
     net::task<> send_backlog();
     /// Closes the connection after giving the client time to read everything.
@@ -206,6 +219,8 @@ private:
     std::size_t request_bytes_ = 0;
     std::size_t slice_ = 0;
     std::uint64_t sent_bytes_ = 0; ///< bytes of the backlog that were sent
+    net::monotonic_time sent_at_;  ///< when the sending of the backlog began, or last made progress
+    net::event has_sent_;
     bool is_sending_ = false;
     bool is_closing_ = false;
     bool met_loading_ = false; ///< this peer was loading when the last request arrived
@@ -264,6 +279,7 @@ net::task<std::span<const std::byte>> connection::read_refused() {
 }
 
 net::task<> connection::wait_for_share(std::size_t bytes) {
+    const auto first_in_line = co_await all_.long_request_line.acquire();
     while (all_.long_requests.spend(0)) {
         co_await net::next_turn();
     }
@@ -290,6 +306,9 @@ net::task<bool> connection::execute() {
         if (next == request_parser::outcome::error) {
             reply_.error("ERR " + requests_.error());
             co_return false;
+        }
+        if (bytes() > paced_backlog_bytes) [[unlikely]] {
+            co_await wait_for_reader();
         }
         if (slice_ >= slice_units) {
             slice_ = 0;
@@ -479,18 +498,33 @@ bool connection::let_replies_wait() {
     push(reply_.bytes(), reply_.insertions());
     reply_.clear();
     start_sending();
-    connection* const largest =
-        all_.backlogs.is_full() ? &static_cast<connection&>(all_.backlogs.largest()) : nullptr;
-    if (is_full() || largest == this) {
+    backlog_pool& all = all_.backlogs;
+    while (all.is_full() && &all.largest() != this) {
+        static_cast<connection&>(all.largest()).drop();
+    }
+    if (all.is_full_without(*this)) {
+        // Another client is being given time to read its replies and the reason, so there is no room for this one.
+        drop();
+    }
+    if (!is_in_pool()) {
+        return false;
+    }
+    if (is_full() || all.is_full()) {
         const std::string why = std::to_string(bytes()) + " bytes of replies are unread";
         warn("too_many_replies", "disconnecting client " + state_.address + ": " + why);
         reply_.error("ERR closing the connection: " + why);
         return false;
     }
-    if (largest != nullptr) {
-        largest->drop();
-    }
     return true;
+}
+
+net::task<> connection::wait_for_reader() {
+    net::event_timer timeout(loop_, has_sent_);
+    while (bytes() > paced_backlog_bytes && loop_.now() < sent_at_ + reading_pause_max) {
+        has_sent_.reset();
+        timeout.set(sent_at_ + reading_pause_max);
+        co_await has_sent_.wait();
+    }
 }
 
 void connection::warn(std::string_view key, const std::string& text) const {
@@ -502,6 +536,7 @@ void connection::drop() {
          "disconnecting client " + state_.address + ": all clients together have " +
              std::to_string(all_.backlogs.bytes()) +
              " bytes of unread replies, and this client has the most: " + std::to_string(bytes()));
+    leave_pool();
     peer_.reset();
 }
 
@@ -509,6 +544,7 @@ void connection::start_sending() {
     if (!is_sending_) {
         senders_->spawn(send_backlog());
         is_sending_ = true;
+        sent_at_ = loop_.now();
     }
 }
 
@@ -518,7 +554,9 @@ net::task<> connection::send_backlog() {
         const std::string_view part = front();
         co_await peer_.write(part);
         sent_bytes_ += part.size();
+        sent_at_ = loop_.now();
         pop(part.size());
+        has_sent_.set();
         if (budget.spend(part.size())) {
             co_await net::next_turn();
         }

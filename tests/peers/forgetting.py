@@ -171,6 +171,9 @@ def judge_limit(given):
         expect(error.startswith("OOM") and 0.9 * limit < used < 1.25 * limit, f"expected -OOM at the limit, found {error} at {used}")
         client("FLUSHALL")
         within(20, lambda: not refusal(client, [("SET", "one more", "v")]), "writes are accepted again")
+        large = "v" * (9 << 20)
+        within(20, lambda: not refusal(client, [("SET", "large", large)]), "a large value is accepted")
+        expect(len(client("GET", "large")) == len(large), "expected that a stored value can be read, whatever the limit")
         say(f"-OOM after {written:,} values of 1,000 bytes, at {used:,} of {limit:,} bytes")
 
 

@@ -116,6 +116,20 @@ BOOST_AUTO_TEST_CASE(large_arguments_count_towards_the_limits_of_requests) {
     BOOST_TEST(from.parser.held_bytes() == 0U);
 }
 
+BOOST_AUTO_TEST_CASE(the_elements_of_an_aggregate_keep_sharing_their_values) {
+    const crdt::shared_bytes value = shared(large_text(0));
+    reply_writer out;
+    out.share_large_values();
+    reply_writer elements = out.for_elements();
+    elements.bulk(value);
+    out.array(1);
+    out.append(elements);
+    const std::string head = "*1\r\n$" + std::to_string(value.size()) + "\r\n";
+    BOOST_TEST_REQUIRE(out.insertions().size() == 1U);
+    BOOST_TEST(out.insertions().front().at == head.size());
+    BOOST_TEST(out.size() == head.size() + value.size() + 2);
+}
+
 BOOST_AUTO_TEST_CASE(a_backlog_sends_shared_values_in_order_and_in_bounded_parts) {
     const crdt::shared_bytes value = shared(large_text(0));
     reply_writer copying;

@@ -13,6 +13,7 @@
 #include <string>
 #include <string_view>
 #include <system_error>
+#include <vector>
 
 #include <resp/server.hpp>
 
@@ -282,6 +283,38 @@ net::task<> costs_the_one_with_the_most(bench& here) {
     BOOST_TEST(said.size() == 700 * (60'000 + std::string_view("$60000\r\n\r\n").size()) + 9);
 }
 
+net::task<> many_ask_at_once(bench& here) {
+    net::stream writer = co_await net::connect(here.door.local_endpoint());
+    co_await writer.write("SET a " + std::string(60'000, 'v') + "\r\n");
+    const std::string said = co_await read_to(writer, "+OK\r\n");
+    std::vector<net::stream> silent;
+    for (int each = 0; each < 8; ++each) {
+        net::stream peer = co_await net::connect(here.door.local_endpoint());
+        silent.push_back(std::move(peer));
+    }
+    for (net::stream& each : silent) {
+        co_await each.write("MGET" + repeated(" a", 200) + "\r\n");
+    }
+    // Each reply has 12 MB, of which the kernel takes a part. Only one client beyond the limit may linger.
+    while (here.run.executed() < 9) {
+        co_await net::sleep_for(1ms);
+    }
+    const net::loop& on = co_await net::this_loop();
+    for (const std::uint64_t end = on.statistics().turns + 20; on.statistics().turns < end;) {
+        co_await net::sleep_for(1ms);
+    }
+    BOOST_TEST(here.run.clients().size() <= 5U);
+}
+
+net::task<> reads_a_long_pipeline_at_once(bench& here) {
+    constexpr std::size_t count = 800;
+    net::stream peer = co_await net::connect(here.door.local_endpoint());
+    co_await peer.write("SET a " + std::string(60'000, 'v') + "\r\n" + repeated("GET a\r\n", count) +
+                        "ECHO end\r\n");
+    const std::string said = co_await read_to(peer, "$3\r\nend\r\n");
+    BOOST_TEST(said.size() == 5 + count * (60'000 + std::string_view("$60000\r\n\r\n").size()) + 9);
+}
+
 net::task<> send_pipeline(net::stream& peer, const std::string& requests, bool& is_answered) {
     co_await peer.write(requests);
     const std::string said = co_await read_to(peer, "$3\r\nend\r\n");
@@ -489,6 +522,18 @@ BOOST_AUTO_TEST_CASE(the_client_with_the_most_unread_replies_is_disconnected_abo
     server_options options;
     options.total_backlog_bytes_max = 64UL * 1024 * 1024;
     on_a_port(costs_the_one_with_the_most, options);
+}
+
+BOOST_AUTO_TEST_CASE(the_total_limit_on_unread_replies_holds_if_many_clients_ask_at_once) {
+    server_options options;
+    options.total_backlog_bytes_max = 13UL * 1024 * 1024;
+    on_a_port(many_ask_at_once, options);
+}
+
+BOOST_AUTO_TEST_CASE(a_client_that_keeps_reading_may_ask_for_more_than_the_limit_on_unread_replies) {
+    server_options options;
+    options.backlog_bytes_max = 12UL * 1024 * 1024;
+    on_a_port(reads_a_long_pipeline_at_once, options);
 }
 
 BOOST_AUTO_TEST_CASE(the_total_size_of_incomplete_requests_is_limited) {
