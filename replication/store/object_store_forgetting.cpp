@@ -1,4 +1,4 @@
-// The functions of object_store that remove, forget and fold.
+// The functions of object_store that remove objects, forget removed data, and merge the shares of counters (folding).
 #include <phoenix/config.hpp>
 #include <phoenix/replication/store/object_store.hpp>
 
@@ -29,7 +29,7 @@ bool object_store::write_invisibly(std::size_t place, Write&& write) {
 }
 
 bool object_store::fold(std::size_t place, fold_step step) {
-    // The previous version of a type may be unable to express a fold.
+    // The previous version of a type may be unable to represent folded counters.
     return write_invisibly(place, [&](stored_object& object) {
         return is_current_everywhere(object.type()) && object.fold(self_, step);
     });

@@ -121,7 +121,7 @@ BOOST_AUTO_TEST_CASE(add_makes_the_same_state_and_delta_as_an_editor) {
     }
     direct.join(concurrent);
     or_set<std::uint64_t> edited = direct;
-    // The elements have a dot of the other replica, two dots, a dot of the writer, or none.
+    // Alice adds elements that were added before by Bob, by both, by herself, and by nobody.
     for (std::uint64_t number = 0; number < 40; ++number) {
         or_set<std::uint64_t> expected;
         edited.edit(alice, expected, [&](auto&& set) { set.add(number); });
@@ -130,7 +130,7 @@ BOOST_AUTO_TEST_CASE(add_makes_the_same_state_and_delta_as_an_editor) {
     }
 }
 
-BOOST_AUTO_TEST_CASE(a_reader_follows_batches_that_add_existing_elements_again) {
+BOOST_AUTO_TEST_CASE(a_replica_stays_equal_to_the_writer_when_batches_add_existing_elements_again) {
     const std::uint64_t seed = testing::random_seed();
     laws::random_source random(seed);
     constexpr std::uint64_t range = 3000;

@@ -1,6 +1,7 @@
 #!/usr/bin/env python3
 """Scrapes the metrics of peers, by hand and with Prometheus. Checks the output with promtool and against the table in
-METRICS.md, evaluates the alerts, and exposes the HTTP server to a stuck loop, silent clients and a stop."""
+METRICS.md, and evaluates the alerts. Also tests the HTTP server while the event loop is stuck, while clients are
+silent, and while the peer stops."""
 
 import ctypes
 import gzip

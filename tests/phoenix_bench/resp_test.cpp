@@ -171,7 +171,7 @@ BOOST_AUTO_TEST_CASE(keys_are_deleted_after_the_last_write) {
     BOOST_TEST(state.values.empty());
 }
 
-BOOST_AUTO_TEST_CASE(a_test_that_only_reads_writes_all_keys_first) {
+BOOST_AUTO_TEST_CASE(all_keys_are_written_before_a_read_only_test) {
     small_server state;
     plan wanted = short_test();
     wanted.commands = {"GET __key__"};

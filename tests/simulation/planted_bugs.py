@@ -32,14 +32,14 @@ BUGS = {
     "map_order_on_wire": ("a state is serialized in the order of a hash map", "delta"),
     "stop_at_once": ("a stopping node does not wait until a peer has its changes", "stop"),
     "open_while_empty": ("a node opens as soon as it is linked", "rolling"),
-    "overtaken_refused": ("peers refuse a process whose node has a later incarnation", "overtaken"),
+    "overtaken_refused": ("peers refuse an overtaken process even after it has loaded its state", "overtaken"),
     "wall_clocks_compared": ("peers compare their machines' clocks instead of the cluster's time", "clocks"),
     "former_told_at_once": ("a newcomer receives the reports about all former nodes in one message", "former"),
     "change_left_out_of_digest": ("changes that arrive are not hashed again", "repair"),
     "deleted_key_revived": ("a deleted object counts as one that never existed, and is replaced by a peer's copy", "repair"),
     "change_on_its_way_repaired": ("objects whose changes are on their way count as damaged", "repair"),
     "sketch_overflow_trusted": ("a sketch with too many differences counts as one without differences", "repair"),
-    "corrupt_copy_spreads": ("a node whose copy contradicts those of its peers considers its own correct", "repair"),
+    "corrupt_copy_spreads": ("a node trusts its own copy of an object, even if most nodes have a different copy", "repair"),
     "acknowledged_before_sync": ("changes count as durable before the disk was synchronized", "durable"),
     "directory_not_synced": ("the names of new segments are not made durable", "durable"),
     "torn_record_trusted": ("a journal accepts records with a wrong checksum", "durable"),
@@ -47,7 +47,7 @@ BUGS = {
     "journal_gap_ignored": ("after a disk error, changes count as durable although earlier ones are missing", "durable"),
     "old_incarnation_continued": ("a restored node continues in its old incarnation", "durable"),
     "forgotten_after_one_step": ("a deletion is forgotten as soon as all members have it", "forgetting"),
-    "numbers_start_at_1": ("the dots and totals of an object that returns start at 1 again", "forgetting"),
+    "numbers_start_at_1": ("if an erased object is created again, its dots and totals restart at 1", "forgetting"),
     "folded_without_closing": ("counters are folded without waiting for the other members", "forgetting"),
     "stale_node_feeds_others": ("a node that has missed forgotten deletions keeps its state, and gives it to others", "forgetting"),
     "read_before_no_op": ("a new leader answers reads before it knows what is committed", "raft"),
@@ -66,10 +66,10 @@ BUGS = {
 
 FOUND = {
     "left_out_taken_for_equal": ("objects that a peer has left out of a comparison count as equal", "repair"),
-    "difference_taken_for_contradiction": ("copies that differ in two comparisons count as contradictory before they were exchanged", "repair"),
+    "difference_taken_for_contradiction": ("if copies differ in two comparisons, they count as contradictory, even if the nodes have not exchanged them yet", "repair"),
     "life_taken_twice": ("after a clock was set back, two processes of a node use the same incarnation", "delta"),
     "greeted_in_earlier_life": ("a session belongs to an incarnation that was replaced during its handshake", "delta"),
-    "later_life_untold": ("a node whose only link is to an overtaken node never learns of the later incarnation", "transfer"),
+    "later_life_untold": ("if a node is linked only to an overtaken process, it never learns that this process was replaced", "transfer"),
 }
 
 

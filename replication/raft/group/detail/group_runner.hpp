@@ -71,7 +71,7 @@ private:
     void log_progressed();
     [[nodiscard]] std::string disk_failure() const;
 
-    /// Returns null if the group is not open here, or if `to_disk` belongs to another member.
+    /// Returns null if the group is not open here, or if this member's disk id is not `to_disk`.
     [[nodiscard]] group_driver* find(std::uint64_t group, std::uint64_t to_disk) noexcept;
     void schedule(std::uint64_t group);
     void run_group(std::uint64_t group);
