@@ -19,6 +19,17 @@ if(PHOENIX_CCACHE AND PROJECT_IS_TOP_LEVEL)
   set(CMAKE_CXX_COMPILER_LAUNCHER "${launcher}")
 endif()
 
+# A batch of a unity build needs up to 2.5 GiB of memory, so Ninja runs at most one compiler for each 3 GiB.
+if(CMAKE_UNITY_BUILD AND PROJECT_IS_TOP_LEVEL)
+  cmake_host_system_information(RESULT memory_mib QUERY TOTAL_PHYSICAL_MEMORY)
+  math(EXPR compilers "${memory_mib} / 3072")
+  if(compilers EQUAL 0)
+    set(compilers 1)
+  endif()
+  set_property(GLOBAL APPEND PROPERTY JOB_POOLS compilers=${compilers})
+  set(CMAKE_JOB_POOL_COMPILE compilers)
+endif()
+
 set(PHOENIX_INCLUDE_DIR "${PROJECT_BINARY_DIR}/include")
 file(MAKE_DIRECTORY "${PHOENIX_INCLUDE_DIR}/phoenix")
 set(PHOENIX_FOLDERS "")

@@ -20,10 +20,8 @@ function(phoenix_boost_tests name)
     ${tests_UNPARSED_ARGUMENTS})
   target_compile_options(${target} PRIVATE
     "$<$<AND:$<CONFIG:Release,RelWithDebInfo>,$<CXX_COMPILER_ID:GNU>>:-g0;$<IF:$<BOOL:${tests_OPTIMIZED}>,-Og,-O0>>")
-  set_target_properties(${target} PROPERTIES UNITY_BUILD_BATCH_SIZE 12)
-  # With few sources, a unity build is faster without a precompiled header.
-  list(LENGTH sources count)
-  if(EXISTS "${CMAKE_CURRENT_SOURCE_DIR}/pch/precompiled.hpp" AND (NOT CMAKE_UNITY_BUILD OR count GREATER 32))
+  # A unity build has so few batches that it is faster without a precompiled header.
+  if(EXISTS "${CMAKE_CURRENT_SOURCE_DIR}/pch/precompiled.hpp" AND NOT CMAKE_UNITY_BUILD)
     target_precompile_headers(${target} PRIVATE pch/precompiled.hpp)
   endif()
 

@@ -18,7 +18,7 @@ using detail::require_at_most;
 using detail::verified;
 
 /// Maximum size of a payload without the contents of `key` and `bytes`.
-constexpr std::size_t fixed_bytes = 192;
+constexpr std::size_t part_fixed_bytes = 192;
 
 template <class Table>
 [[nodiscard]] object_part read_part(const Table& flat) {
@@ -46,7 +46,7 @@ void check_part(std::string_view message, const object_part& part, const limits&
 } // namespace
 
 std::size_t part_bytes_max(std::size_t key_bytes, const limits& bounds) noexcept {
-    const std::size_t taken = fixed_bytes + key_bytes;
+    const std::size_t taken = part_fixed_bytes + key_bytes;
     return taken < bounds.frame_bytes_max ? bounds.frame_bytes_max - taken : 0;
 }
 

@@ -32,12 +32,12 @@ if(PHOENIX_TESTS)
     endif()
   endif()
   # -O0 saves 60 to 70 % of the compile time here. Only the libraries need a fuzzer's instrumentation.
-  if(PHOENIX_SANITIZE MATCHES "address" AND CMAKE_CXX_COMPILER_ID STREQUAL "Clang")
+  if(PHOENIX_SANITIZE MATCHES "address|thread" AND CMAKE_CXX_COMPILER_ID STREQUAL "Clang")
     foreach(folder IN LISTS folders)
       target_compile_options(phoenix_tests_${folder} PRIVATE -O0
         $<$<BOOL:${PHOENIX_FUZZERS}>:-fno-sanitize=fuzzer-no-link>)
     endforeach()
-    if(PHOENIX_EXAMPLES)
+    if(PHOENIX_EXAMPLES AND PHOENIX_SANITIZE MATCHES "address")
       get_property(programs DIRECTORY "${PROJECT_SOURCE_DIR}/examples" PROPERTY BUILDSYSTEM_TARGETS)
       foreach(program IN ITEMS ${programs} example_resp example_bench example_phoenix_bench example_phoenix_peer
               phoenix_sim phoenix_sim_runner phoenix_tests_compatibility)

@@ -20,7 +20,7 @@ namespace phoenix::replication {
 namespace {
 
 /// Bytes of records to visit between two yields.
-constexpr std::size_t bytes_a_turn = 64UL * 1024;
+constexpr std::size_t visited_bytes_a_turn = 64UL * 1024;
 
 struct segment_file {
     journal_file file;
@@ -347,7 +347,7 @@ net::task<journal_content> read_journal(std::string folder, std::uint64_t from,
             tail.add(*next);
             found.next = next->number + 1;
             visited += record_bytes(next->payload.size());
-            if (visited >= bytes_a_turn) {
+            if (visited >= visited_bytes_a_turn) {
                 visited = 0;
                 if (pause) {
                     co_await pause();

@@ -28,6 +28,7 @@ OPERAND = re.compile(r"[*&]?\s*(?:\w|::|\.|->|\(\)|\s)+")
 # Matches text that ends with a name or a closing bracket. A `[` after such text begins a subscript. Any other `[`
 # begins a lambda.
 SUBSCRIPTED = re.compile(r"[\w)\]]\s*\Z")
+LAST_WORD = re.compile(r"(?:\w+|\S|)\Z")
 OPERATOR_WORDS = re.compile(r"\b(?:and|or|not|xor|bitand|bitor|not_eq|new|delete|throw|sizeof|co_yield|co_return)\b")
 
 OPENING = {")": "(", "]": "[", "}": "{"}
@@ -137,8 +138,7 @@ def lambdas(code):
         start = match.start()
         if code.startswith("[[", start) or code[start - 1:start] == "[":
             continue
-        before = re.search(r"(\w+|\S)\s*$", code[:start])
-        word = before[1] if before else ""
+        word = LAST_WORD.search(code[:start].rstrip()[-80:])[0]
         keyword = word in ("return", "co_return", "co_await", "co_yield", "case", "else", "do", "and", "or", "not", "in")
         if word in ("auto", "operator") or (word and (word[-1].isalnum() or word[-1] in "_)]&") and not keyword
                                             and not (word == "&" and not re.search(r"\bauto\s*&+\s*$", code[:start]))):
@@ -182,7 +182,7 @@ def check_macros(code):
 
 
 def check_await_suspend(code):
-    for match in re.finditer(r"([\w:<>\s,*&]*?)\bawait_suspend\s*(?=\()", code):
+    for match in re.finditer(r"\bawait_suspend\s*(?=\()", code):
         after = code[matching(code, match.end()) + 1:]
         trailing = re.match(r"[\sa-z()]*->\s*([\w:]+)", after)
         before = code[statement_start(code, match.end() - 1):match.end()]
@@ -192,7 +192,7 @@ def check_await_suspend(code):
                        before[:before.rindex("await_suspend")])
         result = trailing[1] if trailing else " ".join(re.sub(r"<.*>", "", words).replace("<", " ").split()[-1:])
         if result.split("::")[-1] not in ("void", "bool") and not result == "":
-            yield match.start(0) + match[0].index("await_suspend"), (
+            yield match.start(), (
                 f"await_suspend returns '{result}': expected void or bool, since symmetric transfer overflows the stack below -O2")
 
 

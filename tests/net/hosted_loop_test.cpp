@@ -33,7 +33,7 @@ task<> turns(int count) {
     }
 }
 
-task<> wait_for(event& gate) {
+task<> wait_at_gate(event& gate) {
     co_await gate.wait();
 }
 
@@ -44,11 +44,11 @@ task<> note_after(trace& seen, std::string text, nanoseconds duration) {
 
 task<> wait_to_be_stopped(trace& seen) {
     event never;
-    const std::error_code code = co_await error_of(wait_for(never));
+    const std::error_code code = co_await error_of(wait_at_gate(never));
     seen.push_back(code == errc::canceled ? "stopped" : "ended otherwise");
 }
 
-struct fixture {
+struct hosted_fixture {
     asio::io_context context;
     std::unique_ptr<loop> hosted = std::make_unique<loop>(make_asio_driver(context));
     trace seen;
@@ -62,7 +62,7 @@ struct fixture {
 
 } // namespace
 
-BOOST_FIXTURE_TEST_SUITE(hosted_loop_test, fixture)
+BOOST_FIXTURE_TEST_SUITE(hosted_loop_test, hosted_fixture)
 
 BOOST_AUTO_TEST_CASE(the_context_runs_until_the_last_spawned_task_has_ended) {
     hosted->spawn(note_after(seen, "late", 2ms));
@@ -100,7 +100,7 @@ BOOST_AUTO_TEST_CASE(a_stop_ends_spawned_tasks_but_not_later_ones) {
 
 BOOST_AUTO_TEST_CASE(a_handler_of_the_host_wakes_tasks) {
     event gate;
-    hosted->spawn(wait_for(gate));
+    hosted->spawn(wait_at_gate(gate));
     asio::post(context, [this, &gate] {
         gate.set();
         hosted->spawn(note_after(seen, "from a handler", 0ms));
@@ -111,7 +111,7 @@ BOOST_AUTO_TEST_CASE(a_handler_of_the_host_wakes_tasks) {
 
 BOOST_AUTO_TEST_CASE(posts_from_another_thread_are_executed) {
     event gate;
-    hosted->spawn(wait_for(gate));
+    hosted->spawn(wait_at_gate(gate));
     std::thread other([&] { hosted->post([&gate] { gate.set(); }); });
     run_context();
     other.join();

@@ -44,7 +44,7 @@ private:
     action act_;
 };
 
-struct fixture {
+struct queue_fixture {
     timer_queue queue;
     std::vector<int> fired;
 };
@@ -53,7 +53,7 @@ using names = std::vector<int>;
 
 } // namespace
 
-BOOST_FIXTURE_TEST_SUITE(timer_queue_test, fixture)
+BOOST_FIXTURE_TEST_SUITE(timer_queue_test, queue_fixture)
 
 BOOST_AUTO_TEST_CASE(an_empty_queue_has_no_deadline_and_fires_nothing) {
     BOOST_TEST(queue.empty());

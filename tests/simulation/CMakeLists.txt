@@ -4,9 +4,8 @@ phoenix_sources(sources)
 add_executable(phoenix_sim ${sources})
 set_target_properties(phoenix_sim PROPERTIES OUTPUT_NAME phoenix-sim)
 target_link_libraries(phoenix_sim PRIVATE phoenix_warnings example_resp phoenix::sim_runner)
-# The sources of the scenarios define constants with the same names, so they are compiled separately. phoenix-sim
-# reuses the precompiled header of the examples, and so needs the same flags.
-set_target_properties(phoenix_sim PROPERTIES POSITION_INDEPENDENT_CODE OFF UNITY_BUILD OFF)
+# phoenix-sim reuses the precompiled header of the examples, and so needs the same flags.
+set_target_properties(phoenix_sim PROPERTIES POSITION_INDEPENDENT_CODE OFF)
 target_precompile_headers(phoenix_sim REUSE_FROM example_resp)
 if(PHOENIX_PLANTS)
   # The simulator once found these bugs (net/sim/README.md). The test of each must fail if the bug is enabled again.

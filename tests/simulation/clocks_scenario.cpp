@@ -13,9 +13,9 @@ namespace {
 
 using namespace std::chrono_literals;
 
-constexpr net::nanoseconds busy_time = 15s;
+constexpr net::nanoseconds clocks_busy_time = 15s;
 constexpr net::nanoseconds dialling_max = 3s;
-constexpr net::nanoseconds opening_max = 15s;
+constexpr net::nanoseconds clocks_opening_max = 15s;
 
 [[nodiscard]] std::uint64_t sessions_made(const cluster& nodes) {
     std::uint64_t made = 0;
@@ -41,8 +41,9 @@ public:
         const auto are_together = [&] {
             return nodes.are_all_open() && links(nodes) == nodes.size() * (nodes.size() - 1);
         };
-        if (!nodes.world().run_until(are_together, opening_max)) {
-            return nodes.blame("not all nodes are open and linked " + std::to_string(opening_max / 1s) +
+        if (!nodes.world().run_until(are_together, clocks_opening_max)) {
+            return nodes.blame("not all nodes are open and linked " +
+                               std::to_string(clocks_opening_max / 1s) +
                                " s after the last restart or broken link");
         }
         // After a reset, both nodes dial each other. Wait until one of the two connections is closed.
@@ -76,11 +77,11 @@ private:
         net::sim::world& all = nodes.world();
         const std::uint64_t last = nodes.peer(who)->self().incarnation;
         nodes.stop(who);
-        if (!all.run_until([&] { return !nodes.at(who).is_up(); }, opening_max)) {
+        if (!all.run_until([&] { return !nodes.at(who).is_up(); }, clocks_opening_max)) {
             return nodes.blame("node " + std::to_string(who + 1) + " has not stopped");
         }
         all.start(nodes.at(who));
-        if (all.run_until([&] { return nodes.is_open(who); }, opening_max) &&
+        if (all.run_until([&] { return nodes.is_open(who); }, clocks_opening_max) &&
             nodes.peer(who)->self().incarnation <= last) {
             nodes.blame("node " + std::to_string(who + 1) +
                         " opened in an incarnation that is not higher than before");
@@ -94,14 +95,14 @@ private:
 
 net::sim::outcome run_clocks(const net::sim::run_options& how) {
     net::sim::random_source random(how.seed, "clocks");
-    net::sim::plan plan = net::sim::plan::drawn_from(how.seed, busy_time);
+    net::sim::plan plan = net::sim::plan::drawn_from(how.seed, clocks_busy_time);
     // Wrong clocks are the only random fault, so that no link has another reason to end.
     net::sim::fault_plan clocks_alone;
     clocks_alone.clock_skew = std::chrono::minutes(random.below(24UL * 60));
     clocks_alone.clock_drift = plan.faults.clock_drift;
     plan.faults = clocks_alone;
     clockmaker its(random);
-    cluster_course course{.faulty = busy_time};
+    cluster_course course{.faulty = clocks_busy_time};
     course.disturb = [&its](cluster& nodes) {
         its.act(nodes);
     };

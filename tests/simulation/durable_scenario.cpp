@@ -17,7 +17,7 @@ namespace {
 
 using namespace std::chrono_literals;
 
-constexpr net::nanoseconds faulty = 10s;
+constexpr net::nanoseconds durable_faulty_time = 10s;
 
 void end_all(cluster& nodes) {
     for (std::size_t index = 0; index < nodes.size(); ++index) {
@@ -61,13 +61,13 @@ net::sim::outcome run_durable(const net::sim::run_options& how) {
     disk.journal.backlog_bytes_max = 256UL * 1024;
     disk.snapshot_after_bytes = 4096 * random.between(1, 32);
 
-    net::sim::plan plan = net::sim::plan::drawn_from(how.seed, faulty);
+    net::sim::plan plan = net::sim::plan::drawn_from(how.seed, durable_faulty_time);
     plan.restart_after = 500ms;
     // Keep pauses short, since machines that are suspended most of the time write nothing.
     plan.faults.pauses.longest = std::min<net::nanoseconds>(plan.faults.pauses.longest, 200ms);
     plan.disk.corrupt_rate = 0;
     plan.disk.misdirect_rate = 0;
-    cluster_course course{.faulty = faulty};
+    cluster_course course{.faulty = durable_faulty_time};
     switch (random.below(4)) {
     case 0:
     case 1:

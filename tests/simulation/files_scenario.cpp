@@ -36,8 +36,8 @@ namespace {
 
 using namespace std::chrono_literals;
 
-constexpr net::nanoseconds faulty_time = 5s;
-constexpr net::nanoseconds healing_max = 20s;
+constexpr net::nanoseconds files_faulty_time = 5s;
+constexpr net::nanoseconds files_healing_max = 20s;
 
 /// The header of a record. The checksum covers the other fields and the payload.
 struct record_head {
@@ -238,13 +238,14 @@ bool each_does(net::sim::world& all, const std::vector<std::unique_ptr<log_state
         return std::ranges::equal(
             logs, before, [count](const auto& log, std::uint64_t then) { return (*log).*count > then; });
     };
-    return all.run_until(have_done, healing_max);
+    return all.run_until(have_done, files_healing_max);
 }
 
 /// Checks that all logs work again, and that their acknowledged records survive a loss of power.
 std::string judge_healing(net::sim::world& all, log_service& service,
                           const std::vector<std::unique_ptr<log_state>>& logs) {
-    const std::string in_time = " within " + std::to_string(healing_max / 1s) + " s after the last fault";
+    const std::string in_time =
+        " within " + std::to_string(files_healing_max / 1s) + " s after the last fault";
     if (!each_does(all, logs, &log_state::promises)) {
         return "a machine acknowledged no record" + in_time;
     }
@@ -262,7 +263,7 @@ std::string judge_healing(net::sim::world& all, log_service& service,
 } // namespace
 
 net::sim::outcome run_files(const net::sim::run_options& how) {
-    net::sim::plan drawn = net::sim::plan::drawn_from(how.seed, faulty_time);
+    net::sim::plan drawn = net::sim::plan::drawn_from(how.seed, files_faulty_time);
     drawn.restart_after = 20ms;
     const net::sim::plan plan = how.adjusted(drawn);
     const bool damages = plan.disk.corrupt_rate + plan.disk.misdirect_rate > 0;
@@ -275,7 +276,7 @@ net::sim::outcome run_files(const net::sim::run_options& how) {
         log_state& own = *logs.emplace_back(std::make_unique<log_state>());
         all.add_node([&service, &own](net::sim::node& self) { return service.run(self, own); });
     }
-    all.run_for(faulty_time);
+    all.run_for(files_faulty_time);
     all.calm();
     std::string wrong = judge(logs);
     if (wrong.empty()) {

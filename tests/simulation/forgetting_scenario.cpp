@@ -29,8 +29,8 @@ namespace {
 using namespace std::chrono_literals;
 using replication::departure;
 
-constexpr net::nanoseconds faulty = 20s;
-constexpr net::nanoseconds healing_max = 90s;
+constexpr net::nanoseconds forgetting_faulty_time = 20s;
+constexpr net::nanoseconds forgetting_healing_max = 90s;
 
 struct machine {
     std::size_t index = 0;
@@ -75,7 +75,7 @@ public:
     [[nodiscard]] std::string heal() {
         is_writing_ = false;
         world_.calm();
-        const net::nanoseconds late = world_.elapsed() + healing_max;
+        const net::nanoseconds late = world_.elapsed() + forgetting_healing_max;
         std::string wrong = "not judged yet";
         while (!wrong.empty() && world_.elapsed() < late) {
             for (machine& each : machines_) {
@@ -346,7 +346,7 @@ private:
     net::sim::world world_;
 };
 
-[[nodiscard]] cluster_shape draw_shape(net::sim::random_source& random) {
+[[nodiscard]] cluster_shape draw_forgetting_shape(net::sim::random_source& random) {
     cluster_shape shape = cluster_shape::drawn_from(random);
     if (random.below(2) == 0) {
         for (std::size_t from = 0; from < shape.nodes; ++from) {
@@ -385,7 +385,7 @@ private:
 
 net::sim::outcome run_forgetting(const net::sim::run_options& how) {
     net::sim::random_source random(how.seed, "cluster");
-    const cluster_shape shape = draw_shape(random);
+    const cluster_shape shape = draw_forgetting_shape(random);
     // This scenario causes its own crashes and long faults. Disk faults are left to the scenario `durable`.
     net::sim::plan plan = draw_orderly_plan(how.seed);
     plan.faults.clock_jumps = {};
@@ -393,7 +393,7 @@ net::sim::outcome run_forgetting(const net::sim::run_options& how) {
     changing_cluster nodes(how, how.adjusted(plan), shape);
     nodes.world().note(shape.describe());
     nodes.world().run_for(4s);
-    while (nodes.world().elapsed() < faulty) {
+    while (nodes.world().elapsed() < forgetting_faulty_time) {
         nodes.disturb();
     }
     const net::nanoseconds calm_since = nodes.world().elapsed();

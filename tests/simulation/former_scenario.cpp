@@ -21,7 +21,7 @@ constexpr std::uint64_t first_visitor = 1'000;
 constexpr std::size_t visiting_at_once = 4;
 constexpr std::uint64_t pause_max_ms = 3'000;
 constexpr net::nanoseconds visiting_max = 10min;
-constexpr net::nanoseconds opening_max = 2s;
+constexpr net::nanoseconds former_opening_max = 2s;
 
 /// Machines that run one short-lived node after the other, each with a new id.
 class visitors {
@@ -52,9 +52,9 @@ private:
         children.spawn(peer->run());
         const net::monotonic_time began = self->here().now();
         co_await peer->caught_up();
-        if (self->here().now() - began > opening_max) {
+        if (self->here().now() - began > former_opening_max) {
             all->nodes_.blame("node " + std::to_string(peer->self().node) + " took more than " +
-                              std::to_string(opening_max / 1s) + " s to open");
+                              std::to_string(former_opening_max / 1s) + " s to open");
         }
         for (std::uint64_t writes = 1 + self->here().random() % 3; writes > 0; --writes) {
             all->nodes_.write_once(*self, *peer);

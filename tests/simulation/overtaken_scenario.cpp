@@ -12,8 +12,8 @@ namespace {
 
 using namespace std::chrono_literals;
 
-constexpr net::nanoseconds busy_time = 1s;
-constexpr net::nanoseconds opening_max = 15s;
+constexpr net::nanoseconds overtaken_busy_time = 1s;
+constexpr net::nanoseconds overtaken_opening_max = 15s;
 constexpr net::nanoseconds returning_max = 10s;
 
 void replace(cluster& nodes, std::size_t lost, net::sim::random_source& random) {
@@ -21,7 +21,7 @@ void replace(cluster& nodes, std::size_t lost, net::sim::random_source& random) 
     const auto for_up_to = [&](std::uint64_t milliseconds) {
         all.run_for(std::chrono::milliseconds(random.below(milliseconds)));
     };
-    if (!all.run_until([&] { return nodes.are_all_open(); }, opening_max)) {
+    if (!all.run_until([&] { return nodes.are_all_open(); }, overtaken_opening_max)) {
         return nodes.blame("not all nodes have opened");
     }
     for_up_to(1'000);
@@ -35,7 +35,7 @@ void replace(cluster& nodes, std::size_t lost, net::sim::random_source& random) 
         }
     }
     const std::size_t heir = nodes.add(lost + 1, std::move(others));
-    if (!all.run_until([&] { return nodes.is_open(heir); }, opening_max)) {
+    if (!all.run_until([&] { return nodes.is_open(heir); }, overtaken_opening_max)) {
         return nodes.blame("the second node with the same id has not opened");
     }
     for_up_to(2'000);
@@ -55,7 +55,7 @@ net::sim::outcome run_overtaken(const net::sim::run_options& how) {
     net::sim::random_source random(how.seed, "replacements");
     cluster_shape shape = cluster_shape::orderly_from(random);
     const std::size_t lost = random.below(shape.nodes);
-    cluster_course course{.faulty = busy_time};
+    cluster_course course{.faulty = overtaken_busy_time};
     course.finish = [&](cluster& nodes) {
         replace(nodes, lost, random);
     };

@@ -13,7 +13,7 @@ using namespace std::chrono_literals;
 
 namespace {
 
-constexpr net::nanoseconds faulty = 10s;
+constexpr net::nanoseconds raft_faulty_time = 10s;
 
 /// The kind of events that a run has in addition to the random faults. Themes are never combined, because a group
 /// might not survive if one member loses its data while another is being removed.
@@ -22,7 +22,7 @@ enum class theme : std::uint8_t { plain, changing_members, lost_disks, changed_b
 constexpr std::array theme_texts{"", ", changing members", ", losing disks", ", changing bytes on disks",
                                  ", orderly stops"};
 
-[[nodiscard]] raft_shape draw_shape(net::sim::random_source& random) {
+[[nodiscard]] raft_shape draw_raft_shape(net::sim::random_source& random) {
     raft_shape shape;
     shape.nodes = 3 + 2 * random.below(3);
     shape.filler_bytes = random.below(8) == 0 ? 4000 : 0;
@@ -41,7 +41,7 @@ constexpr std::array theme_texts{"", ", changing members", ", losing disks", ", 
 }
 
 [[nodiscard]] net::sim::plan draw_plan(std::uint64_t seed, const raft_shape& shape) {
-    net::sim::plan plan = net::sim::plan::drawn_from(seed, faulty);
+    net::sim::plan plan = net::sim::plan::drawn_from(seed, raft_faulty_time);
     plan.restart_after = 500ms;
     // No algorithm survives silent damage on all disks at once. See theme::changed_bytes.
     plan.disk.corrupt_rate = plan.disk.misdirect_rate = 0;
@@ -55,7 +55,7 @@ constexpr std::array theme_texts{"", ", changing members", ", losing disks", ", 
 
 void disturb(raft_cluster& nodes, theme chosen, net::sim::random_source& random) {
     nodes.add_members(chosen != theme::changing_members);
-    const net::nanoseconds end = nodes.world().elapsed() + faulty;
+    const net::nanoseconds end = nodes.world().elapsed() + raft_faulty_time;
     while (nodes.world().elapsed() < end && nodes.violation().empty()) {
         nodes.run_for(std::chrono::milliseconds(random.between(20, 300)));
         if (chosen == theme::changing_members) {
@@ -101,7 +101,7 @@ void disturb(raft_cluster& nodes, theme chosen, net::sim::random_source& random)
 
 net::sim::outcome run_raft(const net::sim::run_options& how) {
     net::sim::random_source random(how.seed, "raft scenario");
-    const raft_shape shape = draw_shape(random);
+    const raft_shape shape = draw_raft_shape(random);
     const bool has_disks = !shape.service.directory.empty();
     const auto chosen =
         random.below(3) == 0 ? theme::changing_members : static_cast<theme>(random.below(has_disks ? 5 : 3));

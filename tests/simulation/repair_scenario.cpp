@@ -23,7 +23,7 @@ namespace {
 using namespace std::chrono_literals;
 using resp::redis_value;
 
-constexpr net::nanoseconds faulty = 10s;
+constexpr net::nanoseconds repair_faulty_time = 10s;
 
 enum class damage : std::uint8_t { lost_changes, flipped_bits, none };
 
@@ -37,7 +37,7 @@ public:
         nodes.run_inside(index, [this, &nodes](replication::node& self) {
             const replication::object_store& objects = self.objects();
             // If the node is suspended, this function runs later, perhaps after the end of the faults.
-            const bool is_over = nodes.world().elapsed() >= faulty;
+            const bool is_over = nodes.world().elapsed() >= repair_faulty_time;
             if (kind_ == damage::none || is_over || objects.places() == 0) {
                 return;
             }
@@ -167,12 +167,13 @@ net::sim::outcome run_repair(const net::sim::run_options& how) {
     shape.repair.interval = 2s;
     shape.repair.scrub_interval = 3s;
     const net::sim::plan plan =
-        is_orderly ? draw_orderly_plan(how.seed) : net::sim::plan::drawn_from(how.seed, faulty);
-    return run_cluster(
-        how, how.adjusted(plan), shape,
-        {.faulty = faulty, .disturb = saboteur(how.seed, kind), .judge = [kind](const cluster& nodes) {
-             return judge_agreement(nodes, kind);
-         }});
+        is_orderly ? draw_orderly_plan(how.seed) : net::sim::plan::drawn_from(how.seed, repair_faulty_time);
+    return run_cluster(how, how.adjusted(plan), shape,
+                       {.faulty = repair_faulty_time,
+                        .disturb = saboteur(how.seed, kind),
+                        .judge = [kind](const cluster& nodes) {
+                            return judge_agreement(nodes, kind);
+                        }});
 }
 
 } // namespace phoenix::simulation

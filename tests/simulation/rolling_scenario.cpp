@@ -12,9 +12,9 @@ namespace {
 
 using namespace std::chrono_literals;
 
-constexpr net::nanoseconds busy_time = 10s;
+constexpr net::nanoseconds rolling_busy_time = 10s;
 constexpr net::nanoseconds stopping_max = 9s;
-constexpr net::nanoseconds opening_max = 15s;
+constexpr net::nanoseconds rolling_opening_max = 15s;
 
 class operator_of_nodes {
 public:
@@ -22,8 +22,8 @@ public:
 
     void restart_next(cluster& nodes) {
         net::sim::world& all = nodes.world();
-        if (!all.run_until([&] { return nodes.are_all_open(); }, opening_max)) {
-            nodes.blame("not all nodes are open " + std::to_string(opening_max / 1s) +
+        if (!all.run_until([&] { return nodes.are_all_open(); }, rolling_opening_max)) {
+            nodes.blame("not all nodes are open " + std::to_string(rolling_opening_max / 1s) +
                         " s after the last start");
             return;
         }
@@ -50,7 +50,7 @@ private:
 net::sim::outcome run_rolling(const net::sim::run_options& how) {
     net::sim::random_source random(how.seed, "restarts");
     operator_of_nodes its(random);
-    cluster_course course{.faulty = busy_time};
+    cluster_course course{.faulty = rolling_busy_time};
     course.disturb = [&its](cluster& nodes) {
         its.restart_next(nodes);
     };

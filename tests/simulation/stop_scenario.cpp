@@ -8,7 +8,7 @@ namespace phoenix::simulation {
 
 namespace {
 
-constexpr net::nanoseconds busy_time = std::chrono::seconds(10);
+constexpr net::nanoseconds stop_busy_time = std::chrono::seconds(10);
 
 [[nodiscard]] bool is_another_open(const cluster& nodes, std::size_t besides) {
     for (std::size_t index = 0; index < nodes.size(); ++index) {
@@ -23,7 +23,7 @@ constexpr net::nanoseconds busy_time = std::chrono::seconds(10);
 
 net::sim::outcome run_stop(const net::sim::run_options& how) {
     net::sim::random_source random(how.seed, "stops");
-    cluster_course course{.faulty = busy_time};
+    cluster_course course{.faulty = stop_busy_time};
     course.disturb = [&random](cluster& nodes) {
         const std::size_t who = random.below(nodes.size());
         if (!nodes.at(who).is_up()) {

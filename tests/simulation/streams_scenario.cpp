@@ -28,10 +28,10 @@ namespace {
 
 using namespace std::chrono_literals;
 
-constexpr net::nanoseconds faulty_time = 5s;
+constexpr net::nanoseconds streams_faulty_time = 5s;
 constexpr net::nanoseconds patience = 2s;
-constexpr net::nanoseconds healing_max = 30s;
-constexpr std::uint16_t port = 7000;
+constexpr net::nanoseconds streams_healing_max = 30s;
+constexpr std::uint16_t server_port = 7000;
 
 /// Results of the client on one machine, accumulated across restarts.
 struct client_state {
@@ -57,7 +57,7 @@ net::task<> echo(net::stream peer) {
 }
 
 net::task<> run_server(net::sim::node& self) {
-    net::listener door(self.here(), net::endpoint::any_v4(port));
+    net::listener door(self.here(), net::endpoint::any_v4(server_port));
     co_await net::serve(door, echo);
 }
 
@@ -103,7 +103,7 @@ net::task<> run_client(net::sim::node& self, net::sim::world& all, client_state&
         const std::uint64_t whom = self.here().random() % all.nodes().size();
         const std::uint64_t exchange = self.here().random();
         const std::size_t bytes = std::size_t{1} << self.here().random() % 18;
-        const net::endpoint server = all.nodes()[whom]->address().with_port(port);
+        const net::endpoint server = all.nodes()[whom]->address().with_port(server_port);
         try {
             co_await net::with_deadline(talk(server, exchange, bytes, own), patience);
         } catch (const std::system_error&) {
@@ -140,8 +140,8 @@ std::string heal(net::sim::world& all, const std::vector<std::unique_ptr<client_
         return std::ranges::equal(clients, wanted,
                                   [](const auto& one, std::uint64_t most) { return one->exchanges >= most; });
     };
-    if (!all.run_until(all_answered, healing_max)) {
-        return "not every client had received ten more answers " + std::to_string(healing_max / 1s) +
+    if (!all.run_until(all_answered, streams_healing_max)) {
+        return "not every client had received ten more answers " + std::to_string(streams_healing_max / 1s) +
                " s after the last fault";
     }
     return judge(all, clients);
@@ -152,7 +152,7 @@ std::string heal(net::sim::world& all, const std::vector<std::unique_ptr<client_
 net::sim::outcome run_streams(const net::sim::run_options& how) {
     net::sim::random_source random(how.seed, "machines");
     const std::uint64_t machines = random.between(2, 4);
-    net::sim::plan plan = net::sim::plan::drawn_from(how.seed, faulty_time);
+    net::sim::plan plan = net::sim::plan::drawn_from(how.seed, streams_faulty_time);
     plan.connection_bytes = random.between(1'000, 300'000);
 
     std::vector<std::unique_ptr<client_state>> clients;
@@ -161,7 +161,7 @@ net::sim::outcome run_streams(const net::sim::run_options& how) {
         client_state& own = *clients.emplace_back(std::make_unique<client_state>());
         all.add_node([&all, &own](net::sim::node& self) { return run_both(self, all, own); });
     }
-    all.run_for(faulty_time);
+    all.run_for(streams_faulty_time);
     all.calm();
     std::string wrong = judge(all, clients);
     if (wrong.empty()) {

@@ -17,7 +17,7 @@ using namespace std::chrono_literals;
 
 constexpr std::uint64_t state_bytes_max = 500'000;
 
-cluster_shape draw_shape(net::sim::random_source& random) {
+cluster_shape draw_transfer_shape(net::sim::random_source& random) {
     cluster_shape drawn = cluster_shape::drawn_from(random);
     drawn.write_every = std::chrono::milliseconds(random.between(2, 10));
     const auto frame = static_cast<std::uint32_t>(random.between(1'024, 4'096) / 8 * 8);
@@ -95,7 +95,7 @@ net::sim::outcome run_transfer(const net::sim::run_options& how) {
     net::sim::plan plan = net::sim::plan::drawn_from(how.seed, faulty);
     // Transfers must take long enough to be interrupted.
     plan.bytes_per_second = random.between(200'000, 2'000'000);
-    cluster_shape shape = draw_shape(random);
+    cluster_shape shape = draw_transfer_shape(random);
     disturber its(random.next());
     cluster_course course{.faulty = faulty};
     if (!how.without_faults) {

@@ -132,7 +132,7 @@ task<> send_in_short_pieces(std::size_t piece) {
                                                                   << " arrived");
 }
 
-task<> write_and_rest(stream& to, std::span<const std::byte> data) {
+task<> write_in_bursts(stream& to, std::span<const std::byte> data) {
     // Each burst fits into the stream's write queue. The next burst starts when the kernel has taken all data.
     while (!data.empty()) {
         for (int left = 400; left > 0 && !data.empty(); --left) {
@@ -152,7 +152,7 @@ task<> send_shorts_that_nobody_awaits() {
     listener door(here, endpoint::loopback_v4(0), narrow_listener());
     connection pair = co_await connect_pair(door, narrow());
     const std::vector<std::byte> data = pattern(600'000, 42);
-    auto both = co_await when_all(read_to_end(pair.server), write_and_rest(pair.client, data));
+    auto both = co_await when_all(read_to_end(pair.server), write_in_bursts(pair.client, data));
     BOOST_TEST((std::get<0>(both) == text_of(data)), std::get<0>(both).size()
                                                          << " bytes of " << data.size() << " arrived");
 }
