@@ -30,7 +30,7 @@ namespace phoenix::codec {
 
 struct batch_head {
     identity origin = {};
-    /// The batch covers the numbers from `first` to `last`: a single number, unless its origin merged several batches.
+    /// The range of batch numbers. `first` equals `last`, unless the origin merged several batches into this one.
     std::uint64_t first = 0;
     std::uint64_t last = 0;
     /// Not earlier than any timestamp in the deltas.

@@ -27,7 +27,7 @@ using detail::verified;
 constexpr std::uint8_t former_flag = 1;
 constexpr std::uint8_t tells_neighbours_flag = 2;
 
-/// The columns of a report. `has` holds the version vectors of all rows, and `neighbours` holds their neighbours.
+/// The columns of a report. The columns `has` and `neighbours` each concatenate the lists of all rows.
 struct report_columns {
     std::span<const identity> about;
     std::span<const std::uint8_t> flags;

@@ -1,4 +1,4 @@
-// Messages that report which batches each node has joined into its state, and messages that control a transfer.
+// Reports, which list the batches that each node has joined (merged), and the messages that control a state transfer.
 //
 //   report mine;
 //   mine.peers.push_back({.about = here, .has = vector});
@@ -25,9 +25,10 @@ struct peer_report {
     /// The node numbers of these neighbours, ascending, without duplicates.
     std::vector<std::uint64_t> neighbours = {};
     /// A time on the clock that all nodes share (cluster time), in microseconds since 1970. The sender has joined
-    /// everything that `about` had at that time. In the sender's own row, this is the current time. 0 if not reported.
+    /// everything that the node `about` had at that time. In the sender's own row, this is the current time. 0 if not
+    /// reported.
     std::uint64_t joined_us = 0;
-    /// The node `about` has joined everything that any node had at this cluster time. 0 if not reported.
+    /// A cluster time; 0 if not reported. The node `about` has joined everything that any node had at that time.
     std::uint64_t settled_us = 0;
 
     friend bool operator==(const peer_report&, const peer_report&) = default;
@@ -46,8 +47,8 @@ struct report {
     node_phase phase = node_phase::open;
     /// The number of a question (a request for a report); 0 for none. The numbers ascend on each connection.
     std::uint64_t asks = 0;
-    /// Number of the question that this report answers; 0 for none. With this report, the sender has reported all
-    /// batches that it had joined when the question arrived.
+    /// Number of the question that this report answers; 0 for none. This report and the earlier ones together cover all
+    /// batches that the sender had joined when the question arrived.
     std::uint64_t answers = 0;
     /// True if the sender knows of nodes that it has not reported yet.
     bool tells_more = false;
@@ -74,8 +75,8 @@ struct report_request {
     friend bool operator==(const report_request&, const report_request&) = default;
 };
 
-/// Advice to request a transfer. The receiver lacks some batches, and either the sender no longer keeps them or the
-/// receiver cannot accept them.
+/// Tells the receiver to request a state transfer. The receiver lacks batches that cannot be sent, either because the
+/// sender no longer keeps them or because the receiver cannot accept them.
 struct behind {
     static constexpr frame_kind kind = frame_kind::behind;
 
@@ -85,8 +86,8 @@ struct behind {
     friend bool operator==(const behind&, const behind&) = default;
 };
 
-/// The batches that the sender would still have after a crash. `has` contains only the entries that have increased
-/// since the last message of this kind.
+/// The batches that the sender would still have after a crash. The field `has` lists only the entries that have
+/// increased since the last message of this kind.
 struct durable_batches {
     static constexpr frame_kind kind = frame_kind::durable_batches;
 
@@ -106,8 +107,8 @@ struct transfer_request {
     std::uint64_t transfer = 0;
     /// The identity of the node that receives this request.
     identity since_of = {};
-    /// The token in the last `transfer_end` from `since_of`; 0 if there was none. An object is sent only if it has
-    /// changed since then and the requester's version vector does not cover all its changes.
+    /// The token in the last `transfer_end` from the node `since_of`; 0 if there was none. The transfer omits objects
+    /// that are unchanged since then, and objects whose changes the requester's version vector already covers.
     std::uint64_t since = 0;
 
     friend bool operator==(const transfer_request&, const transfer_request&) = default;
@@ -162,20 +163,20 @@ struct transfer_cancel {
 };
 
 /// The barrier requests and answers of the node `about`. Nodes exchange them to confirm that all members have the same
-/// batches (WIRE.md). The sender has joined and reported everything that `about` had when `about` wrote these fields.
+/// batches (WIRE.md). The sender has joined and reported everything that this node had when it wrote these fields.
 struct barrier {
     static constexpr frame_kind kind = frame_kind::barrier;
 
     identity about = {};
     /// Increases with each change of the other fields.
     std::uint64_t version = 0;
-    /// The number of the last request of `about`; 0 if it has made none.
+    /// The number of the last request that the node `about` has made; 0 if it has made none.
     std::uint64_t asks = 0;
-    /// For each other replica, the number of its last request answered by `about`. An answer means that `about` has
-    /// joined everything that the replica had when it asked.
+    /// The last request number that the node `about` has answered, for each requesting replica. By answering, the node
+    /// confirms that it has joined everything that the requester had at the time of the request.
     std::vector<vector_entry> answers = {};
-    /// The number of times that `about` has folded counters, that is, merged the shares of its former incarnations into
-    /// one. When this number rises, receivers look for shares that they can forget.
+    /// The number of times that the node `about` has folded counters, that is, merged the shares of its former
+    /// incarnations into one. When this number rises, receivers look for shares that they can forget.
     std::uint64_t folds = 0;
 
     friend bool operator==(const barrier&, const barrier&) = default;
@@ -188,7 +189,7 @@ struct watermark {
     std::vector<vector_entry> has = {};
     /// True if the vector continues in the next frame.
     bool has_more = false;
-    /// True if the sender lacks batches that a watermark of the receiver covers, and may still hold removed data.
+    /// True if the sender may still hold removed data, because it lacks batches covered by a watermark of the receiver.
     bool is_stale = false;
 
     friend bool operator==(const watermark&, const watermark&) = default;

@@ -86,7 +86,7 @@ enum class compression : std::uint8_t { none = 0, zlib = 1, lz4 = 2, snappy = 3,
 [[nodiscard]] std::string_view to_text(frame_kind kind) noexcept;
 [[nodiscard]] std::string_view to_text(compression method) noexcept;
 
-/// Returns the lane of a kind. Frames of a required kind must use it; frames of an optional kind may use either lane.
+/// Returns the lane for `kind`. Frames of a required kind must use that lane; optional kinds may use either lane.
 [[nodiscard]] constexpr lane lane_of(frame_kind kind) noexcept {
     switch (kind) {
     case frame_kind::batch:

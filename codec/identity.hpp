@@ -12,7 +12,7 @@
 
 namespace phoenix::codec {
 
-/// One run of a node. At each start, the node takes a new incarnation, and numbers its batches from 1 again.
+/// One run of a node. At each start, the node takes a new incarnation number, and numbers its batches from 1 again.
 struct identity {
     std::uint64_t node = 0;
     std::uint64_t incarnation = 0;

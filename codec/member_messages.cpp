@@ -19,7 +19,7 @@ using detail::require_at_most;
 using detail::rows;
 using detail::verified;
 
-/// A member without its lists, as on the wire.
+/// The wire format of a member, without its lists.
 struct flat_member {
     std::uint64_t node;
     std::uint64_t incarnation;
@@ -33,7 +33,7 @@ struct flat_member {
 
 constexpr std::uint32_t dismissed_flag = 1;
 
-/// A list of numbers for each member. `numbers` contains all lists, one after the other, and `ends` their ends.
+/// A list of numbers for each member. The lists are concatenated in `numbers`; `ends` holds their end positions.
 struct lists {
     std::span<const std::uint32_t> ends;
     std::span<const std::uint64_t> numbers;

@@ -30,7 +30,7 @@ struct member {
     /// Ids of the object types for which the node has skipped data, ascending. The node skips objects and changes if it
     /// does not know their type, or if they exceed a limit.
     std::vector<std::uint64_t> skipped = {};
-    /// True if the node was removed for good, so that the folding of counters (WIRE.md) no longer waits for it.
+    /// True if the node was removed for good. Other nodes then no longer wait for it before folding counters (WIRE.md).
     bool is_dismissed = false;
 
     friend bool operator==(const member&, const member&) = default;

@@ -29,7 +29,7 @@ namespace phoenix::codec {
 [[nodiscard]] frame compressible(frame original);
 
 /// Compresses the next bytes of a stream of frames into one frame. The size of `raw` must be a multiple of 8, from 8 to
-/// `packed_bytes_max`. `method` must be the method of the compressor `with`.
+/// `packed_bytes_max`. `method` must be the method that the given compressor uses.
 [[nodiscard]] frame pack(compressor& with, compression method, std::span<const std::byte> raw);
 
 /// Returns how many uncompressed bytes fit into one packed frame, given the peer's payload limit `frame_bytes_max`.

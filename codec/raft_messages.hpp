@@ -25,8 +25,8 @@ struct raft_hello {
     std::uint64_t disk = 0;
     /// The highest kind of log entry that the sender supports. It also supports all lower ones.
     std::uint8_t entry_kind_max = 0;
-    /// The receiver's disk id, if the receiver has lost log entries that it had reported as durable; otherwise 0. The
-    /// receiver must then join its groups again, with a new disk id.
+    /// Normally 0. If the receiver has lost log entries that it had reported as durable, this field is the receiver's
+    /// disk id. The receiver must then join its groups again, with a new disk id.
     std::uint64_t doubted = 0;
 
     friend bool operator==(const raft_hello&, const raft_hello&) = default;

@@ -76,8 +76,8 @@ struct range_sketches {
     /// The hash of each listed object's content.
     std::vector<std::uint64_t> states = {};
     /// True if `power_sums` has no sketch for the last range. Allowed only if the previous question had a single range,
-    /// and `prefixes` covers all differences in that range. The receiver then derives the missing sketch by subtracting
-    /// the other sketches from that of the previous question.
+    /// and `prefixes` covers all differences in that range. To get the missing sketch, the receiver subtracts the other
+    /// sketches from the previous question's sketch.
     bool omits_last = false;
 
     /// The number of sketches that `power_sums` contains, unless it is empty.
@@ -110,7 +110,8 @@ struct object_request {
     std::uint64_t request = 0;
     /// At least one.
     std::vector<std::uint64_t> names = {};
-    /// For each name, a digest of the sender's copy, so that only a delta comes back. Empty for the whole object.
+    /// For each name, a digest of the sender's copy, so that only a delta comes back. An empty digest requests the
+    /// whole object.
     std::vector<std::vector<std::byte>> digests = {};
     /// The position from which to continue sending the first object, if that object is larger than a frame.
     std::uint64_t offset = 0;
@@ -138,7 +139,7 @@ struct object_copies {
     /// receiver requests the remaining names again.
     std::vector<object_copy> copies = {};
     /// An object that does not fit into a frame is sent in parts. A message with a part contains no other copy.
-    /// `offset` is the position of the part, and `total` is the size of the whole object. Both are 0 without parts.
+    /// `offset` is the position of the part, and `total` is the size of the whole object. Otherwise, both are 0.
     std::uint64_t offset = 0;
     std::uint64_t total = 0;
 };
@@ -149,8 +150,8 @@ struct object_offer {
 
     /// Ascending.
     std::vector<std::uint64_t> names = {};
-    /// Empty if the receiver's copies are merely incomplete. Otherwise, the copies are damaged and must be replaced,
-    /// and `correct` has the hash of each correct copy, which is the copy that most nodes have.
+    /// If the receiver's copies are damaged and must be replaced: for each name, the hash of the copy that most nodes
+    /// have. Empty if the receiver's copies are merely incomplete.
     std::vector<std::uint64_t> correct = {};
 
     friend bool operator==(const object_offer&, const object_offer&) = default;

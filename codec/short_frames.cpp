@@ -42,7 +42,7 @@ constexpr std::size_t small_batch_bytes = 2048;
     return static_cast<std::uint32_t>(word >> 32);
 }
 
-/// Returns a mask for the lowest `count` bytes of a word, 1 to 7.
+/// Returns a mask for the lowest `count` bytes of a word. `count` must be 1 to 7.
 [[nodiscard]] constexpr std::uint64_t lowest_bytes(std::size_t count) noexcept {
     return (std::uint64_t{1} << 8 * count) - 1;
 }
@@ -53,7 +53,7 @@ constexpr std::size_t small_batch_bytes = 2048;
     return word;
 }
 
-/// Returns the last `count` bytes of a field, 1 to 7, padded with zeros.
+/// Returns the last `count` bytes of a field, padded with zeros. `count` must be 1 to 7.
 [[nodiscard]] std::uint64_t load_tail(std::span<const std::byte> field, std::size_t count) noexcept {
     if (field.size() >= word_bytes) {
         return load_word(field.last(word_bytes).data()) >> 8 * (word_bytes - count);
@@ -119,8 +119,8 @@ void read_field(sparse_reader& in, std::size_t size, field_words& previous, std:
 
 using check_bytes = std::array<std::byte, 2>;
 
-/// Returns a checksum of a batch's origin and number. The receiver infers both from the previous batch. Without the
-/// checksum, it would join wrong data if the two sides disagreed about that batch.
+/// Returns a checksum of a batch's origin and number. The receiver infers both from the previous batch. If the two
+/// sides disagreed about the previous batch, the receiver would join wrong data without this check.
 [[nodiscard]] check_bytes check_of(const batch_head& head) noexcept {
     const std::array fields{head.origin.node, head.origin.incarnation, head.first};
     return std::bit_cast<check_bytes>(static_cast<std::uint16_t>(crc32c(std::as_bytes(std::span(fields)))));
@@ -153,7 +153,7 @@ frame batch_shortener::shorten(const batch_head& head, const entries_view& entri
         content_bytes > std::max(small_batch_bytes, entries.size() * small_entry_bytes)) {
         return {};
     }
-    // The head takes less than three words. An entry adds two, plus a partial word each for its key and its delta.
+    // The head takes less than three words. An entry adds two words, plus one partial word each for its key and delta.
     const std::size_t words_max = 3 + 4 * entries.size() + content_bytes / word_bytes;
     payload_.resize(std::max(payload_.size(), words_max * sparse_word_bytes_max));
     std::byte* out = std::ranges::copy(check_of(head), payload_.data()).out;
@@ -171,7 +171,7 @@ frame batch_shortener::shorten(const batch_head& head, const entries_view& entri
             before.sizes = sizes;
         }
     }
-    // A `batch` is at least as large as this, so the short form respects all limits that the batch respects.
+    // A lower bound for the size of the ordinary `batch`. A short form within it fits all limits that the batch fits.
     const std::size_t batch_bytes_min = content_bytes + word_bytes * (entries.size() + 8);
     return out <= payload_.data() + std::min(batch_bytes_min, payload_.size())
                ? frame_of(frame_kind::short_batch, payload_.data(), out)

@@ -102,7 +102,7 @@ public:
 
     [[nodiscard]] bool has_garbage() const;
 
-    /// Drops a replica from the context if the replica has no live dots in `stable` and has not written since then.
+    /// Drops from the context each replica that has no live dots in the earlier state `stable`, and no later writes.
     void forget(const Derived& stable, const replica_id& here);
 
     /// Removes the same dots as compact(), and returns this change as a delta.

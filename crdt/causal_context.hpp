@@ -98,7 +98,7 @@ public:
 
     [[nodiscard]] std::size_t slot_count() const noexcept { return entries_.size(); }
 
-    /// True if the context has one slot, with one dot. May still be false if the context once held more.
+    /// True if the context has one slot, with one dot. May be a false negative if the context once held more.
     [[nodiscard]] bool is_one_dot() const noexcept {
         const entry* const only = entries_.only();
         return only != nullptr && only->known.is_one_dot();
@@ -163,7 +163,7 @@ public:
 
     /// Removes the dots of each replica that has no live dots in `stable` and has not written since that state. The
     /// replica keeps its slot. `live` has the number of live dots in each slot of `stable`. If the dots of `here` are
-    /// removed, raises start() to the highest of them. Returns true if any dots were removed.
+    /// removed, start() is raised to their highest counter. Returns true if any dots were removed.
     bool drop_unused(const causal_context& stable, std::span<const std::size_t> live,
                      const replica_id& here) noexcept;
 

@@ -57,7 +57,7 @@ public:
         using reset = counter_operations::reset;
     };
 
-    /// A variant with an alternative for each field, in the order of fields(), and a last one that resets all fields.
+    /// A variant with one alternative per field, in the order of fields(). A final alternative resets all fields.
     using operation = typename operations_of<decltype(Fields::fields())>::type;
 
     [[nodiscard]] bool is_present() const noexcept {

@@ -9,7 +9,7 @@
 // of an entry's key assigns the entry to one bucket in each row. Each bucket stores the sum of the hashes of its
 // entries. An entry counts as different if all three of its buckets differ between the tables. For n entries, a row has
 // sqrt(2n) buckets, so the hashes of 100,000 entries take 5 kB. Some equal entries also count as different. Among
-// 100,000 entries, there is about 1 such false positive if 10 entries differ, and there are about 800 if 100 differ.
+// 100,000 entries, 10 real differences cause about 1 such false positive, and 100 cause about 800.
 //
 // A difference goes unnoticed if the two tables' sums for a bucket are equal by chance. The probability is below 2^-30.
 // A later comparison with another seed then finds the difference.

@@ -6,9 +6,9 @@
 //   basket.at(now + hour).contains("tea");  // false
 //
 // The deadline covers the whole state. A new deadline replaces all deadlines that its writer has seen. Among concurrent
-// deadlines, the latest wins; `never` is later than all others. Before a new, removed or expired state is changed, it
-// is cleared and its deadline is set to `never`. Data that arrives afterwards is visible, even if another replica wrote
-// it before the expiry. The type reads no clock; times may have any unit.
+// deadlines, the latest wins; `never` is later than all others. A change to a new, removed or expired state first
+// clears the state and sets its deadline to `never`. Data that arrives afterwards is visible, even if another replica
+// wrote it before the expiry. The type reads no clock; times may have any unit.
 #pragma once
 
 #include <phoenix/crdt/forgetting.hpp>
@@ -65,7 +65,7 @@ public:
         std::forward<Update>(update)(value_, delta.value_);
     }
 
-    /// Sets the deadline; `never` removes it. Requires that exists() is true, or expired data would reappear.
+    /// Sets the deadline; `never` removes it. exists() must be true; otherwise, expired data would reappear.
     expiring expire_at(const replica_id& here, std::uint64_t time) {
         expiring delta;
         delta.deadline_ = deadline_.set(here, time);

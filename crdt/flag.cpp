@@ -36,7 +36,7 @@ void apply_to(Editor& flag, const std::variant<flag_operations::enable, flag_ope
     }
 }
 
-/// Adds the flag's value and its dots to `facts`. If there are no dots, `without_dots` is the reason for the value.
+/// Adds the flag's value and its dots to `facts`. `without_dots` is the explanation to give if there are no dots.
 template <class Store>
 void explain_flag(const Store& flag, explanation& facts, const causal_context& context,
                   const char* without_dots) {

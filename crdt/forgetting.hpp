@@ -23,8 +23,8 @@
 
 namespace phoenix::crdt {
 
-/// Upper bounds for the numbers that a replica has used in forgotten data: dot counters and the totals of shares. Other
-/// replicas may still remember these numbers as removed, so new writes must get higher ones.
+/// Upper bounds for the numbers that a replica has used in forgotten data: its dot counters and its counter totals.
+/// Other replicas may still remember these numbers as removed, so new writes must get higher ones.
 struct used_numbers {
     std::uint64_t dots = 0;
     std::uint64_t totals = 0;
@@ -56,9 +56,9 @@ concept retiring = forgetful<T> && requires(T& mine, const replica_id& here, con
 ///
 /// - `remove_all(here)` removes everything that this replica has seen, and returns the delta. Concurrent writes survive.
 /// - `is_removed()` is true if readers see nothing. It must take constant time.
-/// - `start_above(numbers)` sets lower bounds: this replica's first dot and first total will exceed them. `start()`
-///   returns these bounds. forget() raises them to the highest numbers that this replica used in the dropped data. The
-///   bounds are local: they are neither compared nor encoded.
+/// - `start_above(numbers)` sets lower bounds: this replica's first dot and first counter total will exceed them.
+///   `start()` returns these bounds. forget() raises them to the highest numbers that this replica used in the dropped
+///   data. The bounds are local: they are neither compared nor encoded.
 /// - `keep_only(writers)` drops the live data of replicas that are not in `writers`, as if that data had never arrived.
 ///   Removals are kept. `writers` must be sorted.
 template <class T>

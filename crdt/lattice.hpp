@@ -128,9 +128,9 @@ constexpr void require_delta_crdt() {
         "a state must be serializable: void write(byte_writer&) const and static T read(byte_reader&)");
 }
 
-/// A lattice with digests, which are short descriptions of states. `x.delta_since(y.digest())` returns a delta that has
-/// the same effect on `y` as joining `x`, and contains little that `y` already has. decompose() splits a state into its
-/// join-irreducible parts: those that cannot be split further.
+/// A lattice with digests, which are short descriptions of states. `x.delta_since(y.digest())` returns a delta. Joining
+/// it into `y` has the same effect as joining all of `x`, but the delta contains little that `y` already has.
+/// decompose() splits a state into its join-irreducible parts: those that cannot be split further.
 ///
 /// Most types put hashes into the digest of a large state. If the hashes of different data collide, the delta misses a
 /// change. The probability is below 2^-30. These types also have `digest(seed)`. Use a new random seed for each digest,
@@ -144,8 +144,8 @@ constexpr void require_delta_crdt() {
 ///     lww_map, 100,000 texts           4,780,000    5,380         51 / 539 / 3,490,000     37 / 399 / 3,470,000
 ///
 /// All causal types and sequences have digests like those of or_set and or_map (core/causal_digest.hpp). The digests
-/// of grow_set and two_phase_set are like those of lww_map (entry_hashes.hpp). The digests of counters and extreme
-/// registers are copies of the state. The digest of an operation_log lists the dots of all operations in the log.
+/// of grow_set and two_phase_set are like those of lww_map (entry_hashes.hpp). The digests of counters and of min and
+/// max registers are copies of the state. The digest of an operation_log lists the dots of all operations in the log.
 template <class T>
 concept decomposable = delta_crdt<T> && requires(const T& value) {
     typename T::digest_type;

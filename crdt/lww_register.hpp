@@ -11,9 +11,9 @@
 // that is older than the current one changes nothing and returns an empty delta. When you read a value, pass its
 // timestamp to the clock, as in the example. Otherwise, a write can lose to the value that it was meant to replace.
 //
-// A timestamp from the far future is accepted like any other, because replicas would diverge forever if only some
-// refused it. A write with such a timestamp wins until the clocks reach that time. A hybrid_clock does not jump ahead
-// to such a timestamp, so writes to other registers are not affected.
+// A timestamp from the far future is accepted like any other. If only some replicas refused it, they would diverge
+// forever. A write with such a timestamp wins until the clocks reach that time. A hybrid_clock does not jump ahead to
+// such a timestamp, so writes to other registers are not affected.
 //
 // To find out whether their values differ, replicas can exchange digests, which contain the timestamp, the
 // replica and a 64-bit hash of the value. If one replica writes two values with the same timestamp and the same hash,

@@ -162,8 +162,8 @@ private:
 
     void join_all(const max_map& theirs);
 
-    /// Inserts the entries that only `theirs` has; `missing` is their number. Starts at the back, so that no entry
-    /// moves more than once.
+    /// Inserts the entries that only `theirs` has; `missing` is the number of such entries. Starts at the back, so that
+    /// no entry moves more than once.
     void insert_missing(const max_map& theirs, std::size_t missing);
 
     storage entries_;

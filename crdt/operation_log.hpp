@@ -26,13 +26,14 @@
 // If new_is_obsolete() is true, the new operation only removes others and is not stored itself. Only the writer calls
 // these two functions. The delta names the removed dots, so deltas may arrive in any order.
 //
-// Stability. An operation is causally stable once no concurrent operation can arrive at this replica any more: every
-// replica that may write again has received the operation, and this replica has everything that those replicas wrote
-// before receiving it. compact() drops the timestamps of stable operations. With a folding policy, compact() instead
-// combines each replica's operations into one `folded` value, up to the first missing or unstable operation. Stability
-// is part of the state: compact() changes the digest and the bytes, but never the value. A dot's status only advances:
-// unknown, then logged, then stable or folded, then removed. So compacted and uncompacted replicas can be joined. If an
-// operation is compacted before it is stable, replicas still converge, but happened_before() may wrongly return false.
+// Stability. An operation is causally stable once no concurrent operation can arrive at this replica any more. This
+// requires that every replica that may write again has received the operation. In addition, this replica must have
+// everything that those replicas wrote before they received it. compact() drops the timestamps of stable operations.
+// With a folding policy, compact() instead combines each replica's operations into one `folded` value, up to the first
+// missing or unstable operation. Stability is part of the state: compact() changes the digest and the bytes, but never
+// the value. A dot's status only advances: unknown, then logged, then stable or folded, then removed. So compacted and
+// uncompacted replicas can be joined. If an operation is compacted before it is stable, replicas still converge, but
+// happened_before() may wrongly return false.
 //
 // Timestamps are exact sets of dots, because a version vector cannot describe operations that arrived out of order.
 //

@@ -108,8 +108,8 @@ void resettable_counter_store::compact(const detail::stable_dots& stable, detail
     std::vector<compact_dot> reset;
     detail::replica_slot kept = detail::no_slot;
     for (const auto& [under, share] : shares_) {
-        // Drop a replica's shares oldest first. Only the latest stored share counts, so dropping it first would make an
-        // earlier share count again.
+        // Drop a replica's shares in order, starting with the oldest. Only the latest stored share affects the value.
+        // If that share were dropped first, an earlier one would take effect again.
         if (under.slot() != kept && is_reset(share) && stable.contains(under)) {
             reset.push_back(under);
         } else {

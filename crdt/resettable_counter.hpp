@@ -33,7 +33,7 @@ namespace phoenix::crdt {
 namespace detail {
 
 /// The totals of a replica since the write that started this share. `birth` is the dot::counter of that write. This
-/// type also represents a floor, which is a snapshot of a share at the time of a reset.
+/// type also represents a floor: a snapshot of a share at the time of a reset.
 struct counter_share {
     replica_id replica;
     std::uint64_t birth = 0;

@@ -8,7 +8,7 @@ namespace phoenix::crdt {
 
 namespace {
 
-/// Keeps `Owner`, which holds the bytes. Moving an `Owner` must not move the bytes.
+/// Stores an `Owner`, the object that contains the bytes. Moving an `Owner` must not move the bytes.
 template <class Owner>
 class owned_storage final : public shared_bytes::storage {
 public:

@@ -1,12 +1,12 @@
-// An immutable string for the values of registers and maps. Its copies share the characters if the string is large.
+// An immutable string for the values of registers and maps. Copies of a large string share the same characters.
 //
 //   causal_register<shared_string> picture;
 //   picture.set(here, shared_string(builder.finish()), now);    // see buffer_builder.hpp
 //   const std::string_view bytes = *picture.value();
 //
 // A large std::string is copied into the delta, into the encoding and out of it again, and each copy blocks the thread.
-// A large shared_string is never copied as a whole: a node encodes, hashes, sends and receives it in small steps. Below
-// `large_value_bytes`, a shared_string is a short_string. A shared_string has the size and the encoding of a
+// A large shared_string is never copied as a whole: a node encodes, hashes, sends and receives it in small steps. A
+// string below `large_value_bytes` is stored as a short_string. A shared_string has the size and the encoding of a
 // std::string, so either can replace the other without a new version of the replicated type.
 #pragma once
 
@@ -23,7 +23,8 @@ class shared_string {
 public:
     shared_string() = default;
 
-    /// Shares `text` if it is large and `owner` is not null; `text` must then lie within `owner`. Otherwise copies it.
+    /// Copies `text`, unless it is large and `owner` is not null. In that case, `owner` must be the buffer that
+    /// contains `text`, and the string shares that buffer.
     explicit shared_string(std::string_view text, const shared_bytes* owner = nullptr)
         : small_(text.size() < large_value_bytes ? text : std::string_view()) {
         if (text.size() >= large_value_bytes) [[unlikely]] {

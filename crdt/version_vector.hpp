@@ -6,10 +6,10 @@
 //   if (mine.happens_before(theirs)) { ... }
 //   for (const auto& [replica, counter] : theirs) { ... }
 //
-// A vector is less than another if no entry is higher and at least one is lower. If neither is less than or equal to
-// the other, they are concurrent. Missing entries count as 0. Up to four entries need no heap memory. With n entries,
-// at() takes O(log n), and merging and comparing take O(n). A vector can also be shared and merged like any other
-// replicated type (lattice.hpp). Sources: C. J. Fidge (1988); F. Mattern, Virtual Time and Global States (1989);
+// A vector is less than another if no entry is higher and at least one is lower. Two vectors are concurrent if each has
+// an entry that is higher than in the other. Missing entries count as 0. Up to four entries need no heap memory. With n
+// entries, at() takes O(log n), and merging and comparing take O(n). A vector can also be shared and merged like any
+// other replicated type (lattice.hpp). Sources: C. J. Fidge (1988); F. Mattern, Virtual Time and Global States (1989);
 // D. S. Parker et al., Detection of Mutual Inconsistency (1983), for merging.
 #pragma once
 

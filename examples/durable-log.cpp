@@ -74,8 +74,8 @@ net::task<net::file> recover(std::string folder, std::vector<std::string>& lines
     }
     how.truncate = true;
     if (whole.size() < content.size()) {
-        // The rest of the log is usually an incomplete line that was never acknowledged. But if the disk has corrupted
-        // the log, it may contain acknowledged lines. So save it in log.rest. A later recovery may overwrite that file.
+        // The rest of the log is usually an incomplete line that was never acknowledged. After disk corruption, though,
+        // the rest may contain acknowledged lines, so save it in log.rest. A later recovery may overwrite that file.
         net::file rest = co_await net::file::open(folder + "/log.rest", how);
         const std::string_view unread = std::string_view(content).substr(whole.size());
         co_await rest.write_at(0, unread);
@@ -147,7 +147,7 @@ net::task<> talk(log_writer& log, net::stream peer) {
 /// Serves clients until the disk fails. `found` receives the lines that the log held at the start.
 net::task<> serve_log(net::endpoint where, std::string folder, std::vector<std::string>& found) {
     net::loop& here = co_await net::this_loop();
-    // The port is opened first. If another instance uses it, this fails after 2 s, before the log is touched.
+    // Open the port first. If another instance uses the port, opening fails after 2 s, before the log is touched.
     std::optional<net::listener> door;
     const auto open = [&] {
         door.emplace(here, where);

@@ -87,7 +87,7 @@ private:
         senders_.assert_here();
     }
 
-    /// True if a new sender need not wait. Senders that were woken and have not run yet go first.
+    /// True if a new sender need not wait. A woken sender that has not run yet has priority over new senders.
     [[nodiscard]] bool has_room() const noexcept { return promised_room_ == 0 && size_ < slots_.size(); }
 
     void push(T& value) noexcept {

@@ -4,8 +4,8 @@
 //   const auto data = co_await with_deadline(peer.read_some(), 1s);
 //
 // After the timeout, the task is cancelled. Once the task has ended, the await throws errc::timed_out, unless the task
-// returned a result or failed for another reason. Data that the task has written may still reach the peer seconds
-// later, even behind newer data from another connection. If that matters, the peer must recognize stale requests.
+// returned a result or failed for another reason. Data written by the task may still reach the peer seconds later, even
+// after newer data from another connection. If that matters, the peer must recognize stale requests.
 //
 // An awaitable that is not a task, such as peer.read_some(), must be created and awaited in one expression, as above.
 #pragma once

@@ -62,7 +62,7 @@ public:
     /// Returns true if the calling thread is inside the host's event loop.
     [[nodiscard]] virtual bool is_host_thread() const noexcept { return false; }
 
-    /// Called once, before any other function, by the loop that owns the driver.
+    /// The loop that owns the driver calls this once, before any other function.
     virtual void bind(loop& owner) = 0;
 
     [[nodiscard]] virtual const driver_capabilities& capabilities() const noexcept = 0;

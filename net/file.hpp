@@ -9,9 +9,9 @@
 //   co_await log.sync_data();                             // makes the data durable
 //
 // Any number of coroutines can use a file at the same time. The order of overlapping operations is unspecified. If the
-// loop uses io_uring, most file operations use it, too. Other operations that could block run on up to two extra
-// threads. If a task is cancelled, it still waits for an operation that has begun. A cancelled write may have written
-// any part of its data.
+// loop uses io_uring, so do most file operations. Other operations that could block run on up to two extra threads. If
+// a task is cancelled, it still waits for an operation that has begun. A cancelled write may have written any part of
+// its data.
 //
 // A file belongs to its loop, must not outlive it, and may be used only on the loop's thread. If a loop on io_uring is
 // destroyed on another thread, no file operation may be in progress. Errors are std::system_error: errc::canceled,
@@ -65,8 +65,8 @@ public:
     /// writes durable. If the call fails, the file can no longer be changed, as after a failed sync_data().
     [[nodiscard]] task<> write_durably_at(std::uint64_t offset, std::span<const std::byte> data);
 
-    /// Ensures that all writes that ended before this call are durable (fdatasync). Calls that arrive during a
-    /// synchronization share the next synchronization (group commit), so many writers can call this at little cost.
+    /// Ensures that all writes that ended before this call are durable (fdatasync). Calls made during a synchronization
+    /// share the next one (group commit), so many writers can call sync_data() at little cost.
     ///
     /// After a failure, the kernel may have dropped data and marked it as clean: a second attempt would succeed without
     /// making anything durable. Every later call that would change or synchronize this file therefore throws the same

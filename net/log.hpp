@@ -48,7 +48,7 @@ struct log_record {
     /// A name such as "link_down". Unlike the message, it stays the same from release to release.
     std::string_view event = {};
     std::span<const log_field> fields = {};
-    /// Number of messages with the same key that the rate limiter has dropped since it last let one through.
+    /// Number of messages with this key that the rate limiter has dropped since the last one that passed.
     std::uint64_t suppressed = 0;
 };
 
@@ -96,8 +96,9 @@ public:
         return level >= level_ && level != log_level::off && sink_;
     }
 
-    /// Passes the message to the sink, unless `level` is too low or this `component` and `key` are over the rate limit.
-    /// `now` is the loop's monotonic time, which the limiter uses. `told` is the wall-clock time for the record.
+    /// Passes the message to the sink, unless `level` is too low or the rate limit for `component` and `key` is
+    /// reached. `now` is the loop's monotonic time, which the limiter uses. `told` is the wall-clock time for the
+    /// record.
     void log(log_level level, std::string_view component, std::string_view key, monotonic_time now,
              std::string_view message, wall_time told = {}, std::span<const log_field> fields = {}) noexcept;
 

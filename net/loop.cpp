@@ -72,7 +72,7 @@ loop::~loop() {
     while (!ready_.empty()) {
         ready_.pop().run();
     }
-    // The driver's threads use `driver_` until the driver's destructor stops them, but reset() would clear it first.
+    // Not reset(): it would set `driver_` to null before the driver's destructor stops the threads that use it.
     delete driver_.get();
     static_cast<void>(driver_.release());
     release_write_blocks();

@@ -39,9 +39,9 @@ struct loop_options {
     /// is eight times as large, but has at most 65'536 entries.
     std::uint32_t ring_entries = 512;
     /// Time for which an idle loop keeps checking for events before it sleeps; 0 to 24 h. Waking a sleeping CPU takes
-    /// longer than handling a small message, so polling lowers the latency. But the loop uses a whole CPU as long as
-    /// events are closer together than this time, so give the loop a CPU of its own. Has no effect inside an io_context
-    /// or a simulator. tests/bench/README.md has measurements.
+    /// longer than handling a small message, so polling lowers the latency. But as long as the gaps between events are
+    /// shorter than this time, the loop keeps a CPU busy, so give it a CPU of its own. Has no effect inside an
+    /// io_context or a simulator. tests/bench/README.md has measurements.
     std::chrono::nanoseconds busy_poll{0};
     /// The CPU to which loop::run() pins its thread while running; 0 to 1023. run() throws errc::invalid_options if
     /// the process may not use that CPU. The loop's threads for files and name lookups are not pinned, but threads

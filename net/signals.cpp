@@ -98,8 +98,8 @@ private:
     std::atomic<int>* place_ = nullptr;
 };
 
-/// The signals that one call of until_signal() waits for. For each signal, the class also stores the number of arrivals
-/// that were consumed by earlier calls.
+/// The signals that one call of until_signal() waits for. For each signal, the class also stores how many arrivals
+/// earlier calls have consumed.
 class expected_signals {
 public:
     expected_signals(detail::signal_inbox& from, const std::vector<int>& signals) : from_(from) {

@@ -44,7 +44,7 @@ public:
 
     void done() noexcept { done_(*this); }
 
-    /// Called when the task has its result, but still waits for other tasks to end. Used by when_any.
+    /// Called when the task has its result, but is still waiting for other tasks to end. Used by when_any.
     void decided() noexcept;
 
 protected:

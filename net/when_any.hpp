@@ -4,9 +4,9 @@
 //   if (first.index() == 0) { use(std::get<0>(first)); }
 //
 // The tasks start in order. If one ends immediately, the later ones never start. `co_await` waits until all started
-// tasks have ended. It then returns the result, or throws the exception, of the task that ended first. The other tasks'
-// results are dropped, along with any data that they consumed. But a cancelled read_some(), receive() or accept() has
-// consumed nothing, even if it was ready to complete (see net/CANCELLATION.md).
+// tasks have ended. It then returns the result of the task that ended first, or throws that task's exception. The other
+// tasks' results are dropped, along with any data that they consumed. But a cancelled read_some(), receive() or
+// accept() has consumed nothing, even if it was ready to complete (see net/CANCELLATION.md).
 //
 // Results have the same types as with when_all. An argument that is not a task, such as peer.read_some(),
 // must be created in the expression that awaits when_any.

@@ -2,9 +2,9 @@
 //
 //   subscription watching = changes.subscribe([](const change& seen) { ... seen.object ... });
 //
-// deliver() calls the subscribers once for each changed object, in the order of the objects' last changes. Subscribers
-// to other objects add nothing to the cost of a notification. Callbacks may read and write objects, subscribe, and end
-// subscriptions. If a callback throws, the others are still called. Not thread-safe.
+// deliver() calls the subscribers once for each changed object, in the order of the objects' last changes. The cost of
+// a notification does not depend on how many subscribers other objects have. Callbacks may read and write objects,
+// subscribe, and end subscriptions. If a callback throws, the others are still called. Not thread-safe.
 #pragma once
 
 #include <phoenix/replication/store/object_store.hpp>
@@ -111,7 +111,7 @@ private:
     /// The lowest change number (object_store::changes) in `seen_` and in `due_`.
     std::uint64_t seen_from_ = 0;
     std::uint64_t due_from_ = 0;
-    /// The std::bad_alloc that caused a notification to be lost; null if there is none, or once deliver() reports it.
+    /// If a notification was lost, the std::bad_alloc that caused the loss. deliver() reports and clears it.
     std::exception_ptr lost_;
 };
 

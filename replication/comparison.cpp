@@ -101,7 +101,7 @@ public:
             const auto answer = codec::decode<codec::object_copies>(received.payload(), node_.limits());
             for (const codec::object_copy& each : answer.copies) {
                 if (answer.offset != parts.size() || left.empty()) {
-                    // The node no longer has the state to which the first parts belong.
+                    // The earlier parts belong to a state of the object that the node no longer has.
                     parts.clear();
                     break;
                 }
@@ -189,7 +189,7 @@ private:
                 }
             }
         }
-        // Query both nodes concurrently. Otherwise, one connection could idle for seconds, and its node would close it.
+        // Query both nodes concurrently. Otherwise, a node could close its connection after seconds without a query.
         while (!small.empty()) {
             std::set<name_range> next;
             while (!small.empty() && next.size() < source::ranges_a_question) {

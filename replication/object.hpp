@@ -11,9 +11,9 @@
 //   visits.edit([](auto counter) { counter.increment(); });
 //   visits.expire_after(std::chrono::minutes(1));
 //
-// If an object was never written, was removed or has expired, its value is bottom, the empty state of its type. Changes
-// are visible on this node immediately, and are sent to other nodes within milliseconds. Handles are cheap to copy, and
-// valid as long as the node exists. Use them only on the thread of the node's loop.
+// The value of an object is bottom, the empty state of its type, if the object was removed, has expired or was never
+// written. Changes are visible on this node immediately, and are sent to other nodes within milliseconds. Handles are
+// cheap to copy, and valid as long as the node exists. Use them only on the thread of the node's loop.
 #pragma once
 
 #include <phoenix/replication/change_feed.hpp>
@@ -71,8 +71,8 @@ public:
         }
     }
 
-    /// Removes all of the object's content that has reached this node. Concurrent changes on other nodes survive. The
-    /// object's memory is freed once all members know of the removal. Returns false if there was nothing to remove.
+    /// Removes the object's content, as far as this node has received it. Concurrent changes on other nodes survive.
+    /// The object's memory is freed once all members know of the removal. Returns false if there was nothing to remove.
     /// Throws like edit().
     bool remove() {
         static_assert(

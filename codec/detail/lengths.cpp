@@ -22,7 +22,7 @@ struct column_place {
     friend bool operator==(const column_place&, const column_place&) = default;
 };
 
-/// The places of `key_ends` and `delta_ends`.
+/// The locations of the columns `key_ends` and `delta_ends`.
 using end_columns = std::array<column_place, 2>;
 
 template <class Table>

@@ -16,7 +16,7 @@ namespace {
 
 constexpr std::array<std::byte, 4> flush_mark{std::byte{0}, std::byte{0}, std::byte{0xff}, std::byte{0xff}};
 
-/// Returns the binary logarithm of the window's size, at most 15. The result is negated, which tells zlib to omit its
+/// Returns the binary logarithm of the window's size (at most 15), negated. A negative value tells zlib to omit its
 /// header and checksum.
 [[nodiscard]] int window_bits(std::uint32_t window_bytes) noexcept {
     return -std::min(log2_of(window_bytes), MAX_WBITS);

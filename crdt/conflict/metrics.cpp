@@ -74,7 +74,7 @@ verdict sum(const std::vector<const metric_counter*>& counters, const metric_cou
                              "the total of " + std::to_string(counters.size()) + " counters");
 }
 
-/// Returns the counts that `grown` has gained since `ancestor`, or all its counts if `grown` was reset since then.
+/// Returns the histogram `grown` minus `ancestor`. If the histogram was reset in between, returns all its counts.
 metric_histogram news(const metric_histogram& grown, const metric_histogram& ancestor) {
     metric_histogram more = grown;
     if (grown.bounds != ancestor.bounds) {

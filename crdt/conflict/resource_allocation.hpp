@@ -43,9 +43,9 @@ struct resource_options {
 
 [[nodiscard]] strategy<claims> resource_allocation(const resource_options& options = {});
 
-/// Returns `asked` if its sum is at most `available`, else divides `available` in proportion to the claims. Throws
-/// errc::negative_amount if `available` is negative, errc::invalid_operation for a claim below 1, and
-/// errc::counter_overflow if the sum of the claims exceeds 2^63 - 1.
+/// Returns the claims unchanged if their sum is at most `available`. Otherwise, divides that amount in proportion to
+/// the claims. Throws errc::negative_amount if `available` is negative, errc::invalid_operation for a claim below 1,
+/// and errc::counter_overflow if the sum of the claims exceeds 2^63 - 1.
 [[nodiscard]] claims share(const claims& asked, std::int64_t available);
 
 } // namespace phoenix::crdt::conflict

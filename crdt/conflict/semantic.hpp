@@ -4,15 +4,15 @@
 //   resolve(visits, semantic<value>());
 //   resolve(page, map_merge({.by_key = {{"visits", counter_merge()}, {"owner", first_writer<value>()}}}));
 //
-// Siblings are the writes in conflict. A sibling is dropped if the writer of another one had already seen it. The rest
+// Siblings are the writes in conflict. A sibling is dropped if another sibling's writer had already seen it. The rest
 // are merged as follows, relative to their common ancestor (context::ancestor) if it is known:
 //
 // - "counter": the ancestor plus the sum of the siblings' differences from it. Without an ancestor, the sum of the
 //   siblings. Values are integers or reals. If an integer total exceeds 64 bits, the conflict stays unresolved. The
 //   total is correct only if every sibling was derived directly from the ancestor: an increment that is in two siblings
 //   but not in the ancestor counts twice. Use pn_counter if this can happen.
-// - "set": all elements that a sibling added, and those of the ancestor that no sibling removed. Without an ancestor,
-//   the union. A removal wins over a sibling that merely kept the element.
+// - "set": the elements that any sibling added, plus the ancestor's elements that no sibling removed. Without an
+//   ancestor, the union. A removal wins over a sibling that merely kept the element.
 // - "map": each key has its own strategy, which sees only the siblings that changed the key. A change wins over a
 //   concurrent removal, and a removal wins if nobody changed the key. If one key stays unresolved, so does the map.
 // - "list": a three-way merge along longest common subsequences with the ancestor. An item that any sibling removed is
@@ -66,8 +66,8 @@ struct list_options {
 
 struct map_rules {
     std::map<std::string, strategy<value>, std::less<>> by_key = {};
-    /// The strategy for all other keys. It gets the data type "set", "map" or "list" if all changed values of the key
-    /// are of that kind, else "register". Numbers get "register" too, so a key with a counter needs an entry in by_key.
+    /// The strategy for all other keys. Its context has the data type "set", "map" or "list" if all changed values of
+    /// the key are of that kind. Anything else, even a number, is a "register", so a counter needs an entry in by_key.
     strategy<value> otherwise = semantic<value>();
 
     /// Throws errc::invalid_operation and names the strategy that has no function.

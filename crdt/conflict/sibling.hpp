@@ -4,7 +4,7 @@
 //   context<std::string> title{.object = "page/7", .siblings = {{.by = d1, .time = t1, .value = "Tea"},
 //                                                               {.by = d2, .time = t2, .value = "Teas"}}};
 //
-// Siblings are writes to the same object, none of which replaced another. Each has a dot as its id (replica.hpp), so
+// Siblings are writes to the same object that have not replaced each other. Each has a dot as its id (replica.hpp), so
 // equal values written by two replicas are two siblings. A `sibling_set` is sorted by dot, so strategies do not depend
 // on the order of arrival.
 #pragma once
@@ -153,9 +153,9 @@ struct context {
     /// The value in force until the conflict is resolved, such as the last known good configuration.
     std::optional<Value> current = {};
     std::map<std::string, std::string, std::less<>> metadata = {};
-    /// The dots that a resolution replaces in the register; empty means the dots of `siblings`. If the register
-    /// contains an earlier resolution, `replaces` has the dot of that resolution, and `siblings` has the writes from
-    /// which that resolution was made (versioned.hpp).
+    /// The dots that a resolution replaces in the register; if empty, the dots of `siblings` are used. The two differ
+    /// if the register contains an earlier resolution. This list then has the dot of that resolution, whereas
+    /// `siblings` has the original writes that it resolved (versioned.hpp).
     std::vector<dot> replaces = {};
     /// True if the conflict is about only a part of the object, such as a key of a map.
     bool is_part = false;

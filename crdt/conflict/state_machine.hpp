@@ -69,7 +69,7 @@ template <class State>
                 return outcome<State>::resolved(*about.current, "stays in " + shown(*about.current) +
                                                                     ": no sibling is a legal next state");
             }
-            // Among equal priorities, `max_element` returns the first sibling, which in `newest` is the latest write.
+            // Among equal priorities, `max_element` returns the first sibling. Sorting makes that one the latest write.
             const auto newest = newest_first(legal);
             const sibling<State>& chosen = **std::ranges::max_element(
                 newest, {}, [&](const sibling<State>* each) { return machine.priority_of(each->value); });

@@ -105,9 +105,9 @@ Register set(Register& stored, const replica_id& here, value_in<Register> value,
         here, {.time = time, .clock = detail::next_clock(stored.context(), here), .value = std::move(value)});
 }
 
-/// Returns a copy of `about` with the register's siblings, except those that the writer of another sibling had seen. A
-/// stored resolution is replaced by the siblings that it resolved. If `about` has no ancestor, the result has the
-/// ancestor that was stored with a resolution, if any.
+/// Returns a copy of the context `about`, filled with the register's siblings. A stored resolution is expanded into the
+/// siblings that it resolved. Outdated siblings are left out (see latest() in sibling.hpp). If the given context has no
+/// ancestor, the ancestor of a stored resolution is used, if there is one.
 template <versioned_register Register>
 [[nodiscard]] context<value_in<Register>> context_of(const Register& stored,
                                                      context<value_in<Register>> about = {}) {
@@ -126,8 +126,9 @@ template <versioned_register Register>
     return about;
 }
 
-/// Returns the value of the only write, or of a resolution of all siblings. If there are several such resolutions,
-/// uses the one with the highest dot. Returns nothing if the register is empty or in conflict.
+/// Returns the register's value if the register holds a single write, or a resolution that covers all siblings. If
+/// there are several such resolutions, uses the one with the highest dot. Returns nothing if the register is empty or
+/// in conflict.
 template <versioned_register Register>
 [[nodiscard]] std::optional<value_in<Register>> value_of(const Register& stored) {
     const auto siblings = context_of(stored).siblings;

@@ -75,7 +75,7 @@ public:
         write_raw(std::as_bytes(std::span(text.data(), text.size())));
     }
 
-    /// Writes the same bytes as the overload above. Only shared_string::read() can read them from a rope.
+    /// Writes the same bytes as the overload above. In a byte_rope, only shared_string::read() can read these bytes.
     void write_string(const shared_bytes& text);
 
     [[nodiscard]] std::size_t size() const noexcept { return size_ + inserted_bytes_; }
@@ -83,7 +83,7 @@ public:
     /// False if the writer refers to large strings.
     [[nodiscard]] bool is_flat() const noexcept { return inserted_bytes_ == 0; }
 
-    /// Copies the large strings to which the writer refers.
+    /// Replaces the writer's references to large strings by copies.
     void flatten() {
         if (!is_flat()) [[unlikely]] {
             copy_insertions();

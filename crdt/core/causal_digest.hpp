@@ -8,7 +8,7 @@
 // `most_listed` intervals are listed. If there are more, the digest groups neighbouring intervals into ranges, and
 // stores a hash for each range. For n intervals, there are about sqrt(n) ranges, and each range takes about 7 bytes.
 // The receiver of the digest hashes its own live dots in each range. If the two hashes differ, the receiver reports all
-// dots in that range that it has removed. This report takes about 2 bytes per interval.
+// of its removed dots in that range. This report takes about 2 bytes per interval.
 //
 // Different live dots in a range give the same hash with a probability of 2^-32. The removals in that range then go
 // unnoticed until a digest with another seed is sent.
@@ -29,7 +29,7 @@ public:
 
     causal_digest() = default;
 
-    /// `live` must be a part of `seen`. `seed` determines the hashes.
+    /// `live` must be a subset of `seen`. `seed` determines the hashes.
     causal_digest(causal_context seen, const causal_context& live, std::uint64_t seed);
 
     /// All dots that the described state has seen.
@@ -45,7 +45,7 @@ public:
     [[nodiscard]] static causal_digest read(byte_reader& in);
 
 private:
-    /// Dots of one replica. The first and the last of them are live.
+    /// A range of one replica's dots that begins and ends with a live dot.
     struct live_range {
         replica_id replica;
         detail::interval dots;

@@ -27,7 +27,7 @@ std::uint32_t dot_index::find(compact_dot d) const noexcept {
 }
 
 void dot_index::prefetch(compact_dot d) const noexcept {
-    // The chapter's number is not compared, so that no branch waits for a cache miss. A wrong chapter does no harm.
+    // Comparing the chapter's number would wait for a cache miss. Prefetching a wrong chapter does no harm.
     const std::uint32_t* const found =
         directory_.find(mix(chapter_of(page_of(d))), [](std::uint32_t) { return true; });
     if (found != nullptr) {

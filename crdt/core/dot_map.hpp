@@ -217,7 +217,7 @@ public:
                 const auto found = entries_.find_or_add(each.key);
                 update_at(found.here.store, found.place, changes, take);
             } else if (const std::uint32_t place = entries_.find(each.key); place != no_position) {
-                // `each` has no new dots, so do not create an entry that would have to be removed again.
+                // Their entry has no new dots, so do not create an entry that would have to be removed again.
                 update_at(entries_.at(place).store, place, changes, take);
             }
         }
@@ -370,7 +370,7 @@ private:
         }
     }
 
-    /// Scans all entries and calls drop_at() for those with a dot that `theirs` has seen.
+    /// Scans all entries, and calls drop_at() for each entry that holds a dot seen by `theirs`.
     void drop_removed(const dot_map& theirs, const join_scope& scope, dot_changes& changes) {
         // Backwards, because in a small map the last entry takes the place of a removed one.
         for (auto place = static_cast<std::uint32_t>(entries_.places()); place-- > 0;) {

@@ -22,7 +22,7 @@ namespace phoenix::crdt::detail {
 /// context into those of another. A replica that the other context does not know maps to `no_slot`.
 class slot_map {
 public:
-    /// Maps the slots of `from` to those of `to`. If `to` does not know a replica yet, `to` gets an empty slot for it.
+    /// Maps the slots of `from` to those of `to`. The target context gets an empty slot for each replica that it lacks.
     [[nodiscard, gnu::always_inline]] static slot_map into(causal_context& to, const causal_context& from) {
         to.expect_room(from);
         slot_map made(from.slot_count());
@@ -32,7 +32,7 @@ public:
         return made;
     }
 
-    /// Maps the slots of `from` to those of `to`, without changing either context.
+    /// Like into(), but changes neither context.
     slot_map(const causal_context& from, const causal_context& to) : slot_map(from.slot_count()) {
         for (std::size_t slot = 0; slot < slots_.size(); ++slot) {
             slots_[slot] = to.find_slot(from.replica(static_cast<replica_slot>(slot)));
@@ -240,7 +240,7 @@ inline void write_dot(byte_writer& out, compact_dot ranked) {
 /// If a member function throws, it may have changed some dots. `changes` then lists the dots added or removed so far.
 ///
 /// - `join` merges `theirs` by the rule at the start of this file, and appends the added and removed dots to `changes`.
-/// - `restricted(slots, wanted)` returns the part whose dots are in `wanted`; `slots` maps my slots to that context's.
+/// - `restricted(slots, wanted)` returns the part whose dots are in the context `wanted`; `slots` maps to that context.
 /// - `equals(theirs, slots)` compares two stores; `slots` maps my slots to theirs.
 /// - `clear(changes)` removes every dot.
 template <class S>
@@ -258,8 +258,9 @@ concept dot_store =
         { S::read(in, context) } -> std::same_as<S>;
     };
 
-/// A store with a fast path for joining a delta whose context consists of a single unseen dot. That dot is passed to
-/// `join_new_dot(theirs, d)` as `d`, with its slot translated to my context. If the call throws, nothing changes.
+/// A store with a fast path for joining a delta whose context consists of a single unseen dot. In
+/// `join_new_dot(theirs, d)`, `d` is that dot, with its slot translated to the receiving state's context. If the call
+/// throws, nothing changes.
 template <class S>
 concept joins_new_dots = requires(S& mine, const S& theirs, compact_dot d) { mine.join_new_dot(theirs, d); };
 

@@ -258,8 +258,8 @@ public:
         return prefers_index(dots);
     }
 
-    /// Translates each dot in `dots` to this table's slots with `to_mine`, and selects the dot if `wanted(dot)` is
-    /// true. Returns the places of the entries that hold a selected dot. Precondition: prefers_index() returned true.
+    /// Returns the places of the entries that hold one of `dots`. Each dot is first translated with `to_mine`, and is
+    /// skipped unless `wanted(dot)` is true. Precondition: prefers_index() returned true.
     template <class Wanted>
     [[nodiscard]] place_list places_of(const causal_context& dots, const slot_map& to_mine,
                                        Wanted&& wanted) const {
@@ -343,7 +343,7 @@ private:
 
     [[nodiscard]] static std::uint64_t hash_of(sought<Key> key) { return key_hash<Key>()(key); }
 
-    /// Visits the dots in `dots`, translated with `to_mine`. Skips those of replicas that have no slot here.
+    /// Visits the dots in `dots`, translated with `to_mine`. Skips a dot if its replica has no slot here.
     template <class Visitor>
     static void for_each_translated(const causal_context& dots, const slot_map& to_mine, Visitor&& visit) {
         for (std::size_t slot = 0; slot < dots.slot_count(); ++slot) {

@@ -13,7 +13,7 @@ class alignas(16) hash_group {
 public:
     static constexpr std::size_t slots = 15;
 
-    /// One byte of a hash. Unlike a store of a plain byte, a store of an enum cannot alias other objects.
+    /// One byte of a hash. An enum, because the compiler must assume that writing a plain byte may alias any object.
     enum class fingerprint : std::uint8_t { none };
 
     /// A set of slots: bit i stands for slot i.

@@ -36,7 +36,7 @@ public:
         const std::uint32_t tag = tag_of(hash);
         const std::size_t home = home_of(tag);
         prefetch_places(home);
-        // Only the two common outcomes are inline: the shorter this code, the more lookups overlap their cache misses.
+        // Only the two common outcomes are inline. Shorter code lets the CPU overlap the cache misses of more lookups.
         const hash_group::slot_mask candidates = groups_[home].matching(hash_group::fingerprint_of(tag));
         if (candidates != 0) {
             const std::uint32_t place = place_at(home, hash_group::first_of(candidates));
@@ -108,7 +108,7 @@ private:
         detail::prefetch(&place_at(group, hash_group::slots - 4));
     }
 
-    /// The general case of find(). Every group may have overflow, so the search also ends after the last step.
+    /// The general case of find(). All groups may have overflowed, so the search also stops after visiting them all.
     template <class IsSought>
     [[nodiscard, gnu::noinline]] std::uint32_t search(std::uint32_t tag, IsSought is_sought) const {
         for (probe at{home_of(tag)};; advance(at)) {

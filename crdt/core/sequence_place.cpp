@@ -230,7 +230,7 @@ void sequence_tree::put_left(node_index added, place parent, const causal_contex
     insert_after(previous_of<measure::left_depth>(parent.node, nodes_[parent.node].left_depth), added);
 }
 
-/// Inserts into the list all waiting spans whose parent is one of these elements. Then does the same for the elements
+/// Moves a waiting span into the list if its parent is one of the given elements. Then does the same for the elements
 /// of the inserted spans, and so on.
 void sequence_tree::release(replica_slot slot, interval counters, const causal_context& context) {
     if (waiting_.empty()) {

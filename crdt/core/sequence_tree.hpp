@@ -5,8 +5,8 @@
 //
 // In a run, the elements have consecutive dots of one replica, and each is a right child of the one before. Adjacent
 // elements of a run that are all live or all erased form one span. The spans are the nodes of a treap in list order.
-// Each node stores, for its treap subtree, the number of live elements and the smallest depths in the Fugue tree. So
-// the element at an index, the index of a dot and the end of an element's Fugue subtree are found in logarithmic time.
+// Each node summarizes its treap subtree: the number of live elements, and the smallest depths in the Fugue tree. So it
+// takes logarithmic time to find the element at an index, the index of a dot, or the end of a Fugue subtree.
 //
 // On the path from the root of the Fugue tree to an element `e`, `right_depth` counts the right steps and `left_depth`
 // the left steps. All elements in the right subtree of `e` have a greater `right_depth` than `e`, but the first element

@@ -3,16 +3,16 @@
 // Each replica has a share, with one total for its increments and one for its decrements. Think of a total `n` as `n`
 // units, numbered from 1 to `n`. Two more numbers determine which units count towards the value:
 //
-// - The floor: units up to it were removed by a reset. A join keeps the higher total and the higher floor.
-// - The start: units up to it have not arrived. The delta of an increment starts at the previous total, and a join keeps
-//   the lower start. So if an increment arrives after its share was forgotten, only its own units count.
+// - The floor: units up to this number were removed by a reset. A join keeps the higher total and the higher floor.
+// - The start: units up to this number have not arrived. The delta of an increment starts at the previous total, and a
+//   join keeps the lower start. So if an increment arrives after its share was forgotten, only its own units count.
 //
 // A lane is one total with its floor. Only the first two lanes have starts and affect the value.
 //
 // Folding merges the shares of a node's former incarnations into one folded share. The key of that share is the folding
 // replica's id, with the highest bit of the incarnation set. Folding takes two deltas. The first writes the totals of
-// the folded share. The second writes that share's starts and resets the former shares. It omits the folded totals, so
-// it adds nothing if it arrives after the counter was reset and forgotten.
+// the folded share. The second writes that share's starts and resets the former shares. The second delta omits the
+// folded totals, so it adds nothing if it arrives after the counter was reset and forgotten.
 #pragma once
 
 #include <phoenix/crdt/bytes.hpp>
@@ -94,15 +94,15 @@ public:
 
     void keep_only(std::span<const replica_id> writers);
 
-    /// Writes the totals of the folded share. Does nothing unless the node's former incarnations have left behind
-    /// either an incomplete fold or at least two shares with units that count.
+    /// The first step of a fold: writes the totals of the folded share. Acts only if the node's former incarnations
+    /// have left an incomplete fold, or at least two shares whose units still count.
     void prepare_fold(const replica_id& here, share_table& delta);
 
     /// The second step of a fold. Returns true if the folded share has replaced the former shares.
     bool complete_fold(const replica_id& here, share_table& delta);
 
-    /// Sets the start of every nonzero total to 0. Before that, each lane in which no units have arrived has its total
-    /// lowered to its floor.
+    /// First lowers a lane's total to its floor if no units of the lane have arrived. Then sets the start of every
+    /// nonzero total to 0.
     void drop_starts();
 
     // --- The requirements of delta_crdt and decomposable (lattice.hpp).
@@ -249,8 +249,8 @@ std::uint64_t share_table<Lanes>::add(const replica_id& here, std::size_t lane, 
 template <std::size_t Lanes>
 std::uint64_t share_table<Lanes>::forget(const share_table& stable, const replica_id& here,
                                          std::uint64_t above) {
-    // In every counter, new shares of this replica start above its highest dropped total. Dropping a few huge totals
-    // would therefore exhaust the 64-bit range everywhere, so huge totals are kept until this incarnation has ended.
+    // Once this replica drops one of its own totals, its new shares in all counters start above that total. Dropping a
+    // few huge totals would thus exhaust the 64-bit range everywhere, so they are kept until this incarnation ends.
     constexpr std::uint64_t step_max = std::uint64_t{1} << 40;
     const std::uint64_t own_max = std::min(above + step_max, highest / 4);
     std::uint64_t used = 0;

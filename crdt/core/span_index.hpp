@@ -55,7 +55,7 @@ private:
 
     static constexpr std::size_t chunk_size = 256;
 
-    /// Index of the chunk for `wanted`: the last chunk whose first entry is at most `wanted`, or 0 if there is none.
+    /// Returns the index of the last chunk whose first entry is at most `wanted`, or 0 if there is no such chunk.
     [[nodiscard]] std::size_t chunk_of(entry wanted) const noexcept;
 
     // Never contains an empty chunk.

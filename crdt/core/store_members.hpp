@@ -35,7 +35,7 @@ template <class Whole, class... Store>
 }
 
 /// The base class of a store that consists of several stores. `Derived::members()` returns a tuple of member pointers
-/// to these stores. If they are members of an object inside `Derived`, then `Derived::parts()` returns that object.
+/// to these stores. If the stores belong to an object inside `Derived`, `Derived::parts()` returns that object.
 template <class Derived>
 class store_members {
 public:

@@ -10,7 +10,7 @@ namespace {
 
 using finding = std::optional<std::string>;
 
-/// Tries to remove each part of the history, larger parts first. Keeps a part only if the law would hold without it.
+/// Tries to remove each part of the history, larger parts first. Keeps a part only if the failure depends on it.
 history shortest(const law& broken, history steps, std::size_t replicas, std::uint64_t seed,
                  std::string& found) {
     for (std::size_t piece = std::max<std::size_t>(steps.size() / 2, 1); piece > 0; piece /= 2) {

@@ -98,8 +98,8 @@ net::task<> measure(measurement* test) {
     const double length_s = test->order.interval_s;
     for (double end_s = 0; end_s < seconds && !is_enough.is_set();) {
         const double passed_s = std::chrono::duration<double>(test->run.now() - began).count();
-        // Intervals end at multiples of `length_s`, so delays do not add up. If a delay has shortened an interval to
-        // less than half of that length, it is merged with the next interval.
+        // Intervals end at multiples of `length_s`, so delays do not add up. An interval is merged with the next one if
+        // a delay has shortened it to less than half of that length.
         const double next_s = (std::round(passed_s / length_s) + 1) * length_s;
         // Avoids a last interval of a few milliseconds, whose figures would be misleading.
         end_s = next_s * (1 + 1e-3) >= seconds ? seconds : next_s;

@@ -47,7 +47,7 @@ private:
     const bool is_same_machine_;
     std::deque<estimate> latest_;
     estimate best_;
-    /// The greatest error of the estimates since the end of begin().
+    /// The greatest error of any estimate since begin() finished.
     net::nanoseconds greatest_error_{0};
 };
 

@@ -20,7 +20,7 @@ void require_equal(const run& first, const setting& expected, const run& other, 
 void require_same_settings(const run& first, const run& other) {
     for (const setting& found : other.settings) {
         const auto expected = std::ranges::find(first.settings, found.first, &setting::first);
-        // Skips options that only one of the two program versions has.
+        // The runs may come from different program versions, so skip options that only one run has.
         if (expected != first.settings.end()) {
             require_equal(first, *expected, other, found);
         }

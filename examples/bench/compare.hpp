@@ -26,7 +26,7 @@ struct metric {
     std::string_view name;
     std::string_view unit;
     bool higher_is_better;
-    /// The texts of the verdicts "B is worse than A" and "B is better than A".
+    /// The words to print if B is worse than A, and if B is better than A.
     std::string_view worse;
     std::string_view better;
 };

@@ -33,8 +33,8 @@ namespace bench {
 
 inline constexpr std::chrono::seconds silence_max(10);
 
-/// Returns the options of all connections between a client and a server. With them, the kernel closes a connection if
-/// the other machine does not answer for 6 s, for example because its cable was pulled.
+/// Returns the options of all connections between a client and a server. They make the kernel close a connection if the
+/// other machine does not answer for 6 s, for example because its cable was pulled.
 [[nodiscard]] net::stream_options connection_options() noexcept;
 
 /// Sends an object as one line of JSON.

@@ -2,7 +2,7 @@
 //
 // Each writer has an object of its own. In a closed loop, a writer waits until its last value is visible. The client
 // reports this over a separate connection. In an open loop, values are due at a fixed rate. If the client sees only the
-// last of several values, the earlier values count as visible at that moment, too.
+// last of several values, all of them count as visible from that moment.
 #include <phoenix/net/event.hpp>
 #include <phoenix/net/sleep.hpp>
 #include <phoenix/net/with_scope.hpp>

@@ -1,4 +1,4 @@
-// The machine that a client measures against.
+// The server that a benchmark client talks to: phoenix-bench, or a Redis-compatible server.
 #pragma once
 
 #include <phoenix/net/stream.hpp>

@@ -1,5 +1,5 @@
-// The workloads `converge` and `repair`. In each round, 1 % of the objects become outdated at the client's node, which
-// then receives their current values.
+// The workloads `converge` and `repair`. In each round, 1 % of the objects become outdated at the client's node. That
+// node then receives their current values.
 //
 // In `converge`, the link is cut while the server's node changes these objects. In `repair`, the client's node loses
 // their values, as if a backup had been restored, and compares its objects with those of the server's node.

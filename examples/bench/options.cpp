@@ -173,8 +173,8 @@ parsed_command parse_command(int argc, char** argv) {
     made.host = given.is_server ? given.listen : given.host;
     if (std::ranges::count(made.host, ':') == 1) {
         throw std::runtime_error(std::string(given.is_server ? "--bind" : "--client") +
-                                 ": expected a host without a port, which --port sets, found '" + made.host +
-                                 "'");
+                                 ": expected a host without a port, found '" + made.host +
+                                 "'; set the port with --port");
     }
     complete(made, given);
     return {made, std::nullopt};

@@ -23,7 +23,7 @@ using text_register = phoenix::crdt::lww_register<std::string>;
 /// Returns the options of the client's node, which uses the secret that the server has given to this client.
 [[nodiscard]] replication::node_options client_node(const client_run& run);
 
-/// Creates the objects at the server's node. Their number is `plan::objects`.
+/// Creates as many objects at the server's node as `plan::objects` specifies.
 [[nodiscard]] net::task<> create_objects(const server_run* run, replication::node* self);
 
 /// Waits until a client's node has all objects of the server's node. Throws std::runtime_error if the server's node is

@@ -13,9 +13,9 @@ namespace {
 
 /// Returns the score of each rank, beginning with the fastest run. Other work on the machine slows some runs down,
 /// often by 30 % or more, but never speeds a run up. So the fastest runs get the highest scores, and the slowest 30 %
-/// get 0. With ten runs of 0.3 s on each side, on a busy machine, these scores revealed a slowdown of 10 % in 85 % of
-/// cases. Wilcoxon's equally spaced scores did so in only 37 %. A paired test, with runs paired by start time, reported
-/// false differences when the machine switched between two speeds.
+/// get 0. In trials on a busy machine, with ten runs of 0.3 s on each side, these scores detected a 10 % slowdown 85 %
+/// of the time. Wilcoxon's equally spaced scores detected it only 37 % of the time. A paired test, with runs paired by
+/// start time, reported false differences when the machine switched between two speeds.
 std::vector<int> scores_of_places(std::size_t places) {
     constexpr double highest = 100;
     constexpr double share = 0.7;

@@ -49,7 +49,7 @@ struct request_text {
 
 class reply_counter {
 public:
-    /// Call this before the replies can arrive.
+    /// Adds to the number of expected replies. Must be called before these replies can arrive.
     void expect(std::uint64_t replies) noexcept { missing_ += replies; }
 
     /// Number of expected replies that have not yet arrived in full.

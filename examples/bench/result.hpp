@@ -56,7 +56,7 @@ struct activity {
     sample client;
     std::optional<sample> server;
 
-    /// Number of completed messages. The client counts round trips, and the server counts one-way messages.
+    /// Number of completed messages. Round trips are counted by the client, one-way messages by the server.
     [[nodiscard]] std::uint64_t messages() const noexcept {
         return client.messages + (server ? server->messages : 0);
     }
@@ -87,8 +87,8 @@ struct result {
     /// Returns the document that --json prints. README.md describes it.
     [[nodiscard]] boost::json::object to_json() const;
 
-    /// Returns the payload of a part of the test in bits per second. Partly received one-way messages count too,
-    /// because on a slow link a large message may take longer than a whole interval.
+    /// Returns the payload throughput during a part of the test, in bits per second. Partly received one-way messages
+    /// count too, because on a slow link a large message may take longer than a whole interval.
     [[nodiscard]] double bits_per_s(const activity& part) const noexcept;
 };
 

@@ -35,8 +35,8 @@ public:
 private:
     struct session;
 
-    /// Counts a connection of the current test. Throws std::runtime_error if `token` is not the token of this test, or
-    /// if the test already has all its connections.
+    /// Admits one more connection to the current test. Throws std::runtime_error if `token` is not the token of this
+    /// test, or if the test already has all its connections.
     [[nodiscard]] session& accept(const boost::json::value& token);
     /// Throws std::runtime_error if the server is busy or the plan is invalid.
     [[nodiscard]] std::unique_ptr<session> begin(const boost::json::object& request,

@@ -62,8 +62,8 @@ struct workload_traits {
     std::uint64_t default_bytes = 64;
     double default_omit_s = 1;
     bool has_latency = true;
-    /// True if objects arrive in groups, such as all objects of a new node. Each interval is then extended until the
-    /// current group has arrived, which can take seconds.
+    /// True if objects arrive in groups, as when a new node receives all objects. Each interval is then extended until
+    /// the current group has arrived, which can take seconds.
     bool receives_objects = false;
     std::uint64_t parallel_max = 10'000;
     std::uint16_t default_port = 7801;

@@ -46,7 +46,7 @@ std::string name_of(const replication::compared_node& which) {
     return "node " + std::to_string(which.node.node);
 }
 
-/// Counts the change batches that are present at `ahead` but missing at `behind`.
+/// Returns the number of batches of changes that the node `ahead` has and the node `behind` lacks.
 std::uint64_t missing(const replication::compared_node& behind, const replication::compared_node& ahead) {
     std::uint64_t sum = 0;
     for (const auto& [origin, number] : ahead.has) {

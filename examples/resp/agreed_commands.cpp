@@ -14,7 +14,7 @@ namespace resp {
 
 namespace {
 
-// A command checks its arguments and writes values into the reply before it changes a key, since both steps can throw.
+// Checking arguments and writing values into the reply can throw, so a command does both before it changes a key.
 
 /// Returns null if the key `c[1]` is missing. Refuses the command if the key has another type.
 template <class Content>
@@ -61,7 +61,8 @@ template <const time_unit& Unit>
 void agreed_expire(const agreed_call& c) {
     const expire_options options(c.arguments);
     const agreed_expiry wanted = expiry_at(c, time_argument(c[0], c[2], Unit, c.since_1970));
-    // The Raft group's clock drifts from Unix time. So GT and LT use Unix time only for absolute arguments.
+    // The Raft group's clock drifts from Unix time. So the options GT and LT compare Unix times only if the argument is
+    // an absolute time.
     constexpr auto time = Unit.is_absolute ? &agreed_expiry::since_1970 : &agreed_expiry::deadline;
     const agreed_value* const found = c.keys.find(c[1]);
     const bool changes =

@@ -35,7 +35,7 @@ void run_request(agreed_keys& keys, const agreed_request& wanted, reply_writer& 
 
 std::vector<std::byte> agreed_keys::apply(const raft::command& next) {
     index_ = next.index.value;
-    // The reply's size is limited, since every peer computes it and keeps it until the proposing peer has received it.
+    // Limit the reply's size: every peer computes the reply, and keeps it until the proposing peer has received it.
     reply_writer reply(2, 2 * agreed_value_bytes_max);
     try {
         const agreed_request wanted = agreed_request::decode(next.data);

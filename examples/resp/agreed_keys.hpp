@@ -30,7 +30,7 @@ namespace resp {
 
 namespace raft = phoenix::replication::raft;
 
-/// A key's expiry on two clocks, in milliseconds. The clocks differ, since the group's clock stops without a leader.
+/// A key's expiry on two clocks, in milliseconds. They differ: the group's clock stops while there is no leader.
 struct agreed_expiry {
     /// The expiry time on the group's clock.
     std::uint64_t deadline = 0;
@@ -65,7 +65,7 @@ public:
 
     // --- Changes, for the commands that apply() runs.
 
-    /// Returns the content to change. A missing key is created with an empty string.
+    /// Returns the key's content, for the caller to modify. A missing key is created with an empty string.
     [[nodiscard]] std::variant<std::string, agreed_hash>& change(std::string_view key);
 
     /// Sets or removes the deadline of a key that exists.

@@ -28,7 +28,7 @@ struct key_version {
 /// A version that no key ever has.
 inline constexpr key_version unknown_version{std::numeric_limits<std::uint64_t>::max(), 0};
 
-/// The keys that a client has passed to WATCH. Its next MULTI block runs only if all their versions are unchanged.
+/// The keys that a client has passed to WATCH. The client's next MULTI block runs only if no version has changed.
 using watched_keys = std::map<std::string, key_version, std::less<>>;
 
 /// One command, or the commands of a MULTI block.

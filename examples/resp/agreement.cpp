@@ -136,7 +136,7 @@ net::task<> agreement::answer(client_state& client, std::span<const std::string_
         if (net::is_canceled(e.code())) {
             throw;
         }
-        // CLUSTERDOWN promises that nothing was applied. A membership change may still complete, so it gets ERR.
+        // CLUSTERDOWN promises that nothing was applied. A membership change may still complete, so reply with ERR.
         const bool is_down =
             e.code() == replication::errc::unavailable && !equals_nocase(request[0], "phoenix.raft");
         refused = is_down ? unavailable(e.what()) : "ERR " + std::string(e.what());

@@ -271,7 +271,7 @@ void run_phoenix_status(call& c) {
     out.write_to(c.reply);
 }
 
-/// Replaces commas and equals signs, since clients split the lines of INFO at them.
+/// Replaces commas and equals signs, which clients treat as separators in the lines of INFO.
 std::string field_value(const std::string& text) {
     std::string value = printable(text);
     std::ranges::replace(value, ',', ';');
@@ -443,7 +443,7 @@ void wait_for_copies(call& c, outcome::kind what, std::string_view nodes, std::s
 
 void run_wait(call& c) {
     if (c.client.runs_block) {
-        // Do not wait: mark() would send the block's changes so far, but peers must receive all its changes together.
+        // Do not wait inside a MULTI block: mark() would send part of the block, but peers must receive it as a whole.
         c.reply.integer(0);
         return;
     }

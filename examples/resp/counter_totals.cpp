@@ -99,7 +99,7 @@ decltype(auto) field_counters::change(std::string_view field, Change&& change) {
         place = counters_->by_field.emplace(std::string(field), counter_totals()).first;
     }
 
-    /// Updates `present`, and removes the counter if it is empty. Runs after the change, even if the change throws.
+    /// A scope guard for a change. Updates the count `present` and removes an empty counter, even after an exception.
     struct keep_count {
         ~keep_count() {
             all.present = all.present - (was_present ? 1 : 0) + (place->second.is_present() ? 1 : 0);

@@ -1,7 +1,7 @@
 // The counters of a key and of its fields. crdt/core/share_table.hpp defines shares, totals, floors, lanes and folds.
 //
-// The counter of a key also has a total and a floor for the key's deadline. The total counts how often the deadline was
-// written, and the floor how many of those writes were replaced. deadlines.hpp stores the deadlines themselves.
+// A key's counter also numbers the writes of the key's deadline, in a third lane. For each replica, the lane's total is
+// the number of its latest write. Writes up to the lane's floor were replaced. The times are stored in deadlines.hpp.
 #pragma once
 
 #include <phoenix/crdt/bytes.hpp>
@@ -29,14 +29,14 @@ namespace crdt = phoenix::crdt;
 /// One counter, as a replicated type (crdt/lattice.hpp).
 class counter_totals {
 public:
-    /// Returns `base` plus all counts that no reset has removed, limited to the range of 64 bits.
+    /// Returns `base` plus all increments and decrements that were not reset, clamped to the range of std::int64_t.
     [[nodiscard]] std::int64_t value(std::int64_t base) const noexcept;
 
-    /// True if there are counts that no reset has removed, even if their sum is 0.
+    /// True if some increments or decrements were not reset, even if their sum is 0.
     [[nodiscard]] bool is_present() const noexcept { return !is_bottom() && shares_.is_present(); }
 
-    /// Adds `amount` to the totals of the replica `here`, and joins the change into `delta`. A new share starts at
-    /// `above`. Returns false and changes nothing if a total would exceed 64 bits.
+    /// Adds `amount` to the totals of the replica `here`, and joins the change into `delta`. A new share starts
+    /// counting from the total `above`. Returns false and changes nothing if a total would exceed 64 bits.
     [[nodiscard]] bool count(const crdt::replica_id& here, std::int64_t amount, counter_totals& delta,
                              std::uint64_t above = 0);
 
@@ -48,15 +48,15 @@ public:
         }
     }
 
-    /// Counts a new write of the deadline, which replaces all earlier writes that this replica has seen. Returns
-    /// the number of the new write, which is greater than `above`.
+    /// Records a new write of the deadline. It replaces all earlier writes that this replica has seen. Returns the
+    /// number of the new write, which is greater than `above`.
     std::uint64_t write_deadline(const crdt::replica_id& here, counter_totals& delta,
                                  std::uint64_t above = 0) {
         replace_deadlines(delta);
         return shares_.add(here, deadlines, 1, above, delta.shares_);
     }
 
-    /// Removes the deadline: all writes of it that are known to this replica are marked as replaced.
+    /// Removes the deadline, by marking all deadline writes that this replica has seen as replaced.
     void replace_deadlines(counter_totals& delta) {
         if (!is_bottom()) {
             shares_.reset(deadlines, delta.shares_);
@@ -66,7 +66,7 @@ public:
     /// Like replace_deadlines(), but only for writes by earlier incarnations (runs) of the node `here`.
     void replace_former_deadlines(const crdt::replica_id& here, counter_totals& delta);
 
-    /// Calls visit(replica, number) for the writes of the deadline that were not replaced: at most one per replica.
+    /// Calls visit(replica, number) for each deadline write that was not replaced. Each replica has at most one.
     template <class Visitor>
     void for_each_deadline(Visitor&& visit) const {
         shares_.for_each_total(deadlines, visit);
@@ -181,11 +181,11 @@ private:
         std::size_t present = 0;
     };
 
-    /// Calls change(counter) with the counter of a field, which is created if needed, and updates `present`.
+    /// Calls change(counter) with the counter of a field, which is created if needed. Updates the count `present`.
     template <class Change>
     decltype(auto) change(std::string_view field, Change&& change);
 
-    /// Calls change(field, counter) for each counter, and updates `present`.
+    /// Calls change(field, counter) for each counter. Updates the count `present`.
     template <class Change>
     void change_each(Change&& change);
 

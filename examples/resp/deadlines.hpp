@@ -5,8 +5,8 @@
 // records which writes were replaced. This type stores the time that each write has set.
 //
 // A plain SET writes no deadline, so keys that never expire pay nothing for this feature. Instead, the new string
-// itself prevents the key from expiring. This effect ends when a replica has seen the string and then writes a
-// deadline. The string is then called "covered". A string is identified by its dot (writer and sequence number).
+// itself prevents the key from expiring, until a replica that has seen the string writes a deadline. From then on, the
+// string is called "covered". A string is identified by its dot (writer and sequence number).
 #pragma once
 
 #include <phoenix/crdt/bytes.hpp>
@@ -45,7 +45,7 @@ public:
     [[nodiscard]] unix_milliseconds find(const crdt::replica_id& replica,
                                          std::uint64_t number) const noexcept;
 
-    /// True if a deadline was written by a replica that had seen this string.
+    /// True if this string is covered: a replica has seen the string, and then written a deadline.
     [[nodiscard]] bool covers(const crdt::dot& string) const noexcept;
 
     /// Stores the deadline `at` (1 to `last_deadline`) for the write with this `number`. Joins the change into `delta`.
@@ -86,7 +86,7 @@ private:
 
         void join(const entry& theirs) noexcept;
         [[nodiscard]] bool leq(const entry& theirs) const noexcept;
-        /// Returns the smallest delta that must be joined into `before` to obtain this entry.
+        /// Returns the smallest delta that turns the entry `before` into this entry.
         [[nodiscard]] entry since(const entry& before) const noexcept;
     };
 

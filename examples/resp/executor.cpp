@@ -150,7 +150,7 @@ constexpr std::array commands{
 static_assert(std::ranges::is_sorted(commands, {}, &command::name));
 
 constexpr std::size_t command_name_max = 16;
-/// The most bytes that an error message quotes. Applies once to the command's name, and once to all its arguments.
+/// Limit on the bytes that an error message quotes: one such limit for the command's name, one for all its arguments.
 constexpr std::size_t quoted_bytes_max = 128;
 
 std::string unknown_command(std::span<const std::string_view> request) {
@@ -401,7 +401,7 @@ outcome executor::run(client_state& client, const command& what, std::span<const
         client.has_written = client.has_written || what.has(command_flag::write);
         call under_way{*this, client, request, reply, {}};
         what.handler(under_way);
-        // A refused command does not get here: its handler throws before changing anything, so it needs no commit.
+        // A refused command needs no commit, since its handler throws before changing anything. It does not get here.
         client.needs_commit = client.needs_commit || what.has(command_flag::write);
         if (under_way.then.what == outcome::kind::pause) {
             client.reply_begin = begin;

@@ -82,7 +82,7 @@ struct client_state {
     net::nanoseconds heard{0};
     /// The last command; null before the first.
     const command* last = nullptr;
-    /// Identifies the client's writes up to its most recent WAIT.
+    /// Identifies the writes that the client made before its most recent WAIT.
     replication::write_mark mark;
     /// True if the client has written since `mark` was taken.
     bool has_written = false;
@@ -143,7 +143,7 @@ public:
     executor& operator=(const executor&) = delete;
     ~executor();
 
-    /// Lists a connection in clients() until remove() is called. `client` must not move meanwhile.
+    /// Adds a connection to clients(). `client` must keep its address until remove() is called.
     void add(client_state& client);
 
     void remove(client_state& client) noexcept { clients_.erase(client.id); }
@@ -172,7 +172,7 @@ public:
 
     [[nodiscard]] std::uint64_t connections() const noexcept { return connections_; }
 
-    /// Begins to measure the turns of the loop, or begins again.
+    /// Starts or restarts measuring the CPU time of each turn (iteration) of the event loop.
     void start_measuring();
 
     /// Ends the measurement, and returns the CPU times of the turns in nanoseconds; none if there was no measurement.

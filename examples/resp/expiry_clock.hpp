@@ -1,6 +1,6 @@
 // The clocks that decide when keys expire.
 //
-// Deadlines are set and checked by the cluster time, which all peers share. So a key expires everywhere at the same
+// Deadlines are based on the cluster time, a clock that all peers share. So a key expires everywhere at the same
 // moment, even if the clock of a machine is wrong.
 #pragma once
 
@@ -26,8 +26,8 @@ public:
 
 /// Converts between the cluster time and the absolute times in commands such as EXPIREAT. Clients are assumed to agree
 /// with this machine's clock. The cluster time may differ from that clock, for example after the clock was corrected.
-/// EXPIRETIME must return exactly the value given to EXPIREAT, so the stored difference is updated only when it is off
-/// by more than a second.
+/// This class stores the offset between the two clocks. EXPIRETIME must return exactly the value given to EXPIREAT, so
+/// the offset is updated only when it is wrong by more than a second.
 class client_clock {
 public:
     explicit client_clock(const expiry_clock& clock) noexcept : clock_(clock) {}

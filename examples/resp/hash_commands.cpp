@@ -125,9 +125,9 @@ void run_hincrby(call& c) {
     const std::string name(c[2]);
     const bool is_at_end = is_at_end_of_range(*before);
     c.keys().edit(c[1], [&](redis_value::editor& value) {
-        // Usually, only the increment is stored, so that concurrent increments add up. The sum itself is stored in
-        // three cases: the field is new and the increment is 0 (which would not create it), the total of this peer's
-        // increments would exceed 64 bits, or the total of all peers' increments exceeds 64 bits.
+        // Usually, only the increment is stored, so that concurrent increments add up. The sum is stored instead if the
+        // field is new and the increment is 0, since adding 0 would not create the field. The sum is also stored if a
+        // total of increments exceeds 64 bits: either this peer's new total, or the total of all peers.
         if ((!exists && amount == 0) || !value.count_field(name, amount) ||
             (is_at_end && value.value().field(name).number() != sum)) {
             value.set_field(name, std::to_string(sum), c.keys().stamp());

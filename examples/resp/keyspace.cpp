@@ -45,7 +45,7 @@ void keyspace::announce(std::span<const std::span<const std::string_view>> group
             ahead_.announce(type_, key_of(each));
         }
     } else if (const redis_value* const shared = find(first_key)) {
-        // The other keys are not compared: at worst, a different key causes a useless prefetch.
+        // Assume that the remaining requests have the same key. At worst, this causes a useless prefetch.
         std::array<std::string_view, requests_max> names;
         std::size_t count = 0;
         for (const std::span<const std::string_view> each : group) {
@@ -75,7 +75,7 @@ void keyspace::changed_elsewhere(const replication::stored_object& object) noexc
 }
 
 void keyspace::erasing(const replication::stored_object& object) noexcept {
-    // The counts may still include this object, if updating them failed after its last change.
+    // If the update after this object's last change failed, the counts may still include the object.
     if (object.place() < noted_.size()) {
         changed_elsewhere(object);
     }
@@ -88,8 +88,8 @@ void keyspace::note_object(const replication::stored_object& object) {
 }
 
 keyspace::item keyspace::at(std::size_t place) const {
-    // Callers visit the places in order, but after many deletions, successive keys can lie anywhere in memory. So this
-    // prefetches a later key, and avoids reading the value.
+    // Callers visit the places in order, but after many deletions, successive keys can lie anywhere in memory. So
+    // prefetch a later key, and avoid reading the current value if possible.
     constexpr std::size_t distance = 16;
     if (const replication::stored_object* const later = objects_.table().find_at(place + distance)) {
         __builtin_prefetch(later);
@@ -165,8 +165,8 @@ unix_milliseconds keyspace::sweep_limit() {
     const unix_milliseconds now = clock_.now();
     const unix_milliseconds settled = clock_.settled_until();
     if (sweep_until_ <= swept_until_ && settled > swept_until_) {
-        // Peers sweep at staggered times. Most of them then receive the first peer's deletions before their own turn,
-        // and need not delete the same keys again. The order of the peers changes each minute.
+        // Peers sweep at staggered times. Most of them receive the first peer's deletions before their own turn, and
+        // need not delete the same keys again. The order of the peers changes each minute.
         constexpr unix_milliseconds minute = 60'000;
         constexpr unix_milliseconds turn = 500;
         constexpr std::uint64_t turns = 8;

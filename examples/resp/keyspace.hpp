@@ -46,9 +46,10 @@ public:
         return found != nullptr ? found->visible() : redis_value::type::none;
     }
 
-    /// Prefetches the keys of requests that arrived together. Short commands would otherwise mostly wait for cache
-    /// misses. Call this function before each request. Pass the whole group before its first request, and an empty span
-    /// before the others. If the first two requests have the same key, prefetches the requested members or fields instead.
+    /// Prefetches the keys of requests that arrived together. Otherwise, short commands would spend most of their time
+    /// on cache misses. Call this function before each request: with the whole group for the first request, and with an
+    /// empty span for the others. If the first two requests have the same key, prefetches the requested members or
+    /// fields instead.
     void prefetch(std::span<const std::span<const std::string_view>> group) {
         if (group.size() > 1) {
             announce(group);
@@ -83,7 +84,7 @@ public:
     /// Groups all changes that were not sent yet, so that every other peer applies them in one step.
     void keep_together() noexcept { objects_.keep_together(); }
 
-    /// Deletes a limited number of the expired keys that are safe to delete. Returns true if there may be more.
+    /// Deletes a limited number of expired keys, if that is safe yet. Returns true if there may be more.
     [[nodiscard]] bool sweep();
 
     [[nodiscard]] const expiry_clock& clock() const noexcept { return clock_; }
@@ -115,10 +116,11 @@ public:
     /// Number of keys that have contents of several types after concurrent writes. Clients see only one of the types.
     [[nodiscard]] std::size_t clashing() const noexcept { return clashing_; }
 
-    /// Number of types that are hidden by another type of the same key, summed over all keys.
+    /// Number of hidden types, summed over all keys. A key with contents of several types hides all but one of them.
     [[nodiscard]] std::size_t hidden_slots() const noexcept { return hidden_slots_; }
 
-    /// Number of places (slots for one key each) in the store; some are empty. A key keeps its place until forgotten.
+    /// Number of places (slots for one key each) in the store; some are empty. A key stays in place until it is
+    /// forgotten.
     [[nodiscard]] std::size_t places() const noexcept { return objects_.places(); }
 
     /// Returns the first place `>= from` that may hold a key, or replication::no_place. Skips deleted keys quickly.
@@ -182,8 +184,8 @@ private:
     void count(std::size_t before, std::size_t now);
     /// Removes expired keys from the counts. Checks no more than `most` keys, and returns how many it checked.
     std::size_t hide_expired(std::size_t most);
-    /// Returns a time limit: this peer may now delete the expired keys with deadlines up to that time. Peers take
-    /// turns, so that usually only one peer deletes a key, and the others receive the deletion.
+    /// Returns the latest deadline for which this peer may now delete expired keys. Peers take turns, so that usually
+    /// only one peer deletes a key, and the others receive the deletion.
     [[nodiscard]] unix_milliseconds sweep_limit();
 
     /// The state of one key at the last update of the counts.
@@ -210,7 +212,7 @@ private:
     /// sweep() may delete them: the deadline, or a later time after a failed attempt.
     phoenix::replication::deadline_index expired_;
     unix_milliseconds hidden_until_ = 0;
-    /// sweep() deletes keys with deadlines up to `swept_until_`, which rises to `sweep_until_` at time `sweep_at_`.
+    /// sweep() deletes keys with deadlines up to `swept_until_`. At `sweep_at_`, that limit rises to `sweep_until_`.
     unix_milliseconds swept_until_ = 0;
     unix_milliseconds sweep_until_ = 0;
     unix_milliseconds sweep_at_ = 0;

@@ -34,7 +34,7 @@ namespace telemetry = phoenix::replication::telemetry;
 
 using families = std::vector<telemetry::metric_family>;
 
-/// The timeout for a scrape that waits for the loop, and for an HTTP thread that waits for its client.
+/// How long a scrape waits for the event loop, and how long an HTTP thread waits for its client.
 constexpr std::chrono::milliseconds scrape_timeout = std::chrono::seconds(2);
 constexpr int http_threads = 4;
 
@@ -152,7 +152,7 @@ start_exposer(net::loop& here, const net::endpoint& address, const net::cpu_set&
             "listening_ports", address.to_string(), "num_threads", std::to_string(http_threads),
             "request_timeout_ms", std::to_string(scrape_timeout.count())});
     } catch (const std::runtime_error& e) {
-        // `e` does not say why the address is unavailable. Opening a listener throws an exception that does.
+        // `e` does not say why the address is unavailable. Try to open a listener, which throws a more precise error.
         const net::listener probe(here, address);
         throw std::runtime_error(
             "--metrics: cannot serve at " + address.to_string() + ": " +

@@ -16,7 +16,7 @@
 
 namespace resp {
 
-/// Create and destroy it on the loop's thread.
+/// The server must be created and destroyed on the loop's thread.
 class metrics_server {
 public:
     /// Throws std::runtime_error if `address` is not a TCP address, or if this build lacks prometheus-cpp.

@@ -71,8 +71,8 @@ private:
     std::size_t sorted_ = 0;
 };
 
-/// `collect(c)` returns the elements of the key c[1] in any order, and `name(element)` the name by which they are
-/// sorted. `begin(c, size)` writes the beginning of the reply, and `write(c, element)` writes one element.
+/// `collect(c)` returns the elements of the key c[1] in any order. `name(element)` returns an element's sort key.
+/// `begin(c, size)` writes the beginning of the reply, and `write(c, element)` writes one element.
 template <class Collect, class Name, class Begin, class Write>
 steps reply_in_order(call c, Collect collect, Name name, Begin begin, Write write) {
     constexpr int attempts_max = 3;

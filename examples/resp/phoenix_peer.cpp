@@ -172,7 +172,7 @@ net::task<> serve_metrics(net::loop* here, replication::node* self, const peer_o
     }
 }
 
-/// `cpus` are those of the process, without the effect of --cpu.
+/// `cpus` is the CPU affinity that the process had before --cpu was applied.
 net::task<> peer(net::loop& here, peer_options options, net::cpu_set cpus) {
     replication::type_registry types;
     add_redis_value(types, options.durability);

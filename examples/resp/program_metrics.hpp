@@ -7,7 +7,7 @@
 
 namespace resp {
 
-/// Adds a collector to `metrics`. `run` must outlive the result.
+/// Adds a collector to `metrics`. The executor must outlive the returned registration.
 [[nodiscard]] replication::telemetry::registration
 add_program_metrics(replication::telemetry::registry& metrics, executor& run);
 

@@ -52,7 +52,7 @@ public:
     explicit request_parser(const request_limits& limits = {}, crdt::buffer_allocator* buffers = nullptr)
         : limits_(limits), large_(buffers) {}
 
-    /// Adds input. Until next() returns `more` or hold() is called, `bytes` must stay in place and no more may be fed.
+    /// Adds input. Keep `bytes` valid, and feed nothing else, until next() returns `outcome::more` or you call hold().
     void feed(std::string_view bytes);
 
     [[nodiscard]] outcome next();

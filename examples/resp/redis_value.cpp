@@ -133,7 +133,7 @@ unix_milliseconds redis_value::latest_deadline() const {
     if (latest == 0) {
         return never;
     }
-    // A string never expires unless a deadline was set after it was written.
+    // A string can expire only if a replica has seen the string and then set a deadline.
     const auto strings = content_.at(&slots::string);
     const auto is_covered = [&](const auto& each) {
         return deadlines_.covers(each.by);
@@ -206,8 +206,8 @@ redis_value redis_value::prepare_fold(const crdt::replica_id& here) {
 
 redis_value redis_value::complete_fold(const crdt::replica_id& here) {
     redis_value delta;
-    // The counter's creator also set the deadline to "never". While that write exists, the creator's share must stay.
-    // The write only serves to override concurrent deadlines. None can arrive any more, so it is removed.
+    // The replica that created the counter also wrote the deadline "never", and that write keeps its share from being
+    // forgotten. The write only overrides concurrent deadlines. No such deadline can still arrive, so remove the write.
     if (counted_.complete_fold(here, delta.counted_) && deadlines_.is_bottom()) {
         counted_.replace_former_deadlines(here, delta.counted_);
     }
@@ -384,8 +384,8 @@ bool redis_value::editor::count(std::int64_t amount) {
 void redis_value::editor::remove() {
     const bool expires = mine_.deadline() != never;
     remove_content();
-    // The removed string overrode any deadline that was set concurrently with it. Keep that deadline from taking effect
-    // now, since it would apply to concurrent additions that survive the removal.
+    // The removed string overrode any deadline that was set concurrently with it. Such a deadline must not take effect
+    // now, or it would apply to the concurrent additions that survive the removal.
     if (!expires && mine_.deadline() != never) {
         set_deadline(never);
     }

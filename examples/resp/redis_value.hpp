@@ -14,10 +14,11 @@
 // - If peers concurrently create a key with different types, only one type is visible: hash, else set, else string.
 //
 // A key has one deadline. A new deadline replaces all deadlines that its writer has seen. Among concurrent deadlines,
-// the latest time wins, and "never" is the latest of all. SET without an expiry sets "never". INCR, SADD and HSET set
-// it only if they create the key. A value has no clock: readers compare the deadline with the cluster time, and writers
-// call start_anew() before they change a key that is new, deleted or expired (keyspace.hpp). A deleted key keeps its
-// metadata until the node forgets it (crdt/forgetting.hpp), so that delayed changes cannot revive the key.
+// the latest time wins, and "never" is the latest of all. SET without an expiry sets the deadline to "never". INCR,
+// SADD and HSET do the same, but only if they create the key. A value has no clock: readers compare the deadline with
+// the cluster time, and writers call start_anew() before they change a key that is new, deleted or expired
+// (keyspace.hpp). A deleted key keeps its metadata until the node forgets it (crdt/forgetting.hpp), so that delayed
+// changes cannot revive the key.
 //
 // Encoding: a number with a bit for each non-empty part (slots, counter, deadlines, field counters), then the non-empty
 // parts. To support another type, add a slot to redis_slots or a part to redis_value. A release that does not know a
@@ -68,10 +69,10 @@ public:
     /// counts as 0. Returns nothing if the register is not an integer.
     [[nodiscard]] std::optional<std::int64_t> number() const noexcept;
 
-    /// Returns the value as text: a view of the register, or of `room` if a sum had to be written there.
+    /// Returns the value as text. The result points into the register, or into `room` if a sum had to be formatted.
     [[nodiscard]] std::string_view text(digits& room) const noexcept;
 
-    /// The text of a large value, which a reply can share; null for other values. Counters never affect such a value.
+    /// The buffer of a large value, which a reply can share; null otherwise. Counters never affect large values.
     [[nodiscard]] const crdt::shared_bytes* shared() const noexcept {
         return written_ != nullptr ? written_->shared() : nullptr;
     }
@@ -184,7 +185,8 @@ public:
 private:
     friend struct redis_value_1;
 
-    /// True if the replica's entry in `deadlines_` belongs to a deadline or a string that was not replaced.
+    /// True if the replica's entry in `deadlines_` is still needed. The entry is needed if it holds a deadline that was
+    /// not replaced, or if it marks a current string as covered (deadlines.hpp).
     [[nodiscard]] bool needs_deadlines_of(const crdt::replica_id& replica) const;
     [[nodiscard]] bool has_hash() const noexcept;
     [[nodiscard]] unix_milliseconds latest_deadline() const;
@@ -206,7 +208,8 @@ public:
     /// Removes all contents and the deadline. Call this before the first change of a key that is new, deleted or
     /// expired, unless that change is set_string() or remove().
     void start_anew();
-    /// SET: replaces all contents, and removes the deadline. A non-null `owner` holds `text`, and the value shares it.
+    /// SET: replaces all contents, and removes the deadline. If `owner` is not null, it must be the buffer that
+    /// contains `text`. A large value then shares that buffer.
     void set_string(std::string_view text, const crdt::timestamp& time,
                     const crdt::shared_bytes* owner = nullptr);
     /// APPEND, and SET with KEEPTTL: replaces all contents, but keeps the deadline.
@@ -214,9 +217,10 @@ public:
                         const crdt::shared_bytes* owner = nullptr);
     /// EXPIRE and PERSIST: sets a deadline of at most `last_deadline`, or removes the deadline if `at` is `never`.
     void set_deadline(unix_milliseconds at);
-    /// INCR: adds `amount`. Changes nothing and returns false if this writer's total, up or down, would exceed 64 bits.
+    /// INCR: adds `amount`. Changes nothing and returns false if this writer's total of increments or of decrements
+    /// would exceed 64 bits.
     [[nodiscard]] bool count(std::int64_t amount);
-    /// DEL: removes all contents, but keeps the deadline, which then applies to any surviving concurrent additions.
+    /// DEL: removes all contents. The deadline stays, and applies to any concurrent additions that survive.
     void remove();
 
     void add_member(std::string_view member) {

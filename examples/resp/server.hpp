@@ -30,9 +30,9 @@ struct server_options {
     /// Maximum size of the incomplete requests of all clients together. Beyond this, a client whose own
     /// incomplete request exceeds 64 KiB is disconnected when it sends more of it.
     std::size_t total_request_bytes_max = 1024UL * 1024 * 1024;
-    /// For this long after the server starts, requests that arrive during loading are delayed instead of being refused
-    /// with -LOADING. Meant for a peer that was started without addresses of other peers: it finishes loading after a
-    /// few seconds, or once another peer has connected and sent its data.
+    /// A grace period after the server starts. During this period, a loading peer delays requests instead of refusing
+    /// them with -LOADING. Meant for a peer that was started without addresses of other peers. Such a peer finishes
+    /// loading after a few seconds, or once another peer has connected and sent its data.
     net::nanoseconds opening_max{0};
     /// Idle timeout for a client whose last request arrived while this peer was loading. Such a client has probably
     /// moved on to another peer. 0 disables the timeout.
@@ -47,8 +47,8 @@ struct server_options {
 /// disconnected. 0 disables both checks.
 [[nodiscard]] net::listener_options client_listener_options(std::chrono::seconds keepalive);
 
-/// Serves clients until the task is stopped or all `doors` are closed. All arguments must outlive the task. Without
-/// `agreed`, requests on keys that begin with "raft:" are refused.
+/// Serves clients until the task is stopped or all `doors` are closed. All arguments must outlive the task. If `agreed`
+/// is null, requests on keys that begin with "raft:" are refused.
 [[nodiscard]] net::task<> serve_clients(std::span<net::listener> doors, executor& run,
                                         replication::node& self, server_options options,
                                         agreement* agreed = nullptr);

@@ -30,7 +30,8 @@ public:
     /// Copies a request. A block that becomes too large drops all of its requests.
     void add(std::span<const std::string_view> request);
 
-    /// Call this before adding a request. Returns false if the block would then mix ordinary and "raft:" keys.
+    /// Records the kind of keys that a request uses; call this before add(). Returns false if the block would then mix
+    /// ordinary and "raft:" keys.
     [[nodiscard]] bool join(key_kind added) noexcept {
         keys_ = keys_ == key_kind::none ? added : keys_;
         return added == key_kind::none || added == keys_;
@@ -64,7 +65,7 @@ public:
     }
 
 private:
-    /// All arguments, concatenated, and the size of each.
+    /// The concatenated arguments of all requests, and the size of each argument.
     std::string text_;
     std::vector<std::uint32_t> sizes_;
     /// Number of arguments of each request.

@@ -47,8 +47,8 @@ private:
     phoenix::net::stream server_;
 };
 
-/// Sends `command` on a new connection, and runs the loop `here` until the reply arrives. Throws `refusal` if the reply is an error or is
-/// not RESP, and std::runtime_error on a timeout. Both error messages begin with `address`.
+/// Sends `command` on a new connection, and runs the given loop until the reply arrives. Throws `refusal` if the reply
+/// is an error or is not RESP, and std::runtime_error on a timeout. Both error messages begin with `address`.
 reply ask(phoenix::net::loop& here, const std::string& address, const std::vector<std::string>& command,
           std::chrono::seconds timeout);
 

@@ -169,7 +169,7 @@ void add_peers(table& links, const host_watcher& host, const node_sample& sample
                                              : line_style::plain,
                   transfers);
     }
-    // If the node at an address is known, the loop above has already added its row.
+    // Add a row for each dialled address without a link. Skip addresses of known peers, which got their rows above.
     for (const fields& target : sample.unlinked) {
         if (find_peer(host.latest(), target.text("peer")) == nullptr) {
             links.add({id, "-", "unreachable"}, line_style::failure,

@@ -56,7 +56,7 @@ public:
 
     [[nodiscard]] const std::optional<poll_failure>& failure() const noexcept { return failure_; }
 
-    /// The sample before latest(), for rates. Empty if that poll failed, or if the peer has restarted since.
+    /// The sample before latest(), for rates. Empty if the earlier poll failed, or if the peer has restarted since.
     [[nodiscard]] const std::optional<node_sample>& previous() const noexcept { return previous_; }
 
     /// True after two polls, or after a failed poll.

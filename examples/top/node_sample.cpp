@@ -11,7 +11,7 @@ namespace top {
 
 namespace {
 
-/// Removes the text up to the first `separator` from `rest`, and returns it without the separator.
+/// Returns the text before the first `separator`. Removes that text and the separator from `rest`.
 std::string_view take_until(std::string_view& rest, std::string_view separator) {
     const std::string_view taken = rest.substr(0, rest.find(separator));
     rest.remove_prefix(std::min(rest.size(), taken.size() + separator.size()));

@@ -90,8 +90,9 @@ private:
     asio::cancellation_slot slot_;
 };
 
-/// A pointer to the driver, shared with the handlers of the timer and of wake(). These may run after the driver is
-/// destroyed. At most one wake() handler is pending, and it lives in `wake_memory`, so wake() allocates nothing.
+/// A pointer to the driver, shared with the handlers of the timer and of wake(). These handlers may run after the
+/// driver is destroyed. At most one wake() handler is pending, and it lives in `wake_memory`, so wake() allocates
+/// nothing.
 class driver_lifeline {
 public:
     explicit driver_lifeline(asio_driver& owner) noexcept : driver(&owner) {}

@@ -11,11 +11,11 @@
 //   co_await timer.async_wait(use_task);
 //   const std::size_t n = co_await socket.async_read_some(asio::buffer(data), use_task);
 //
-// With use_task, an error code is thrown as std::system_error, and an exception is rethrown unchanged. The other values
-// that Asio would pass to a completion handler become the result: nothing, a value or a tuple. If the task is
-// cancelled, so is the operation (terminal cancellation). If the operation destroys its handler without calling it, the
-// await throws errc::canceled. To cancel a task that co_spawn has started, bind a cancellation slot to the completion
-// token. Use co_spawn and use_task only on the thread that runs the io_context.
+// With use_task, an error code is thrown as std::system_error, and an exception is rethrown unchanged. Any other
+// arguments of the completion handler become the result: nothing, a value or a tuple. If the task is cancelled, so is
+// the operation (terminal cancellation). If the operation destroys its handler without calling it, the await throws
+// errc::canceled. To cancel a task that co_spawn has started, bind a cancellation slot to the completion token. Use
+// co_spawn and use_task only on the thread that runs the io_context.
 #pragma once
 
 #include <phoenix/net/asio/asio_driver.hpp>

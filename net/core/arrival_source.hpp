@@ -1,6 +1,6 @@
 // The common base of stream_receiver and listener_core. An "arrival" is a piece of data or an accepted connection.
 //
-// Arrivals wait in a queue. The operation that receives them belongs to the source, not to the waiting coroutine, so a
+// Arrivals wait in a queue. The source owns the operation that receives them; the waiting coroutine does not. So a
 // cancelled wait loses nothing. With some drivers, one operation delivers many arrivals. Such an operation is cancelled
 // when the queue is full, and submitted again when a coroutine waits.
 #pragma once

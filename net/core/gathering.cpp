@@ -83,8 +83,8 @@ void gathering::decide(gathered& first) noexcept {
     winner_ = first.index_;
     stop_all();
     if (aim_ == goal::any) {
-        // The awaiting task may itself be a member of an outer when_any, and must then become its winner at once.
-        // Otherwise, another outer member could win before the tasks that were just stopped have ended.
+        // If the awaiting task is itself a member of an outer when_any, the task must win that when_any at once.
+        // Otherwise, another member of the outer when_any could win while the stopped tasks are still ending.
         waiting_promise_->announce_result();
     }
 }

@@ -1,4 +1,4 @@
-// Marks a strand (net/strand.hpp) that keeps running even if the strand that awaits it is stopped. Used by shielded().
+// Marks a strand (net/strand.hpp) as shielded: stopping the awaiting strand does not stop it. Used by shielded().
 //
 // The loop keeps a list of its shields, and stops the shielded strands only if their operations can no longer
 // complete, such as when a simulated process is killed.

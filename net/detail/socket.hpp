@@ -56,8 +56,8 @@ private:
 /// Applies `options`, which must be valid. Buffer sizes take full effect only if they are set before connect or listen.
 void apply(int fd, const stream_options& options, address_family family);
 
-/// True if an accepted socket lacks options, and needs apply(). TCP sockets inherit all options from the listener, to
-/// which open_listener() has applied listener_options::accepted. Unix sockets do not inherit buffer sizes.
+/// True if an accepted socket lacks options, and needs apply(). open_listener() applies listener_options::accepted to
+/// the listener. TCP sockets inherit all these options. Unix sockets do not inherit buffer sizes.
 [[nodiscard]] bool accepted_needs_apply(const stream_options& options, address_family family) noexcept;
 
 /// Sets the options that an accepted socket has not inherited.
@@ -71,9 +71,9 @@ void reset_on_close(int fd) noexcept;
 void stop_listening(int fd) noexcept;
 
 /// Opens a socket, applies the options (including `options.accepted`), binds it and listens. If the path of a Unix
-/// socket exists, this function connects to the path to find out if the socket is stale. A live server there sees a
-/// connection that closes immediately. Two processes must not open the same path at the same time: one could remove the
-/// other's new socket.
+/// socket exists, this function connects to the path to find out if the socket is stale. If a server is listening
+/// there, it sees a connection that closes immediately. Two processes must not open the same path at the same time: one
+/// could remove the other's new socket.
 [[nodiscard]] owned_fd open_listener(const endpoint& where, const listener_options& options);
 
 /// Returns a hint if `error` may mean that an IPv6 address lacks its interface, and otherwise "". The kernel

@@ -44,8 +44,8 @@ struct disk_plan {
     std::uint32_t misdirect_rate = 0;
 
     /// Returns a random plan. Most kinds of fault are enabled in half of the plans. A quarter of the plans limit the
-    /// capacity, and a quarter of them corrupt data. Set `corrupt_rate` and `misdirect_rate` to 0 if a program need not
-    /// detect damage.
+    /// capacity. Independently, a quarter of the plans corrupt data. Set `corrupt_rate` and `misdirect_rate` to 0 if a
+    /// program need not detect damage.
     [[nodiscard]] static disk_plan drawn_from(std::uint64_t seed);
 
     /// Throws std::system_error(errc::invalid_options) with the name of the field, its value and the allowed range.

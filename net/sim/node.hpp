@@ -78,8 +78,8 @@ private:
 
     /// Starts the process, unless it is running. If the process is ending, it restarts once it has ended.
     void start();
-    /// Ends the process. `by_itself` means that the program has returned. In that case, the node restarts if start()
-    /// was called after the program returned. Precondition: is_up().
+    /// Ends the process. `by_itself` means that the program has returned. If start() was called since that return, the
+    /// node restarts. Precondition: is_up().
     void end(ending how, bool by_itself = false);
     /// Delivers a signal. Returns false if the process does not handle it. Precondition: is_up().
     [[nodiscard]] bool take_signal(int signal);

@@ -63,7 +63,7 @@ public:
     /// Runs the world for this much simulated time, even if no event occurs.
     void run_for(nanoseconds time);
 
-    /// Runs until done(), checked after each event, is true. Returns false after `at_most`, or if no event is left.
+    /// Runs until done() is true; checks after each event. Returns false after `at_most`, or if no event is left.
     [[nodiscard]] bool run_until(const std::function<bool()>& done, nanoseconds at_most);
 
     /// Calls what() after this time.
@@ -114,7 +114,7 @@ public:
     void change_disk(const node& who, const disk_plan& how);
     void stall_disk(const node& who, nanoseconds time);
 
-    /// Stops random faults: ends the active ones, restarts the nodes that they took down, and undoes random clock
+    /// Stops random faults: ends the active faults, restarts the nodes that faults took down, and undoes random clock
     /// jumps. Disks have no further faults and no capacity limit, but a current stall continues until its end. Other
     /// faults that the test injected remain until the test undoes them, for example with heal() or start().
     void calm();

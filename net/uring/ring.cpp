@@ -118,7 +118,7 @@ void ring::give_up() noexcept {
 
 void ring::close() noexcept {
     if (was_forked() || !runs_here()) {
-        // Clear the flag, or liburing would unregister the ring's descriptor by its index. That index is valid only on
+        // With this flag set, liburing would unregister the ring's descriptor by its index. That index is valid only on
         // the ring's own thread; on this thread, it may belong to another ring.
         ring_.int_flags &= static_cast<std::uint8_t>(~registered_ring_flag);
     }

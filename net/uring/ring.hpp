@@ -52,10 +52,11 @@ private:
     int thread_ = 0;
 };
 
-/// Buffers that the kernel fills with received data, and that the driver then lends to readers. The kernel cycles
-/// through its buffers, so each of them takes physical memory and cache space. The ring therefore starts with only a
-/// few buffers, and adds the rest when it runs out while many streams are active. It does not grow for a single fast
-/// stream, which would fill any number of buffers, gain nothing, and stall the loop for milliseconds with page faults.
+/// Buffers that the kernel fills with received data, and that the driver then lends to readers. The kernel uses all its
+/// buffers in turn, so each of them takes physical memory and cache space. The ring therefore starts with only a few
+/// buffers, and adds the rest if these run out while many streams are active. The ring does not grow for a single fast
+/// stream. Such a stream would fill any number of buffers without gaining anything, and the page faults would stall the
+/// loop for milliseconds.
 class buffer_ring {
 public:
     buffer_ring(ring& owner, std::uint32_t count, std::uint32_t bytes_each);

@@ -168,8 +168,8 @@ private:
     // next turn submits the cancellations.
     std::vector<op*> late_cancels_;
     bool reaping_ = false;
-    // True if completions were reaped since the last turn, to make room for submissions. The next turn must
-    // then not wait, since the coroutines that these completions woke have not run yet.
+    // True if completions were reaped since the last turn, to make room for submissions. The next turn must then not
+    // wait: these completions woke coroutines that have not run yet.
     bool has_reaped_ = false;
     std::size_t files_in_kernel_ = 0;
 };

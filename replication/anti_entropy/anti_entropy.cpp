@@ -22,7 +22,7 @@ constexpr std::size_t bytes_a_turn = 64UL * 1024;
 constexpr std::uint64_t bytes_per_second = 5'000'000;
 /// Delay between a repair and the comparison that verifies it.
 constexpr net::nanoseconds until_verification = std::chrono::seconds(1);
-/// One round in this many intervals (hourly by default) is thorough: it also hashes large, changing objects.
+/// Number of intervals per thorough round (hourly by default). Such a round also hashes large, changing objects.
 constexpr std::uint64_t intervals_per_period = 120;
 /// A peer's digest is ignored if the time of its round is more than this far ahead of the local clock.
 constexpr std::uint64_t clock_ahead_max_us = 60'000'000;

@@ -68,7 +68,7 @@ public:
     /// peer, or if the peer does not support repairs.
     bool repair_now(std::uint64_t peer);
 
-    /// Checks the memory of the object at this place (store/object_table.hpp). If it is damaged, logs an error,
+    /// Checks the memory of the object at this place (store/object_table.hpp). If the object is damaged, logs an error,
     /// schedules a repair, and returns true. Objects that have changed since the last round cannot be checked.
     [[nodiscard]] bool is_corrupt(std::size_t place);
 
@@ -87,7 +87,7 @@ private:
         bool is_thorough = false;
         bool checks_memory = false;
 
-        /// Widens this plan, so that it includes another one.
+        /// Widens this plan so that it also does the work of `other`.
         void include(const round_plan& other) noexcept {
             partner = partner == other.partner ? partner : std::nullopt;
             is_thorough = is_thorough || other.is_thorough;
@@ -119,7 +119,7 @@ private:
     void serve_links(net::monotonic_time now, protocol_output& out);
     /// Checks the memory of the next object if a check is due. Returns the time of the next check.
     net::monotonic_time scrub(net::monotonic_time now);
-    /// Decides by majority which of the contradictory copies are damaged (copy_vote.hpp), and has them replaced.
+    /// Finds the damaged copies among contradictory ones by majority vote (copy_vote.hpp), and starts replacing them.
     void replace_damaged_copies(protocol_output& out);
     [[nodiscard]] std::string describe(field_element name) const;
 

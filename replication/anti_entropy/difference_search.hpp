@@ -11,8 +11,8 @@
 // the number of sums that differ, this node estimates how many objects differ. Later questions contain sketches of
 // ranges with about ten differences each. A range that turns out to have too many differences is halved. If all ranges
 // fit into the second question, the last range's sketch is omitted: the peer derives it by subtracting the other
-// sketches from the sketch of all objects. If many of the objects differ, the questions list all names and states
-// instead, which takes fewer bytes.
+// sketches from the sketch of all objects. If many of the objects differ, lists are smaller than sketches, so the
+// questions list all names and states instead.
 //
 // The index may change between questions. At worst, a difference is missed until the next search. Not thread-safe.
 #pragma once

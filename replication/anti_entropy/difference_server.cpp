@@ -66,7 +66,7 @@ void difference_server::compare_sketches(const name_range& range) {
         return;
     }
     for (const auto& [name, state] : *differing) {
-        // A sketch derived from `remainder_` can contain names from ranges that the peer wrongly considered equal.
+        // If the peer wrongly considered a range equal, a sketch derived from `remainder_` can have names from it.
         if (range.contains(name)) {
             found_.push_back({name, state + index_.state_of(name)});
         }

@@ -38,7 +38,7 @@ public:
     /// The differences that were found, sorted by name.
     [[nodiscard]] std::vector<difference>& found() noexcept { return found_; }
 
-    /// Returns the answer. It contains the differences that the caller has left in found().
+    /// Returns the answer. It contains the differences in found(); the caller may remove some beforehand.
     [[nodiscard]] codec::range_differences finish();
 
 private:
@@ -62,9 +62,9 @@ private:
     std::size_t listed_ = 0;
     std::vector<difference> found_;
     std::vector<std::uint64_t> overflowed_;
-    /// Set by a question with a single range. The next question may omit its last sketch
-    /// (codec::range_sketches::omits_last). The difference in that question's last range is then `remainder_` minus the
-    /// differences in all its other ranges.
+    /// Set when a question has a single range. The next question may omit its last sketch
+    /// (codec::range_sketches::omits_last). The difference in the last range is then `remainder_` minus the differences
+    /// in the other ranges of that question.
     std::optional<remainder> remainder_;
 };
 

@@ -12,7 +12,7 @@ namespace {
 
 /// Returns the states of the objects with these names. Each object contributes a term `state / (1 - name * z)`. The
 /// terms add up to a power series in z whose coefficients are the power sums. `recurrence` is the product of their
-/// denominators. So the series times `recurrence` is a polynomial. The states follow from its values.
+/// denominators. So the series times `recurrence` is a polynomial. Evaluating that polynomial gives the states.
 std::vector<key_sketch::difference> find_states(std::span<const field_element> sums,
                                                 std::span<const field_element> recurrence,
                                                 std::span<const field_element> names) {

@@ -9,7 +9,7 @@
 //
 // A sketch consists of the power sums `S_k = sum(state * name^k)`, for `k` from 0 to 40, modulo 2^61 - 1. Equal objects
 // cancel out when one sketch is subtracted from another. Prony's method finds the names of the differing objects: the
-// remaining sums satisfy a linear recurrence whose polynomial has these names as its roots. The last sum shows whether
+// remaining sums satisfy a linear recurrence, and the names are the roots of its polynomial. The last sum shows whether
 // there are too many differences. This check misses an overflow with a probability of about 2^-61.
 //
 // Sources: Y. Dodis, R. Ostrovsky, L. Reyzin, A. Smith, Fuzzy Extractors (2008), for power sums as set sketches; M. O.

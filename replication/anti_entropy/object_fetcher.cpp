@@ -101,7 +101,7 @@ std::optional<std::vector<std::byte>> object_fetcher::take_part(const codec::obj
                                                                 const codec::limits& accepted) {
     const codec::object_copy& part = answer.copies.front();
     if (answer.offset != parts_.size()) {
-        // The peer no longer has the state to which the first parts belong.
+        // The earlier parts belong to a state of the object that the peer no longer has.
         parts_.clear();
         return std::nullopt;
     }
@@ -125,7 +125,7 @@ difference object_fetcher::join(const codec::object_copy& copy) {
         const std::string_view key = text_of(copy.key);
         const bool is_corrupt = known && index_.is_corrupt(*known);
         if (wanted.why == purpose::replace && known && !is_corrupt && !is_contained(*object, copy.state)) {
-            // The copies differ because the peer lacks some of this node's changes. Replacing the copy would lose them.
+            // The peer's copy lacks some of this node's changes. Replacing the local copy would lose these changes.
             wanted.why = purpose::exchange;
         }
         const bool is_replaced =

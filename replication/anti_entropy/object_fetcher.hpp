@@ -38,8 +38,9 @@ public:
         replace,  ///< replaces this node's copy, which is damaged, if the peer's copy has the right hash
     };
 
-    /// `correct` is the right hash of the object, and is needed only for purpose::replace. Does nothing if the object
-    /// is already queued. Also does nothing if the queue is full; the next comparison then finds the object again.
+    /// Queues an object. The argument `correct` is the hash of an undamaged copy, and is needed only for
+    /// purpose::replace. Does nothing if the object is already queued. Also does nothing if the queue is full; the next
+    /// comparison then finds the object again.
     void add(std::uint64_t name, purpose why, std::uint64_t correct = 0) {
         constexpr std::size_t wanted_max = std::size_t{1} << 20;
         if (wanted_.size() < wanted_max && wanted_names_.insert(name).second) {
@@ -76,7 +77,7 @@ private:
 
     /// Returns a digest of this node's copy; empty if the whole object is to be requested.
     [[nodiscard]] std::vector<std::byte> digest_of(const wanted_object& wanted);
-    /// Returns the whole object if this was its last part.
+    /// Stores a part of a large object. Returns the whole object if that part was the last one.
     [[nodiscard]] std::optional<std::vector<std::byte>> take_part(const codec::object_copies& answer,
                                                                   const codec::limits& accepted);
     /// Handles the peer's copy of the first object in `wanted_`.
@@ -84,7 +85,7 @@ private:
 
     object_store& objects_;
     state_index& index_;
-    /// The queue of objects to fetch. The first `asked_` are in the request that has not been answered yet.
+    /// The queue of objects to fetch. The first `asked_` objects are in the unanswered request.
     std::deque<wanted_object> wanted_;
     std::unordered_set<std::uint64_t> wanted_names_;
     std::size_t asked_ = 0;

@@ -24,8 +24,8 @@ public:
         : objects_(objects), index_(index) {}
 
     /// Returns one frame with as many of the requested objects as fit. If the first object is larger than a frame, the
-    /// frame contains only a part of that object. `bounds` are the limits of the peer. Objects that have changed after
-    /// change number `settled` are left out, so that the peer never gets a change ahead of the batch that contains it.
+    /// frame contains only a part of that object. `bounds` are the limits of the peer. An object is left out if it has
+    /// changed after change number `settled`. So the peer never gets a change before the batch with that change.
     [[nodiscard]] codec::frame answer(const codec::object_request& request, const codec::limits& bounds,
                                       std::uint64_t settled);
 

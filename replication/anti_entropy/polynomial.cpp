@@ -192,7 +192,7 @@ std::optional<std::vector<field_element>> find_roots(const polynomial& of) {
                    "the highest coefficient is 1", of.size());
     std::vector<field_element> roots;
     if (of.size() > 2) {
-        // `x^prime - x` is the product of all `x - n`, so `of` divides it only if `of` splits into distinct `x - n`.
+        // `x^prime - x` is the product of all factors `x - n`, so its only divisors are products of distinct ones.
         const polynomial x{field_element(), field_element(1)};
         if (power_calculator(of).power_of_ones(field_element(), field_element::bits) != x) {
             return std::nullopt;

@@ -17,8 +17,8 @@ namespace {
 constexpr std::size_t inbox_max = 16;
 /// Maximum size of a frame with an answer. Larger frames would delay other frames for too long.
 constexpr std::uint32_t answer_bytes = 128UL * 1024;
-/// Changes in flight look like differences. If there are at least this many, each round compares only a part of the
-/// objects. The part is made small enough to stay below this number of changes in flight.
+/// Changes in flight look like differences. If at least this many changes are in flight, each round compares only a
+/// part of the objects. The part is so small that it gets fewer than this many of the changes.
 constexpr std::uint64_t unsettled_max = 20'000;
 /// The smallest such part holds 1/1024 of the objects.
 constexpr unsigned part_bits_max = 10;

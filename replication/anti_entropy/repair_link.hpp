@@ -1,6 +1,7 @@
 // Compares this node's objects with those of one peer, and repairs differences.
 //
-// state_index.hpp explains names and states. Frames wait for serve(), which needs an up-to-date index. Not thread-safe.
+// state_index.hpp explains names and states. Frames are queued until serve(), which needs an up-to-date index. Not
+// thread-safe.
 #pragma once
 
 #include <phoenix/codec/frame.hpp>
@@ -126,15 +127,15 @@ private:
     std::uint64_t round_ = 0;
     std::optional<codec::state_digest> digest_;
     std::optional<difference_search> search_;
-    /// The round in which the search began. A search that ends after the next round has begun does not count as the
-    /// comparison of that round.
+    /// The round in which the search began. If the next round begins before the search ends, the search does not count
+    /// as the new round's comparison.
     std::uint64_t searched_round_ = 0;
     difference_server answers_;
     object_fetcher fetcher_;
     object_server server_;
     /// No request is sent before this time, to stay within repair_options::bytes_per_second_max.
     net::monotonic_time next_request_{};
-    /// The names and correct states of objects whose copies at the peer are damaged.
+    /// The objects of which the peer has a damaged copy: their names and their correct states.
     std::map<std::uint64_t, std::uint64_t> replacements_;
     /// The digest of the present round covers this node's changes up to this number (object_store::changes).
     std::uint64_t covered_ = 0;
@@ -151,7 +152,7 @@ private:
     std::set<field_element> unknown_;
     /// True if the peer has left differing objects out of its answers, because changes to them are in flight.
     bool has_left_out_ = false;
-    /// The objects that differed in the previous round, and whose copies the two nodes then exchanged and joined.
+    /// The objects that differed in the previous round, if the two nodes then exchanged and joined their copies.
     differences earlier_;
     peer_convergence seen_;
 };

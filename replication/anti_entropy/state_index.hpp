@@ -41,7 +41,8 @@ public:
     /// nodes with different versions do not compare their objects.
     static constexpr std::uint8_t version = 3;
 
-    /// Stores with the same content have equal totals. Otherwise, the chance of a collision is about 2^-122.
+    /// A summary of the index. If two object stores have the same content, their totals are equal. If the content
+    /// differs, the totals are equal only with a probability of about 2^-122.
     struct totals {
         /// A hash of the secret key and of the covered types. Only indexes with equal scopes can be compared.
         std::uint64_t scope = 0;
@@ -65,7 +66,7 @@ public:
     /// object only if it has not changed since the beginning of the previous round, or if the round is thorough.
     void begin_round(bool is_thorough = false) noexcept;
 
-    /// Hashes changed objects until about `bytes` bytes are done. Returns true if the index now covers all changes up
+    /// Hashes changed objects, and stops after about `bytes` bytes. Returns true if the index now covers all changes up
     /// to number `changes` (object_store::changes).
     bool update(std::size_t bytes = std::numeric_limits<std::size_t>::max(),
                 std::uint64_t changes = std::numeric_limits<std::uint64_t>::max());
@@ -118,12 +119,13 @@ public:
     /// Hashes the present content of an object, without changing the index. Returns 0 if the object has no content.
     [[nodiscard]] field_element hash(const stored_object& object);
 
-    /// Checks the memory of an object. Returns true if the hash of its content has changed, although the object was not
-    /// written. A corrupt object is treated as empty until set_replaced(). If its key is damaged, the object
-    /// stays corrupt and find() no longer returns it. A repair then creates a new object with the original key.
+    /// Checks the memory of an object. Returns true if the hash of its content has changed without any write to the
+    /// object. The index treats a corrupt object as empty until set_replaced() is called. If the object's key is
+    /// damaged, the object stays corrupt and find() no longer returns it. A repair then creates a new object with the
+    /// original key.
     [[nodiscard]] bool is_corrupt(std::size_t place);
 
-    /// Returns the places of the objects with damaged keys that update() has found since the last call.
+    /// Returns the places of objects in which update() has found a damaged key since the last call.
     [[nodiscard]] std::vector<std::size_t> take_damaged_keys() noexcept {
         return std::exchange(damaged_keys_, {});
     }
@@ -162,13 +164,13 @@ private:
     /// An unfinished hash of an object with large strings. `content` stays valid if the object changes.
     struct partial_hash {
         std::size_t place;
-        /// The value of stored_object::changed() that belongs to `content`.
+        /// The value of stored_object::changed() at the time `content` was encoded.
         std::uint64_t changed;
         crdt::byte_rope content;
         crdt::keyed_hash::stream hash;
         std::size_t done = 0;
 
-        /// Hashes at most `bytes` more bytes, and returns their number.
+        /// Continues hashing for at most `bytes` bytes. Returns the number of bytes hashed.
         std::size_t advance(std::size_t bytes) noexcept;
     };
 
@@ -212,10 +214,10 @@ private:
     [[nodiscard]] field_element find_name(const stored_object& object);
     void set_state(std::size_t place, field_element state) noexcept;
     void add_state(field_element name, field_element state) noexcept;
-    /// Adds an object to its group, or removes it. Objects at or after place `linked_` are in no group.
+    /// link() adds an object to its group, and unlink() removes it. Objects from place `linked_` on are in no group.
     void link(std::size_t place);
     void unlink(std::size_t place) noexcept;
-    /// Adds objects to their groups. Returns false if there are more than the budget allows.
+    /// Adds objects to their groups. Returns false if the budget runs out before all are added.
     bool link_objects(budget& left);
 
     [[nodiscard]] group& group_of(field_element name) noexcept {
@@ -256,7 +258,7 @@ private:
     std::vector<std::size_t> damaged_keys_;
     /// The number of the last change before the present round.
     std::uint64_t round_began_ = std::numeric_limits<std::uint64_t>::max();
-    /// Large objects are deferred if they have changed after the change with this number.
+    /// A change number. If a large object has a later change, update() postpones hashing that object.
     std::uint64_t quiet_since_ = std::numeric_limits<std::uint64_t>::max();
     /// Kept between calls to reuse its memory.
     crdt::byte_writer content_{crdt::large_strings::shared};

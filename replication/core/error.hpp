@@ -28,7 +28,7 @@ enum class errc : int {
     unavailable, ///< a Raft group has no leader or no quorum, or this node is not ready to take part in it
     invalid_request, ///< the present state of a Raft group forbids the request, e.g. to remove the last voter
     compacted,       ///< the entries of a Raft group were replaced by a snapshot
-    reloading, ///< the node must reload its data, and refuses writes until a peer has its earlier writes
+    reloading, ///< the node must reload its data, and refuses new writes until its earlier ones have reached a peer
 };
 
 [[nodiscard]] const std::error_category& category() noexcept;

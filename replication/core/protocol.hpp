@@ -129,7 +129,7 @@ public:
     /// not change, and no other protocol of the node may have one of these kinds.
     [[nodiscard]] virtual std::span<const codec::frame_kind> kinds() const noexcept = 0;
 
-    /// The label `protocol` of this protocol's metrics. Protocols with the same name are counted together.
+    /// The value of the label `protocol` in the metrics. Protocols with the same name are counted together.
     [[nodiscard]] virtual std::string_view name() const noexcept { return "custom"; }
 
     /// Adds a link to an authenticated peer. If this throws, the node refuses the peer.
@@ -141,9 +141,9 @@ public:
     /// Handles a frame. If this throws, the node sends the text of the exception to the peer, and closes the link.
     virtual void receive(net::monotonic_time now, link_id link, const codec::received_frame& frame) = 0;
 
-    /// Produces all output that is due. Called at the time that next_tick() returns, and at the end of each turn of the
-    /// event loop in which a frame arrived, a link changed or request_tick() was called. Further calls are possible at
-    /// any time. If tick() throws, the node logs the exception, and calls tick() again within a second.
+    /// Produces all output that is due. Called at the time given by next_tick(). Also called at the end of a turn of
+    /// the event loop if a frame arrived, a link changed or request_tick() was called in that turn. Further calls are
+    /// possible at any time. If tick() throws, the node logs the exception, and calls tick() again within a second.
     virtual void tick(net::monotonic_time now, protocol_output& out) = 0;
 
     /// Returns the latest time for the next tick(); net::no_deadline if the protocol only waits for events.

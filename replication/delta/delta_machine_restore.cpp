@@ -43,8 +43,9 @@ void delta_machine::restore_leftovers(net::monotonic_time now, const std::vector
 }
 
 void delta_machine::end_restore(std::uint64_t changes, const crdt::version_vector& has) {
-    // A history entry is a promise: the batches in its version vector contain all changes up to its change number. That
-    // does not hold while a batch is open, or while some changes have arrived without their batches (`uncovered_`).
+    // A history entry is a promise: the batches in its version vector contain all changes up to its change number. The
+    // promise would be false while a batch is open, or while some changes have arrived without their batches
+    // (`uncovered_`).
     if (uncovered_.is_empty() && !own_.is_open() && changes > 0) {
         reports_.history().add(changes, has);
         if (objects_.changes() > changes) {

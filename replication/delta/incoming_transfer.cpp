@@ -161,14 +161,15 @@ void incoming_transfer::receive_end(net::monotonic_time now, const peer_link& fr
     if (transfer_target* const target = find(from, message.transfer)) {
         const crdt::version_vector& has = target->finish(message);
         if (!with_.marks.accepts_transfer(from.id)) {
-            // Old batches from another peer have made this node stale. The transfer may lack removals of their data.
+            // Old batches from another peer have made this node stale. Data in these batches may have been removed
+            // since, and the transfer may lack those removals.
             return cancel(now, from);
         }
         const auto& members = with_.reports.members().rows();
         if (const auto source = members.find(from.peer.node); source != members.end()) {
             // The peer had skipped changes of these types, so this node now lacks them, too. Mark a type as skipped
-            // only if it is unknown here. Marking a known type would make this node incomplete. If no node had the
-            // changes any more, all nodes would then stay incomplete forever.
+            // only if it is unknown here. Marking a known type would make this node incomplete. If the changes no
+            // longer existed anywhere, all nodes would then stay incomplete forever.
             for (const std::uint64_t type : source->second.skipped) {
                 if (with_.objects.types().find(type) == nullptr) {
                     with_.objects.skip_type(type);

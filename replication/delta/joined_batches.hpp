@@ -1,5 +1,5 @@
-// The batches that a node has joined: a vector of their numbers, and a log of the latest ones for peers that lack them.
-// A batch is joined only if no earlier one of its origin is missing, so one number for each origin is enough.
+// The batches that a node has joined: a version vector, and a log that keeps the latest batches for lagging peers.
+// The batches of an origin are joined in order and without gaps, so the vector needs only one number per origin.
 // Not thread-safe.
 #pragma once
 

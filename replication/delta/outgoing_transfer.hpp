@@ -1,4 +1,4 @@
-// Sends state transfers to one peer, when the batches that it lacks cannot be sent (batch_sender::is_peer_behind).
+// Sends state transfers to one peer, if the peer lacks batches that cannot be sent (batch_sender::is_peer_behind).
 //
 //   outgoing_transfer to(context, sender, link, progress);
 //   to.announce(now);                               // the peer needs a transfer

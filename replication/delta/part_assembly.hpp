@@ -37,7 +37,7 @@ public:
     /// The bytes that have arrived.
     [[nodiscard]] std::span<const std::byte> bytes() const noexcept;
 
-    /// The object, whose large strings the store can share. Empty until the last part has arrived.
+    /// The complete object; empty until the last part has arrived. The store can share the object's large strings.
     [[nodiscard]] const crdt::byte_rope& whole() const noexcept { return whole_; }
 
 private:

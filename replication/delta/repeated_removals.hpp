@@ -1,9 +1,9 @@
 // Sends a node's removals again when the node returns to the cluster after it was taken off the member list.
 //
-// A removal can reach the other nodes before the addition that it removes. If the only node with that addition is then
-// removed from the members, the others forget the removal, and the addition would come back with that node. The node
-// therefore sends all removal records of the objects that its peers may lack, in new batches of its own.
-// A node with data on disk does so after each restart, too, if it was ever removed. Not thread-safe.
+// A removal can reach the other nodes before the matching addition. Suppose that the only node with that addition is
+// then taken off the member list. The others forget the removal, and the added data would reappear when the node
+// returns. So for each object that its peers may lack, the node sends all removal records again, in new batches of its
+// own. If a node with data on disk was ever taken off the list, it also does this after each restart. Not thread-safe.
 #pragma once
 
 #include <phoenix/replication/delta/delta_context.hpp>
@@ -24,12 +24,12 @@ public:
     /// True if the node has peers, and some removals have not been queued for sending yet.
     [[nodiscard]] bool is_due() const noexcept { return next_ != no_place && !with_.reports.links().empty(); }
 
-    /// Must be called in each tick before batches are sent, since it notes which changes the peers lack. Makes the
-    /// removals of some more objects pending, unless `must_wait`. Returns true if it needs another tick at once.
+    /// Must be called in each tick before batches are sent, since it notes which changes the peers lack. Unless
+    /// `must_wait` is true, queues the removals of some more objects. Returns true if another tick is needed at once.
     bool serve(bool must_wait);
 
 private:
-    /// Lowers `since_` to the last change that each peer has. Returns true if all peers have reported their vectors.
+    /// Lowers `since_` to the last change that all peers have. Returns true if all peers have reported their vectors.
     bool note_peers();
     /// Returns the size of the object's removals in bytes.
     std::size_t repeat(std::size_t place);

@@ -55,9 +55,10 @@ public:
     [[nodiscard]] std::uint64_t bytes() const noexcept { return bytes_; }
 
     /// Returns the next frame: whole objects, a part of a large object, or the final `transfer_end`. Must not be called
-    /// after that. Objects that exceed `limits` are left out and logged, since the peer would refuse the whole
-    /// transfer. The final frame lists their types, and any type whose older version on the peer cannot hold the whole
-    /// state. Objects for which `is_corrupt` returns true are left out, too: the peer gets them in a later repair.
+    /// after the final frame. Objects that exceed `limits` are left out and logged, since the peer would refuse the
+    /// whole transfer. The final frame lists the types of these objects. It also lists a type if the peer has an older
+    /// version that cannot hold the whole state. Objects for which `is_corrupt` returns true are left out, too: the
+    /// peer gets them in a later repair.
     [[nodiscard]] codec::frame next(const object_store& objects, const codec::limits& limits,
                                     protocol_output& out,
                                     const std::function<bool(const stored_object&)>& is_corrupt = {});

@@ -11,8 +11,8 @@ struct transfer_status {
     /// The number of objects sent or received so far, and the total size of their frames.
     std::uint64_t objects = 0;
     std::uint64_t bytes = 0;
-    /// The number of objects that the sender had at the start; 0 until the receiver has learnt it. A transfer ends
-    /// earlier if the receiver needs only the objects that have changed.
+    /// The number of objects that the sender had at the start; at the receiver, 0 until this number has arrived. The
+    /// transfer has fewer objects if the receiver needs only those that have changed.
     std::uint64_t objects_expected = 0;
     /// The time since the transfer was requested.
     net::nanoseconds elapsed{0};

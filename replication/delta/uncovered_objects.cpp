@@ -153,7 +153,8 @@ std::size_t uncovered_objects::publish(std::size_t place) {
     with_.objects.write_state(object, state);
     const codec::limits accepted = with_.options.filled(with_.lowest);
     if (!is_accepted(object.key().size(), state.size(), accepted)) {
-        // If published, the state would be an unsendable pending delta, and block later small changes joined into it.
+        // Publishing would make this state a pending delta that cannot be sent. Later small changes would be joined
+        // into that delta, and could not be sent either.
         with_.out.log(net::log_level::error, "too_large",
                       "the state of an object is not sent: " +
                           describe_too_large(object, state.size(), accepted),

@@ -1,8 +1,8 @@
 // Objects with changes that arrived without their batches. There are three causes: transferred objects contain more
 // changes than the transfer's version vector covers, a transfer is interrupted, or joining a batch fails midway. The
-// missing batches normally follow. But if the only node that had them has died, no other node would ever get the
-// changes. So if the batches do not arrive in time, this node publishes the changes: it sends them in a batch of its
-// own.
+// missing batches normally follow. But if only one node had these batches and that node has died, no other node would
+// ever get the changes. So if the batches do not arrive in time, this node publishes the changes: it sends them in a
+// batch of its own.
 //
 // A transfer may bring new changes even though this node already has all batches that the sender has reported. Such
 // changes belong to no batch, so this node publishes them at once.
@@ -33,7 +33,7 @@ public:
 
     [[nodiscard]] bool is_empty() const noexcept { return places_.empty() && unnumbered_.empty(); }
 
-    /// The batch with the most recently published objects. If they filled several batches, the first of these batches.
+    /// The batch with the most recently published objects, or the first such batch if the objects filled several.
     [[nodiscard]] const crdt::version_vector& last_batch() const noexcept { return last_batch_; }
 
     /// Records that the batches in `has` contain all changes of the tracked objects.
@@ -42,7 +42,7 @@ public:
     /// Batches that contain all changes of the tracked objects.
     [[nodiscard]] const crdt::version_vector& covered_by() const noexcept { return covered_by_; }
 
-    /// Stops tracking the objects if batches with their changes have arrived. Otherwise, publishes them after a
+    /// Stops tracking the objects if batches with their changes have arrived. Otherwise, publishes the objects after a
     /// timeout. `is_receiving` is true during a transfer to this node, and `is_under_way` is true until the peers have
     /// last_batch(). Returns the latest time for the next call.
     net::monotonic_time serve(net::monotonic_time now, bool is_receiving, bool is_under_way);
@@ -51,8 +51,8 @@ public:
     bool publish_some(bool is_receiving);
 
     /// True if all changes of the tracked objects are in batches that the peer is known to have. Set `is_fed_elsewhere`
-    /// while another peer transfers state to this node. Until that transfer ends, it is unknown which batches contain
-    /// its changes.
+    /// while another peer transfers state to this node. Until that transfer ends, this node does not know which batches
+    /// contain the transferred changes.
     [[nodiscard]] bool is_held_by(const peer_link& peer, bool is_fed_elsewhere) const;
 
     /// True if publishing is unnecessary, because a peer that is not stopping has all changes of the tracked objects.

@@ -64,7 +64,7 @@ void node_tracing::trace(const trace_context& context, const std::function<void(
     if (!places.empty()) {
         tracer_.add_write(context, began, std::move(places));
         if (objects_.pending() == 0) {
-            // change() has closed the batch itself, by node::mark(). This only tells the tracer the batch number.
+            // change() has closed the batch by calling node::mark(). This call only tells the tracer the batch number.
             delta_.close_batch(loop_.now());
         }
         notify();

@@ -137,7 +137,7 @@ void protocol_host::flush(const closer& close, traffic& sent) {
         const std::uint32_t bytes = each.frame.header().length;
         const std::uint32_t bytes_max = to->peer().abilities.frame_bytes_max;
         if (bytes_max != 0 && bytes > bytes_max) {
-            // The peer would answer this frame by closing the session, which all protocols share.
+            // The peer would close the session on receiving this frame, and that would affect all protocols.
             loop_.log(net::log_level::error, node_component, "frame_too_large",
                       "a frame of kind " + std::to_string(static_cast<int>(each.frame.kind())) +
                           " is not sent: node " + std::to_string(to->peer().replica.node) +

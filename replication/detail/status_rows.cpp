@@ -45,8 +45,8 @@ void count_batches_behind(std::vector<peer_status>& rows, const crdt::version_ve
         batches += number;
     }
     for (peer_status& row : rows) {
-        // From this node's total, subtract the batches that the peer made, and then the other batches it has joined. The
-        // loop runs over the peer's vector rather than this node's, since an absent peer's vector is much shorter.
+        // From this node's total, subtract the batches that the peer has made or joined. The loop runs over the peer's
+        // vector rather than this node's, since an absent peer's vector is much shorter.
         row.batches_behind = batches - joined.at(row.replica);
         for (const auto& [origin, number] : row.has) {
             if (origin != row.replica) {

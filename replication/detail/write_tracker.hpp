@@ -25,8 +25,8 @@ public:
     write_tracker(net::loop& owner, delta_machine& sync, const durable_vectors& on_disk) noexcept
         : loop_(owner), delta_(sync), on_disk_(on_disk) {}
 
-    /// Puts all local writes into batches, requests immediate reports, and returns a mark for these writes. Also call
-    /// this function right before this process changes its incarnation, so that later marks cover earlier writes.
+    /// Puts all local writes into batches, requests immediate reports, and returns a mark for these writes. Must also
+    /// be called right before the process changes its incarnation, so that later marks cover earlier writes.
     [[nodiscard]] write_mark mark();
 
     [[nodiscard]] std::size_t holders(const write_mark& mark, copy_kind kind) const;

@@ -25,8 +25,8 @@ struct backup_size {
 /// the call began. Throws errc::unreadable_data if the directory is damaged or its journal has a gap.
 [[nodiscard]] net::task<backup_size> write_backup(std::string directory, std::string to);
 
-/// Creates the data of a node from a backup. `directory` must exist. Throws std::errc::directory_not_empty if it
-/// already contains data, and errc::unreadable_data if `from` is not a complete backup.
+/// Creates the data of a node from a backup. `directory` must exist. Throws std::errc::directory_not_empty if the
+/// directory already contains data, and errc::unreadable_data if `from` is not a complete backup.
 [[nodiscard]] net::task<> restore_backup(std::string from, std::string directory);
 
 } // namespace phoenix::replication

@@ -57,8 +57,9 @@ public:
     persistence& operator=(const persistence&) = delete;
     ~persistence() override;
 
-    /// Restores the state that the node had on disk. The peers replace any damaged data; if there is damage but no
-    /// peer, throws errc::unreadable_data. Throws errc::storage_in_use if another process uses the directory.
+    /// Restores the state that the node had on disk. Damaged data is replaced by the peers' copies. Throws
+    /// errc::unreadable_data if data is damaged and there are no peers. Throws errc::storage_in_use if another process
+    /// uses the directory.
     [[nodiscard]] net::task<> recover(bool has_peers);
 
     /// Writes the journal and snapshots until the task is cancelled. Call it after recover().

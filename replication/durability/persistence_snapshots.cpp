@@ -81,7 +81,7 @@ net::task<> persistence::write_snapshot() {
     delta_.close_batch(loop_.now());
     const std::uint64_t transfers = delta_.counters().transfers_joined;
     snapshot_head head;
-    // Snapshots alternate between two files. A failed one is overwritten, so the last complete one stays intact.
+    // Snapshots alternate between two files. A retry reuses the same file, so the last complete snapshot stays intact.
     head.id = snapshot_id_ + 1;
     head.next_record = journal_->last() + 1;
     head.owner = owner();
@@ -128,11 +128,11 @@ net::task<crdt::version_vector> persistence::end_snapshot() {
     const crdt::version_vector covered = delta_.covered();
     journal_->use_reserve(true);
     if (journal_->is_full() && !journal_->fits_reserve()) {
-        // Avoids a deadlock: the snapshot would wait for the journal, which needs space that the snapshot will free.
+        // Avoids a deadlock: the snapshot waits for the journal, but the journal has no space until the snapshot ends.
         journal_->interrupt("the disk is full");
     }
     if (is_interrupted_) {
-        // The journal may have dropped its last record, and until_durable() would wait for it forever. Add a new one.
+        // The journal may have dropped its last record, and until_durable() would then wait forever. Add a new record.
         append_members();
     }
     if (!PHOENIX_PLANTED(snapshot_ahead_of_journal)) {

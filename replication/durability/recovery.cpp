@@ -60,7 +60,7 @@ net::task<> recovery::restore_snapshot(const snapshot_head& head) {
     if (content.is_complete) {
         delta_.restore_vector(content.has);
         for (crdt::version_vector& each : content.watermarks) {
-            // Skips watermarks that the snapshot does not cover: `phoenix-journal --repair` may have cleared `has`.
+            // Skips watermarks that `content.has` does not cover: `phoenix-journal --repair` may have cleared it.
             if (each.leq(content.has)) {
                 delta_.marks().raise(std::move(each));
             }

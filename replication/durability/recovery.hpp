@@ -54,8 +54,8 @@ private:
     [[nodiscard]] net::task<> restore_snapshot(const snapshot_head& head);
     void restore(const record& found);
     void restore_members(std::span<const codec::member> rows);
-    /// Records that the objects may contain changes from batches that were not restored. `covered` includes those
-    /// batches.
+    /// Records that the objects may contain changes from batches that were not restored. The version vector `covered`
+    /// includes those batches.
     void restore_leftovers(const crdt::version_vector& covered);
     void report_damage(const std::string& what);
     /// Creates a file that marks the directory as damaged. Once the peers have replaced the damaged data, the next

@@ -9,8 +9,8 @@
 //
 // A snapshot is a state transfer in a file: a head of 4 KiB, followed by the frames of a transfer (codec/WIRE.md).
 // Objects can change while the snapshot is written, so it may contain changes made after its start. These changes are
-// also in the journal. The head is written last, once they are durable there. So a snapshot with a head is complete,
-// and never contains a change whose batch could be lost.
+// also in the journal. The head is written last, once these changes are durable in the journal. So a snapshot with a
+// head is complete, and never contains a change whose batch could be lost.
 #pragma once
 
 #include <phoenix/codec/frame_reader.hpp>
@@ -44,15 +44,15 @@ struct snapshot_head {
 };
 
 struct snapshot_content {
-    /// The batches whose changes are all in the objects.
+    /// The batches that the snapshot's objects contain completely.
     crdt::version_vector has;
     /// The node's latest timestamp when the snapshot was begun.
     crdt::timestamp latest;
     std::vector<codec::member> members;
     /// The batches whose removals the node may have forgotten (membership/watermarks.hpp).
     std::vector<crdt::version_vector> watermarks;
-    /// A version vector that covers every change in the objects. It exceeds `has` if some changes arrived without their
-    /// batches, or while the snapshot was being written.
+    /// A version vector that covers every change in the objects. It exceeds the vector `has` if changes arrived without
+    /// their batches, or arrived while the snapshot was being written.
     crdt::version_vector covered;
     /// False if a part of the snapshot cannot be read. The objects before that part were still joined.
     bool is_complete = false;

@@ -3,8 +3,8 @@
 // A collection records the number of the latest change, and then waits for two barriers (membership/barriers.hpp).
 // After the first, all members have the removals so far, and this node has all writes concurrent with those removals.
 // After the second, all members have these writes too. This node's version vector at the end of the first barrier
-// becomes its watermark (membership/watermarks.hpp). The node then erases the removed objects that have not changed
-// since the collection began.
+// becomes its watermark (membership/watermarks.hpp). The node then erases each removed object, unless the object has
+// changed since the collection began.
 //
 // An object that still exists may change at any time. The collector therefore copies the object's state before the
 // first barrier, and later forgets only the removal records that are in the copy. Not thread-safe.
@@ -26,7 +26,7 @@ class collector {
 public:
     explicit collector(forgetting_context& with) noexcept : with_(with) {}
 
-    /// Does a small part of the work. Returns the time at which to call it again if no event occurs earlier.
+    /// Does a small part of the work. Returns the latest time for the next call.
     net::monotonic_time serve(net::monotonic_time now);
 
     /// Abandons the present collection.
@@ -69,7 +69,7 @@ private:
     /// The next place that erase() visits.
     std::size_t erased_until_ = 0;
     /// Usually the member with the lowest id retires removed objects (crdt::retiring) on behalf of all members. At
-    /// `revisit_due_`, this node itself retires any remaining ones whose change number is at most `left_until_`.
+    /// `revisit_due_`, this node itself retires the remaining objects with change numbers up to `left_until_`.
     std::uint64_t left_until_ = 0;
     net::monotonic_time revisit_due_ = net::no_deadline;
     bool has_left_any_ = false;

@@ -20,7 +20,7 @@ public:
     expiry_sweeper& operator=(const expiry_sweeper&) = delete;
     ~expiry_sweeper() override;
 
-    /// Removes some objects. Returns the time at which to call it again if no event occurs earlier.
+    /// Removes some objects. Returns the latest time for the next call.
     net::monotonic_time serve(net::monotonic_time now);
 
 private:

@@ -16,8 +16,8 @@ constexpr std::size_t folds_per_barrier = 8192;
 } // namespace
 
 net::monotonic_time folder::serve(net::monotonic_time now) {
-    // Data can still arrive after the loading phase, so start over after a later transfer. Do so only if no fold was
-    // prepared: an incarnation has only one share to fold into, so it must not fold an object twice.
+    // Data can still arrive after the loading phase, so start over after a later transfer. But do not start over if a
+    // fold was prepared. An incarnation has only one share to fold into, so it must not fold an object twice.
     if (step_ == step::done && !has_asked_ && with_.delta.counters().transfers_joined != transfers_) {
         reset();
     }

@@ -2,9 +2,9 @@
 // happens once in each incarnation.
 //
 // The node prepares the folds of several thousand objects, and then waits for a barrier (membership/barriers.hpp).
-// After the barrier, all members agree on the counts in the former shares, every later counter reset covers the folded
-// shares, and this node has all earlier resets. Only then does the node complete the folds. If the members change in
-// the meantime, the node first waits for another barrier.
+// The barrier ensures three things: all members agree on the counts in the former shares; every later counter reset
+// covers the folded shares; and this node has all earlier resets. Only then does the node complete the folds. If the
+// members change in the meantime, the node first waits for another barrier.
 //
 // A node that was removed from the members could return with a counter reset that does not cover the folded shares.
 // Folding therefore waits for such a node, unless it was removed permanently. Not thread-safe.
@@ -24,7 +24,7 @@ class folder {
 public:
     explicit folder(forgetting_context& with) noexcept : with_(with) {}
 
-    /// Does a small part of the work. Returns the time at which to call it again if no event occurs earlier.
+    /// Does a small part of the work. Returns the latest time for the next call.
     net::monotonic_time serve(net::monotonic_time now);
 
     /// Must be called when the members have changed.

@@ -4,10 +4,10 @@
 //   forgetter forgetting({objects, delta, barrier, options, is_copying, clock});
 //   self.add(forgetting);                           // after the other protocols of the context
 //
-// The forgetter sends no frames of its own. It makes the barrier protocol answer the requests of other nodes, once all
-// changes of this node are in batches and on its disk. Forgetting depends on every member's answer, not on age, so an
-// absent member delays forgetting, folding and the removal of expired objects. tests/models/forgetting.py is a model of
-// the rules. Not thread-safe.
+// The forgetter sends no frames of its own. Once all changes of this node are in batches and on disk, the forgetter
+// lets the barrier protocol answer the requests of other nodes. Forgetting depends on every member's answer, not on
+// age, so an absent member delays forgetting, folding and the removal of expired objects. tests/models/forgetting.py is
+// a model of the rules. Not thread-safe.
 #pragma once
 
 #include <phoenix/codec/delta_messages.hpp>

@@ -16,9 +16,9 @@ struct forgetting_status {
     /// by these objects and by the states that the current collection has copied.
     std::size_t removed_objects = 0;
     std::size_t pinned_bytes = 0;
-    /// The node for which the present collection waits; 0 if there is none. This is the local node's own id while it
-    /// sends or receives a state transfer, while its disk lags behind, or while changes are too large for it to send or
-    /// receive.
+    /// The node for which the present collection waits; 0 if there is none. This is the local node's own id in three
+    /// cases: the node is sending or receiving a state transfer, its disk lags behind, or changes are too large for the
+    /// node to send or receive.
     std::uint64_t blocked_by = 0;
     /// The time since the present collection began. A collection usually takes some milliseconds.
     net::nanoseconds waiting{0};

@@ -258,7 +258,7 @@ net::task<> journal::write_queue() {
 }
 
 net::task<> journal::write_large(chunk& next) {
-    // The steps grow with the backlog, since longer turns are better than an interrupted journal.
+    // The steps grow with the backlog: a long turn of the loop is better than an interrupted journal.
     const std::size_t step_bytes =
         std::clamp<std::size_t>(queued_bytes_ / 16, 512UL * 1024, 4UL * 1024 * 1024);
     large_payload& payload = *next.large;

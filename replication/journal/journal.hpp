@@ -6,10 +6,10 @@
 //   const std::uint64_t number = log.append(kind, pieces);
 //   co_await log.until_durable(number);
 //
-// Records are written immediately. They are synced (flushed to disk) together when a caller waits for one of them, and
-// at least once per journal_options::sync_interval. Records are kept in segments: preallocated files of a fixed size. A
-// segment is reused once forget_before() has released its records. Appending thus neither changes the size of a file
-// nor allocates disk space.
+// Records are written immediately. They are synced (flushed to disk) together: whenever a caller waits for one of them,
+// and at least once per journal_options::sync_interval. Records are kept in segments: preallocated files of a fixed
+// size. A segment is reused once forget_before() has released its records. Appending thus neither changes the size of a
+// file nor allocates disk space.
 //
 // If the disk is full, records wait in memory, and has_room() returns false until a new segment can be allocated. If
 // too many records wait, the journal is interrupted: it drops them, and continues in a new segment. A failed write or

@@ -95,7 +95,7 @@ void put_in_order(std::vector<segment_file>& all, std::vector<journal_file>& fre
     all = std::move(kept);
 }
 
-/// True if a segment contains all records from its first one up to number `until - 1`. Sets `durable` if the segment's
+/// True if a segment contains all records from its first one up to number `until - 1`. Sets `*durable` if the segment's
 /// content proves that these records are durable.
 [[nodiscard]] net::task<bool> has_records_until(const segment_file& which, std::uint64_t until,
                                                 bool* durable) {
@@ -277,8 +277,8 @@ bool is_segment_name(std::string_view name) noexcept {
 
 net::task<> allocate_segment(net::file& to, std::uint64_t bytes) {
     // If the space were only allocated, the first write to each block would also change the file's metadata, which
-    // slows down the sync. So the file is filled with zeros. Each write is 4 KiB: with larger writes here, the kernel
-    // would count every later small write as a large one (write_bytes in /proc/PID/io).
+    // slows down the sync. So the file is filled with zeros. Each write is 4 KiB. After larger writes, the kernel would
+    // count every later small write as a large one (write_bytes in /proc/PID/io).
     constexpr std::uint64_t at_once = 4096;
     const std::vector<std::byte> zeros(std::min(bytes, at_once));
     try {
@@ -362,7 +362,7 @@ net::task<journal_content> read_journal(std::string folder, std::uint64_t from,
     tail.move_to(found);
     if (!found.tail.empty() && found.is_tail_contiguous &&
         found.next - found.tail.size() == all.back().begin.first) {
-        // A new segment will replace the last one, so its `durable` field must not exceed that of the last one.
+        // A new segment will replace the last one, and must not claim more durable records than the replaced segment.
         found.durable = std::min(found.durable, all.back().begin.durable);
         found.does_tail_follow_gap = all.back().begin.follows_gap;
     }

@@ -48,9 +48,9 @@ struct journal_content {
     std::uint64_t next = 1;
     /// All records up to this number are known to be durable.
     std::uint64_t durable = 0;
-    /// The records that may exist only in the page cache, plus all records of the last segment if it is not nearly
-    /// full. The journal appends them again, under their old numbers, and then reuses their segments. Frequent restarts
-    /// therefore need no additional space.
+    /// The records that may exist only in the page cache. Unless the last segment is nearly full, all its records are
+    /// included, too. The journal appends these records again, under their old numbers, and then reuses their segments.
+    /// Frequent restarts therefore need no additional space.
     std::vector<kept_record> tail;
     /// False if records are missing within the tail. The journal then gives the tail new numbers.
     bool is_tail_contiguous = true;

@@ -17,11 +17,11 @@ public:
     /// The total size of the pieces.
     [[nodiscard]] virtual std::size_t size() const noexcept = 0;
 
-    /// Returns the next piece, which is valid until the next call; an empty one after the last. If this throws
+    /// Returns the next piece, or an empty span at the end. A piece is valid until the next call. If next() throws
     /// std::system_error, the journal is interrupted.
     [[nodiscard]] virtual std::span<const std::byte> next() = 0;
 
-    /// Makes next() begin again, and return the same bytes.
+    /// Makes next() return the same bytes again, from the beginning.
     virtual void rewind() = 0;
 };
 

@@ -37,8 +37,9 @@ struct journal_owner {
 struct segment_begin {
     /// The number of the first record that follows.
     std::uint64_t first = 0;
-    /// Records of earlier segments are ignored from this number on, since writing them was interrupted. The number
-    /// exceeds `first` if this segment begins with copies of records that an earlier process may not have synced.
+    /// In earlier segments, records from this number on are ignored, since writing them was interrupted. The number
+    /// exceeds `first` if this segment begins with copies of records; an earlier process may not have synced the
+    /// originals.
     std::uint64_t replaces_from = 0;
     /// All records up to this number are durable in earlier segments.
     std::uint64_t durable = 0;

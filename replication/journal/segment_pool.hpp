@@ -43,8 +43,8 @@ public:
     /// nothing if interrupt() is called while it waits.
     [[nodiscard]] net::task<std::optional<segment_writer>> enter(std::uint64_t bytes, std::uint64_t first);
 
-    /// Must be called when the journal drops records. Makes a waiting enter() return. If the records of old files were
-    /// being appended again, those files stay in use, since the copies may be lost.
+    /// Must be called when the journal drops records. Makes a waiting enter() return. If the journal was copying
+    /// records from old files, those files stay in use, since the copies may be lost.
     void interrupt();
 
     /// Must be called after a failed write or sync of the last file, which is then never reused.

@@ -6,8 +6,8 @@
 //   co_await out.append_durably(second);
 //
 // Where the file system supports it, append_durably() bypasses the page cache. With io_uring, the write then needs no
-// worker thread of the kernel, which saves about a third of its time on a fast disk. Such a write covers whole blocks:
-// it repeats the earlier bytes of the first block, and fills the last one with zeros.
+// worker thread of the kernel, and takes about a third less time on a fast disk. Such a write covers whole blocks:
+// it repeats the earlier bytes of the first block, and pads the last block with zeros.
 //
 // Errors are those of net::file. Await one call at a time. After an error, do not use the writer again.
 #pragma once

@@ -45,7 +45,7 @@ void barriers::receive(net::monotonic_time /*now*/, link_id link, const codec::r
     auto row = codec::decode<codec::barrier>(frame.payload(), frames_);
     const auto from = links_.find(link);
     const std::uint64_t node = row.about.node;
-    // Rows about unknown nodes can be ignored, since a peer's member list and its reports arrive before its rows.
+    // Rows about unknown nodes can be ignored, since a peer sends its member list and reports before any row.
     const bool is_known = reports_.members().rows().contains(node) || reports_.peers().find(node) != nullptr;
     if (from == links_.end() || node == self_.node || !is_known) {
         return;

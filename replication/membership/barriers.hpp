@@ -9,9 +9,9 @@
 //   }
 //   if (all.has_passed(request)) { ... }
 //
-// A request passes once two conditions hold. First, every member has joined everything that this node had when it
-// asked. Second, this node has joined everything that each member had when that member answered. Any node that is
-// linked to this node counts as a member.
+// A request passes once two conditions hold. First, every member has joined everything that this node had at the time
+// of the request. Second, this node has joined everything that each member had when that member answered. Any node that
+// is linked to this node counts as a member.
 //
 // Each node publishes a row: a message with its latest request and its answers to the requests of other nodes. A node
 // accepts a row, and relays it, only after joining all batches that the sending peer had. Rows are not
@@ -91,8 +91,9 @@ private:
     };
 
     struct link_state {
-        /// The rows in `claimed` are accepted once this node has joined the batches in `until`. Later rows queue in
-        /// `waiting`. If each new row raised `until` instead, no row would ever be accepted under constant load.
+        /// The rows in `claimed` are accepted once this node has joined the batches in `until`. Later rows are queued
+        /// in `waiting`. If each new row raised the vector `until` instead, no row would ever be accepted under
+        /// constant load.
         rows claimed = {};
         crdt::version_vector until = {};
         rows waiting = {};
@@ -127,8 +128,8 @@ private:
     bool needs_seal_ = false;
     /// True if rows wait to be accepted or sent.
     bool is_busy_ = false;
-    /// `changes_` counts changes to rows and links. `changes_seen_` is that count plus the number of membership
-    /// changes, as of the last update of `passed_`.
+    /// `changes_` counts changes to rows and links. `changes_seen_` is the sum of that count and the number of
+    /// membership changes, as of the last update of `passed_`.
     std::uint64_t changes_ = 0;
     std::uint64_t changes_seen_ = 0;
     net::monotonic_time repeat_due_ = net::no_deadline;

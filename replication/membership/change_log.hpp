@@ -1,4 +1,4 @@
-// A log of the changed keys of a table. A reader that knows an earlier state uses it to get just the changes.
+// A log of the changed keys of a table. A reader who knows an earlier state can get just the changes from the log.
 //
 //   change_log<crdt::replica_id> changes;
 //   changes.note(origin);

@@ -6,13 +6,13 @@
 //   clock.at(now);                                // microseconds since 1970
 //
 // The clock starts at the machine's wall time, and advances with the machine's steady clock. A change to a wall clock
-// thus has no effect on a running cluster. A node whose machine was suspended, or whose steady clock is slow, moves its
-// clock forward to match peers that are ahead (L. Lamport, Time, Clocks, and the Ordering of Events, 1978). If a peer
-// is ahead by more than `jump_min`, the node follows only if its own machine was suspended. The node detects a
-// suspension by comparing its own two clocks: the wall clock must have run ahead of the steady clock by about the
-// peer's lead. Without this rule, a single peer with a wrong time could make every key expire. When a node that started
-// alone meets its first peer, it adopts any correction made to its own wall clock. Each `ahead` is a difference between
-// two clocks, positive if the peer is ahead.
+// thus has no effect on a running cluster. A node can fall behind, because its machine was suspended or its steady
+// clock is slow. It then moves its clock forward to match the peers (L. Lamport, Time, Clocks, and the Ordering of
+// Events, 1978). If a peer is ahead by more than `jump_min`, the node follows only if its own machine was suspended.
+// The node detects a suspension by comparing its own two clocks: the wall clock must have run ahead of the steady clock
+// by about the peer's lead. Without this rule, a single peer with a wrong time could make every key expire. If a node
+// started alone and its wall clock was corrected since, the node adopts the correction when it meets its first peer.
+// Each parameter `ahead` is a difference between two clocks, positive if the peer is ahead.
 #pragma once
 
 #include <phoenix/net/time.hpp>

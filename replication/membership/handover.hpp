@@ -3,9 +3,9 @@
 //   handover stop(reports, met, now, at_most);
 //   if (stop.is_done(now, named)) { ... }          // after each tick, and at the time next()
 //
-// The process may end once a peer that is not stopping has everything that this node had when the handover began.
-// The node waits a limited time for such a peer. It does not wait if no node is left to take over: that is the case if
-// all configured peers and all nodes that it has ever been linked to are stopping as well. Not thread-safe.
+// The process may end once a peer has everything that this node had when the handover began. That peer must not be
+// stopping itself. The node waits a limited time for such a peer. It does not wait if all other nodes are stopping,
+// too; this means all configured peers, and all nodes that were ever linked to this one. Not thread-safe.
 #pragma once
 
 #include <phoenix/crdt/version_vector.hpp>
@@ -35,7 +35,7 @@ public:
     /// Returns true if a peer that is not stopping has joined everything that this node had.
     [[nodiscard]] bool is_delivered() const;
 
-    /// Returns the number of batches that this node had, and that no linked node is known to have.
+    /// Returns how many of the batches to hand over are not known to have reached any linked node.
     [[nodiscard]] std::uint64_t undelivered() const;
 
     /// The time at which to call is_done() again if no event occurs earlier.

@@ -13,8 +13,8 @@
 
 namespace phoenix::replication {
 
-/// Returns the number of nodes that have joined all of `batches`. A node does not count if it has skipped changes of a
-/// type in `types` and knows no version of that type.
+/// Returns the number of nodes that have joined all of `batches`. A node does not count if it knows no version of some
+/// type in `types`, and has skipped changes of that type.
 [[nodiscard]] std::size_t count_holders(const peer_table& peers, const member_list& members,
                                         const type_registry& types,
                                         const crdt::version_vector& batches) noexcept;

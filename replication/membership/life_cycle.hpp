@@ -42,7 +42,7 @@ public:
 
     void link_up(std::uint64_t node) { met_.insert(node); }
 
-    /// Adopts the machine's clock again if it has jumped since the constructor read it. Call it before the first link.
+    /// Adopts the machine's clock again if that clock has jumped since construction. Call this before the first link.
     /// `wall_us` is as in the constructor.
     void correct_clock(net::monotonic_time now, std::uint64_t wall_us) noexcept {
         if (clock_.was_wrong(now, wall_us)) {

@@ -10,7 +10,7 @@ namespace phoenix::replication {
 
 namespace {
 
-/// Maximum number of times that the link to one process can delay loading by breaking. Loading must end even if the
+/// Maximum number of times that a broken link to the same process can delay loading. Loading must end even if the
 /// link breaks every time, for example because of an invalid object.
 constexpr std::size_t breaks_max = 3;
 

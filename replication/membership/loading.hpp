@@ -5,7 +5,7 @@
 //
 // A node has caught up once it is linked with all of its configured peers and has joined everything that they had when
 // the last link came up. Peers that are still loading count as well, so nodes that start together finish loading at
-// about the same time. The wait is limited if a peer is unreachable, or if its link breaks before this node has joined
+// about the same time. The wait is limited if a peer is unreachable, or if a link breaks before this node has joined
 // everything that the peer had. A node without configured peers waits for an incoming link, with a shorter timeout. Not
 // thread-safe.
 #pragma once
@@ -39,7 +39,7 @@ public:
 
 private:
     [[nodiscard]] net::monotonic_time links_due(const named_peers& named) const noexcept;
-    /// True if this node and its linked peers together have everything that the peers with broken links had.
+    /// True if every batch in `promised_` is available, either on this node or on a linked peer.
     [[nodiscard]] bool is_promise_kept() const;
     void ask();
     /// If the links have changed, asks the linked peers again which batches they have. Restarts the wait for links

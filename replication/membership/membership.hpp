@@ -29,7 +29,8 @@ public:
     [[nodiscard]] virtual const member_list& members() const noexcept = 0;
 
     /// Returns how many other nodes have joined all batches in `batches`. A node counts even if it lacks objects that
-    /// exceed its limits. A node does not count if it skipped changes of a type unknown to it but known here.
+    /// exceed its limits. A node does not count if it lacks a type that this node knows, and has skipped changes of
+    /// that type.
     [[nodiscard]] virtual std::size_t holders(const crdt::version_vector& batches) const noexcept = 0;
 
     /// Returns a cluster time, in microseconds since 1970, such that all earlier changes have reached every member.

@@ -61,7 +61,8 @@ struct peer_link {
     relay others;
     /// True once the peer was told of every node that was known when its link came up.
     bool has_told_all = false;
-    /// True if reports may be delayed, because the peer requests urgent ones (codec::feature::delayed_reports).
+    /// True if reports may be delayed, because the peer asks when it needs one at once
+    /// (codec::feature::delayed_reports).
     bool requests_reports = false;
     /// True if the peer can read short batches and reports (codec::feature::short_frames).
     bool reads_short_frames = false;

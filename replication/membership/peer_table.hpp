@@ -26,7 +26,7 @@ struct known_peer {
     std::uint64_t joined_us = 0;
     /// This peer has joined everything that any member had at this cluster time.
     std::uint64_t settled_us = 0;
-    /// The time at which another peer last relayed news about this peer; empty if none has since the last retire().
+    /// The last time that another peer relayed news about this peer; empty if there was no news since retire().
     std::optional<net::monotonic_time> relayed;
     /// True after peer_table::retire(), until there is news of the node or it can be reached again.
     bool is_retired = false;

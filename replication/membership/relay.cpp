@@ -12,7 +12,7 @@ namespace phoenix::replication {
 void relay::add_rows(net::monotonic_time now, question_log& questions,
                      std::vector<codec::peer_report>& rows) {
     const auto add_changed = [&](const crdt::replica_id& changed) {
-        // Skip a node if no row about it was sent yet and a later page will contain one anyway.
+        // Skip a node if no row about it was sent yet, and a later page will contain its row anyway.
         const bool has_page = next_ && changed.node >= *next_ && !sent_.contains(changed.node);
         if (!has_page) {
             add_row(now, *peers_.find(changed.node), rows);

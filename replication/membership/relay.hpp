@@ -47,7 +47,7 @@ public:
         next_ = next_.value_or(0);
     }
 
-    /// Returns true if everything that is known of a node's vector was sent to the peer. Call it before a row
+    /// Returns true if the peer was sent the latest known vector of the node `known`. Call this before a row
     /// from the peer is applied to `known`.
     [[nodiscard]] bool is_up_to_date(const known_peer& known);
 

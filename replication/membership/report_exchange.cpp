@@ -217,8 +217,8 @@ void report_exchange::check_report(const peer_link& from, const codec::report& m
 
 bool report_exchange::receive(net::monotonic_time now, peer_link& from, const codec::report& message) {
     check_report(from, message);
-    // Local writes must get later timestamps than the objects of a state transfer have. So before a peer sends such
-    // objects, it sends a report whose `latest` is at least as late as every timestamp in them.
+    // Local writes must get later timestamps than the objects of a state transfer. So a peer sends a report before such
+    // objects, and the report's field `latest` is at least as late as every timestamp in the objects.
     receive_timestamp({message.latest.wall_us, message.latest.logical});
     if (from.phase != message.phase) {
         // The peer may have adopted another time when it caught up.

@@ -7,11 +7,11 @@
 //   reports.serve(now, peer);                       // sends a report if one is due
 //
 // A node reports its own version vector, and relays those of nodes that the receiver is not linked to. Reports
-// acknowledge batches. Some reports also contain the sender's time: once a node has joined all batches in the vector of
-// such a report, it has everything that the sender had at that time. A node remembers the latest such time of every
-// other member. The earliest of these is the node's settled time: the node has everything that any member had then.
-// settled_until() returns the earliest settled time of all members, so every member has all changes that were made
-// before then.
+// acknowledge batches. Some reports also contain the sender's time: once the receiver has joined all batches in the
+// report's vector, it has everything that the sender had at that time. A node remembers the latest such time of every
+// other member. The earliest of these times is the node's settled time: the node has everything that any member had
+// then. settled_until() returns the earliest settled time of all members, so every member has all changes that were
+// made before then.
 //
 // Peers are trusted: report_guard.hpp only rejects impossible values and limits the number of entries. Not thread-safe.
 #pragma once

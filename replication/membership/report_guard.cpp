@@ -69,7 +69,7 @@ void report_guard::check_time(const crdt::replica_id& from, std::uint64_t time_u
 
 void report_guard::check_incarnation(const crdt::replica_id& from, const crdt::replica_id& replica) {
     // An incarnation is usually the node's start time, but it is not compared with the clock. It can lie in the future,
-    // because a node whose clock was set back must still exceed its earlier incarnation.
+    // because a new incarnation must exceed the previous one even if the node's clock was set back.
     if (replica.incarnation > number_max) {
         throw_error(errc::protocol_violation, "node " + to_text(from) + " reported node " + to_text(replica) +
                                                   ": expected an incarnation of at most " +

@@ -9,8 +9,8 @@
 namespace phoenix::replication {
 
 struct report_options {
-    /// Delay between joining a batch and reporting it to peers. The batch's sender gets the report earlier if it asks
-    /// for a report, or if this node sends a batch to it.
+    /// Delay between joining a batch and reporting it to peers. The batch's sender gets the report earlier on request,
+    /// or when this node sends it a batch.
     net::nanoseconds interval = std::chrono::milliseconds(20);
 
     /// A node repeats its whole version vector in pages of 1024 entries. This is the interval between two pages.

@@ -84,8 +84,8 @@ void watermarks::tick(net::monotonic_time /*now*/, protocol_output& out) {
         return;
     }
     for (auto& [id, link] : links_) {
-        // Adopt the peer's watermarks once their batches are joined. This node may have received its state from the
-        // peer, and would then lack the removal records that the peer has forgotten.
+        // Adopt the peer's watermarks once their batches are joined. If this node got its state from the peer, it also
+        // lacks the removal records that the peer has forgotten.
         std::erase_if(link.theirs, [this](const crdt::version_vector& mark) {
             const bool is_joined = mark.leq(reports_.joined());
             if (is_joined) {

@@ -1,4 +1,4 @@
-// The batches whose removals a node has forgotten, and the protocol that notifies peers that lack these batches.
+// Watermarks: the batches whose removals a node has forgotten. This protocol notifies peers that lack such batches.
 //
 //   watermarks marks(reports, sources, frames);
 //   self.add(marks);                                // before the delta machine
@@ -7,8 +7,9 @@
 //
 // A watermark is a version vector that all members had joined when a node forgot removals. A peer that lacks these
 // batches is new, or was not a member at that time. Instead of batches, such a peer receives the watermark and then a
-// state transfer. A stale node (state_sources.hpp) refuses this transfer, since merging it into the stale state would
-// keep removed data alive. The stale node instead hands over its own changes, drops its state, and loads again.
+// state transfer. A stale node (state_sources.hpp) refuses this transfer, since merging the transfer into the stale
+// state would keep removed data alive. The stale node instead hands over its own changes, drops its state, and loads
+// again.
 //
 // A node usually has one watermark. It has several after a merge of clusters that had each forgotten data
 // independently. Combining these watermarks into one would make the nodes on both sides look stale. Not thread-safe.
@@ -63,7 +64,7 @@ public:
     /// could reload, so they exchange their changes. Removals that only one of them has forgotten are then lost.
     [[nodiscard]] bool accepts_transfer(link_id from) const;
 
-    /// Returns the join of `has` and those of the peer's watermarks that this node lacks.
+    /// Returns the version vector `has`, joined with each watermark of the peer that this node lacks.
     [[nodiscard]] crdt::version_vector with_marks_of(link_id link, crdt::version_vector has) const;
 
     /// If this node is stale for a peer, returns the replicas whose changes the peer may lack. This node must not send

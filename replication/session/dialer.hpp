@@ -1,11 +1,11 @@
 // Dials one address whenever there is no session with the node at that address.
 //
 //   dialer one(loop, "db.internal:7000", endpoint, sessions, connector, options);
-//   co_await one.run();                             // until it is stopped, or set_dropped() ends it
+//   co_await one.run();                             // until stopped, or until the address is dropped
 //
 // Only a handshake tells which node is at an address. The address is dialled again when the session with that node has
-// ended. Since another node may take over the address, the dialer also redials at intervals in two cases: if the
-// session uses another connection, such as one that the peer opened, or if the address led to the dialling node itself.
+// ended. Another node may take over the address, so the dialer also redials at intervals in two cases: the session uses
+// another connection (for example, one that the peer opened), or the address led to the dialling node itself.
 // Use only on the loop's thread.
 #pragma once
 

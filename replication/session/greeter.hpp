@@ -68,8 +68,8 @@ public:
     greeter(const greeter&) = delete;
     greeter& operator=(const greeter&) = delete;
 
-    /// Runs a handshake, and tells a refused peer the reason. `secret` selects the secret with which a dialer proves
-    /// itself: 0 for `handshake_options::secret`, `n` for `secret_fallbacks[n - 1]`. `frames` must live until the await
+    /// Runs a handshake, and tells a refused peer the reason. `secret` selects the secret that a dialer authenticates
+    /// with: 0 for `handshake_options::secret`, `n` for `secret_fallbacks[n - 1]`. `frames` must live until the await
     /// returns. Throws only errc::canceled.
     [[nodiscard]] net::task<greeting> greet(frame_stream& frames, handshake::side side, std::size_t secret,
                                             admission admit);

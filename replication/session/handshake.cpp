@@ -189,8 +189,8 @@ std::vector<codec::frame> handshake::take_proof(const codec::frame& frame) {
         has_proved_ = true;
         answers.push_back(proof_of(side::acceptor));
     }
-    // A peer of the previous release accepts only a welcome with exactly its own types, so this node waits
-    // for the peer's welcome and replies with the same types.
+    // A peer of the previous release accepts a welcome only if it lists exactly that peer's types. So this node waits
+    // for the peer's welcome, and replies with the same types.
     if (!is_previous_release()) {
         answers.push_back(welcome(how_.types));
     }

@@ -53,7 +53,7 @@ struct handshake_options {
     std::chrono::microseconds clock_skew_max = std::chrono::seconds(30);
     /// The types of this node (type_registry), sorted by name.
     std::vector<codec::type_entry> types;
-    /// The previous versions of these types that this node can read as well.
+    /// The previous version of each of these types, if this node can read that version as well.
     std::vector<codec::type_entry> previous_types;
     /// Maximum total size of the batches that a peer may send without acknowledgement. A larger batch is sent alone.
     std::uint64_t window_bytes = std::uint64_t{4} * 1024 * 1024;
@@ -97,7 +97,7 @@ public:
         std::uint64_t time_us = 0;
         /// Random, unpredictable and never reused.
         std::array<std::byte, 32> nonce{};
-        /// Index of the secret with which a dialer proves itself: 0 for `handshake_options::secret`, `n` for
+        /// Index of the secret that a dialer authenticates with: 0 for `handshake_options::secret`, `n` for
         /// `secret_fallbacks[n - 1]`. A peer that rejects one secret may accept another.
         std::size_t secret = 0;
     };
@@ -160,7 +160,7 @@ private:
     expected expected_ = expected::hello;
     codec::frame hello_;
     codec::frame their_hello_;
-    /// Index of the secret with which this side proves itself. An acceptor uses the same secret as the dialer.
+    /// Index of the secret that this side authenticates with. An acceptor uses the same secret as the dialer.
     std::size_t secret_ = 0;
     std::uint64_t their_time_us_ = 0;
     /// The latest version of the wire protocol that both sides know.

@@ -11,7 +11,7 @@ namespace phoenix::replication {
 
 class mesh_handler : public session_receiver, public cluster_view {
 public:
-    /// Called when a session begins. An exception refuses the peer; session_down() is then not called.
+    /// Called when a session begins. If this throws, the peer is refused, and session_down() is not called.
     virtual void session_up(session& added) = 0;
 
     /// Called when a session ends. `why` is a human-readable reason.

@@ -30,8 +30,8 @@ constexpr net::nanoseconds proven_interval = std::chrono::milliseconds(100);
 /// A link counts as idle if observe() was not called for this long.
 constexpr net::nanoseconds idle_time = std::chrono::milliseconds(250);
 
-/// The network's speed can be measured only when it is saturated. If compressed frames have not saturated it for this
-/// long, compression ends, so that the speed can be measured again with uncompressed frames.
+/// Only a saturated network reveals its speed. If compressed frames have not saturated the network for this long,
+/// compression ends, so that the speed can be measured again with uncompressed frames.
 constexpr net::nanoseconds speed_lifetime = std::chrono::seconds(2);
 
 constexpr net::nanoseconds first_rest = std::chrono::milliseconds(250);

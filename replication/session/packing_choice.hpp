@@ -50,7 +50,7 @@ public:
     [[nodiscard]] bool wants_sample() const noexcept { return wants_sample_; }
 
     /// Compresses a sample of the queued frames with each method, and switches to the best one if it promises a gain.
-    /// The clock `read_time` must advance during the call. `sample` has 2 to codec::packed_bytes_max bytes.
+    /// The time that `read_time()` returns must advance meanwhile. `sample` has 2 to codec::packed_bytes_max bytes.
     void try_methods(std::span<const std::byte> sample,
                      const std::function<net::monotonic_time()>& read_time);
 
@@ -61,7 +61,7 @@ private:
 
     struct candidate {
         codec::compression method;
-        /// The method is not tried before this time, because a trial of this or another method has failed.
+        /// The earliest time at which the method may be tried. A failed trial of any method postpones it.
         net::monotonic_time rests_until{};
         net::nanoseconds rest{0};
     };

@@ -22,7 +22,7 @@ namespace {
 constexpr std::size_t long_block_bytes = 32 * 1024;
 
 /// Limit on the bytes of large objects that a session transfers per turn of the loop, in each direction. Other frames
-/// are not limited: a node can make megabytes of them in one turn, and its links must keep up with that.
+/// are not limited: a node can produce megabytes of such frames in one turn, and its links must keep up.
 constexpr std::size_t part_bytes_a_turn = 512 * 1024;
 
 [[nodiscard]] bool is_object_part(codec::frame_kind kind) noexcept {

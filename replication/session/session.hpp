@@ -92,7 +92,7 @@ public:
 
     void set_earlier(const traffic& earlier) noexcept { earlier_ = earlier; }
 
-    /// Round-trip time of the latest ping that was answered before the next one was sent; zero if there was none.
+    /// The latest round-trip time of a ping; zero if none was measured yet. A pong is ignored if a newer ping was sent.
     [[nodiscard]] net::nanoseconds round_trip() const noexcept { return round_trip_; }
 
     [[nodiscard]] std::size_t queued_control_bytes() const noexcept { return control_.bytes; }

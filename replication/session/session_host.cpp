@@ -11,7 +11,7 @@
 
 namespace phoenix::replication {
 
-/// The owner of a session. Its destructor removes the session and notifies the mesh_handler, unless run() has done so.
+/// Owns a session. The destructor removes the session and notifies the mesh_handler, unless run() has done so.
 class session_host::owned_session {
 public:
     owned_session(session_host& host, std::unique_ptr<session> talk) noexcept

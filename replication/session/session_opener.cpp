@@ -28,7 +28,7 @@ namespace {
 
 } // namespace
 
-/// A claim to a process. While the claim exists, no other dialled connection can open a session with that process.
+/// Reserves a peer process for one dialled connection: no other dialled connection can open a session with it.
 class session_opener::claim {
 public:
     explicit claim(session_opener& owner) noexcept : owner_(owner) {}

@@ -34,8 +34,8 @@ private:
     mesh_state& state_;
     greeter& greeter_;
     session_host& host_;
-    /// Peer processes with which this node is opening a session over a connection that it has dialled. Any other
-    /// dialled connection to one of them is refused.
+    /// The peer processes that this node has dialled and is now opening a session with. Any other dialled connection to
+    /// one of them is refused.
     std::set<crdt::replica_id> claimed_;
 };
 

@@ -7,8 +7,8 @@
 //
 // If two nodes dial each other, both sides keep the connection that the node with the lower id dialled. A node that
 // dials the same process at two addresses refuses the second connection itself. So if a second handshake from the same
-// dialer succeeds, the dialer has lost the first connection, and the acceptor replaces it. If several processes have
-// the same node id, each of them has a session of its own. Use only on the loop's thread.
+// dialer succeeds, the dialer must have lost the first connection, and the acceptor keeps the new one. If several
+// processes have the same node id, each of them has a session of its own. Use only on the loop's thread.
 #pragma once
 
 #include <phoenix/crdt/replica.hpp>

@@ -17,9 +17,9 @@ struct target_status {
     bool is_self = false;
     /// True if the process that answered the last attempt has a session with this node, whichever side dialled.
     bool is_linked = false;
-    /// True if there is no link to this address, but its node is presumably reached over the other IP version. This is
-    /// assumed if the name has at least as many addresses of the other IP version as of this one, and every address of
-    /// the other version is linked or leads to the dialling node.
+    /// True if there is no link to this address, but its node is presumably reached over the other IP version. Two
+    /// conditions must hold: the name has at least as many addresses of the other version as of this one, and each
+    /// address of the other version is linked or leads to the dialling node.
     bool is_spare = false;
     /// Reason why there is no link; empty if there is one, and before the first failure.
     std::string failure;

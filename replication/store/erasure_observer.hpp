@@ -17,7 +17,7 @@ public:
     virtual void erasing(const stored_object& /*object*/) noexcept {}
 
     /// Returns the lowest change number that the observer still needs. An object is neither erased nor relocated while
-    /// its last change has this number or a higher one.
+    /// the number of its last change is at least this high.
     [[nodiscard]] virtual std::uint64_t first_change_in_use() const noexcept {
         return std::numeric_limits<std::uint64_t>::max();
     }

@@ -111,13 +111,13 @@ public:
     /// Replaces an object's state with one from a snapshot or a peer. Creates the object if needed. This counts as a
     /// change made elsewhere, but subscribers get no delta. Pending changes are kept. Returns the object's place.
     /// Throws errc::unknown_type or crdt::decode_error without changing anything. Precondition: `state` contains all
-    /// that this node has written to the object in its current incarnation, except for pending changes.
+    /// writes of this node's current incarnation to the object, except for pending changes.
     std::size_t restore(std::uint64_t type, std::string_view key, std::span<const std::byte> state);
 
     /// Drops an object's tombstones, and other data that only lagging nodes need. Readers see no difference, and this
     /// does not count as a change. `stable` is the object's state (stored_object::write_state) at an earlier moment.
-    /// Each member must have joined `stable`, and this node must have joined everything that the members wrote before
-    /// joining `stable`.
+    /// Each member must have joined `stable`. This node must have joined all writes that a member made before that
+    /// member joined `stable`.
     void compact(std::size_t place, std::span<const std::byte> stable) { objects_.at(place).compact(stable); }
 
     /// Like the overload above, with the object's current state as `stable`.
@@ -131,8 +131,8 @@ public:
     void skip_type(std::uint64_t id);
 
     /// Selects for each type the latest version that all members know. If there is no such version, changing an object
-    /// of that type throws errc::unsupported_type. Any data that the selected version cannot express is held back until
-    /// all members know the latest version; find_unsent() then finds it. Call this when the members have changed.
+    /// of that type throws errc::unsupported_type. Data that the selected version cannot express is held back until all
+    /// members know the latest one; find_unsent() then finds that data. Call this when the members have changed.
     void select_versions(const wire_versions::member_search& find_without);
 
     /// Appends the places of objects whose data was held back because the previously selected version could not express
@@ -159,7 +159,7 @@ public:
     static void write_state(const stored_object& object, std::uint64_t version, crdt::byte_writer& out);
 
     /// Adds `part` to the object's pending delta, for data that other nodes might otherwise never get. `part` is the
-    /// object itself, or a result of its part_of().
+    /// object itself, or a result of calling part_of() on it.
     void publish(std::size_t place, const stored_object& part);
 
     [[nodiscard]] std::size_t pending() const noexcept { return pending_.size(); }
@@ -248,14 +248,14 @@ public:
 
     // --- Forgetting. `stable` is an encoded stable state (crdt/forgetting.hpp); empty means the current state.
 
-    /// Removes all content of an object, as far as this node has seen it. Throws like edit().
+    /// Removes all of an object's content that this node has seen. Throws like edit().
     void remove(std::size_t place);
 
     /// The number of the last change that left an object in the removed state.
     [[nodiscard]] std::uint64_t last_removal() const noexcept { return last_removal_; }
 
-    /// Drops the object's tombstones. If `stable` is empty and nothing is left of the object, also erases it and
-    /// returns true. If `stable` is empty, the object's last change must be earlier than first_change_in_use().
+    /// Drops the object's tombstones. If `stable` is empty and nothing is left, also erases the object and returns
+    /// true. If `stable` is empty, the object's last change must be earlier than first_change_in_use().
     bool forget(std::size_t place, const crdt::byte_source& stable = {});
 
     [[nodiscard]] std::uint64_t first_change_in_use() const noexcept;
@@ -268,7 +268,7 @@ public:
     /// Frees memory after many objects were erased.
     void shrink();
 
-    /// Moves an object to new memory, which invalidates references to it. Returns the old copy; null if it is in use.
+    /// Moves an object to new memory, which invalidates references. Returns the old copy; null if the object is in use.
     [[nodiscard]] std::unique_ptr<stored_object> relocate(std::size_t place);
 
     /// Resets all objects to bottom, without telling other nodes. Preconditions: nothing is pending, and the present

@@ -42,7 +42,7 @@ public:
         return is_named(recent_, type, key) ? recent_ : find(type, key, hash_of(type, key));
     }
 
-    /// Looks up an object, so that the next find() of it needs no search. Tries place `hint` first, and updates `hint`.
+    /// Looks up an object and caches it for the next find(). Tries place `hint` first, and updates `hint`.
     void locate(const object_type& type, std::string_view key, std::size_t& hint) const noexcept {
         recent_ = find_at(hint);
         if (const stored_object* const found = find(type, key)) {
@@ -109,7 +109,7 @@ public:
 
 private:
     static constexpr std::size_t group_size = 64;
-    /// Smaller arrays would be scattered among the objects, and each would keep a page of memory from being freed.
+    /// Places per `page`. Smaller arrays would be scattered among the objects, and each would pin a page of memory.
     static constexpr std::size_t page_size = 8 * group_size;
 
     using page = std::array<std::unique_ptr<stored_object>, page_size>;

@@ -1,7 +1,7 @@
 // A replicated object in the store: its state, and its pending changes (local changes that are not yet in a batch).
 //
 // This interface does not depend on the C++ type of the state. The derived class typed_object holds the state.
-// Only object_store::relocate() moves an object in memory. Use them only on the store's thread.
+// Only object_store::relocate() moves an object in memory. Use objects only on the store's thread.
 #pragma once
 
 #include <phoenix/crdt/bytes.hpp>
@@ -68,8 +68,8 @@ public:
     /// determines the digest's hashes. Returns false and writes nothing if the type has no digests.
     virtual bool write_digest(std::uint64_t seed, crdt::byte_writer& out) const = 0;
 
-    /// Writes a delta with everything that another node's state lacks, according to its `digest`. Both nodes must have
-    /// the same version of the type. Returns false and writes nothing if the type has no digests. Throws
+    /// Given the `digest` of another node's state, writes a delta with everything that is missing there. Both nodes
+    /// must have the same version of the type. Returns false and writes nothing if the type has no digests. Throws
     /// crdt::decode_error.
     virtual bool write_delta_since(std::span<const std::byte> digest, crdt::byte_writer& out) const = 0;
 

@@ -9,10 +9,10 @@
 // type can be changed only once all members know the type (membership/member_list.hpp). Each type must satisfy the
 // concept `delta_crdt` (crdt/lattice.hpp).
 //
-// A new version can read and write the previous one if the C++ types of both versions convert to each other. The
-// conversions must preserve joins: converting a join gives the join of the converted states. Nodes send the previous
-// version as long as a member cannot read the new one. State that the previous version cannot express is not sent until
-// all members know the new one.
+// A node can also read and write a type's previous version if the C++ types of the two versions convert to each other.
+// The conversions must preserve joins: converting a join gives the join of the converted states. Nodes send the
+// previous version as long as a member cannot read the new one. State that the previous version cannot express is not
+// sent until all members know the new one.
 //
 // Register all types before you create a store with the registry. Any thread may then read the registry. Copies of a
 // registry share the same `object_type` instances.

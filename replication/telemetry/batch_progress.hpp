@@ -11,17 +11,17 @@
 
 namespace phoenix::replication {
 
-/// Is notified when a batch is closed or sent. Version vectors show neither of these steps.
+/// A listener that is notified when a batch is closed or sent. Version vectors show neither of these steps.
 class batch_listener {
 public:
     virtual ~batch_listener() = default;
 
-    /// All local changes are now in the batches of `self` up to `last`, except for changes to the objects whose places
-    /// are listed in `too_large`.
+    /// Called once all local changes are in the batches of `self` up to number `last`. The exceptions are changes to
+    /// the objects whose places are listed in `too_large`.
     virtual void batch_closed(const crdt::replica_id& self, std::uint64_t last,
                               const std::set<std::size_t>& too_large) = 0;
 
-    /// The batches of `origin` from `first` to `last` are the next frames that `out` gets for this link.
+    /// Called just before the batches of `origin` from `first` to `last` are passed to `out` for this link.
     virtual void sending_batch(link_id link, const crdt::replica_id& origin, std::uint64_t first,
                                std::uint64_t last, protocol_output& out) = 0;
 };
@@ -36,7 +36,7 @@ public:
     /// Returns the number up to which this node has joined the batches of `origin`.
     [[nodiscard]] virtual std::uint64_t joined(const crdt::replica_id& origin) const noexcept = 0;
 
-    /// Returns the number up to which `peer` has acknowledged the batches of `origin`. Its link may be down already.
+    /// Returns the number up to which `peer` has acknowledged the batches of `origin`. The link may be down already.
     [[nodiscard]] virtual std::uint64_t acknowledged(link_id link, const crdt::replica_id& peer,
                                                      const crdt::replica_id& origin) const noexcept = 0;
 

@@ -9,7 +9,7 @@
 //   std::cout << telemetry::to_text(metrics.collect());
 //
 // A registry does nothing between two calls of collect(). Use it only on the loop's thread: an HTTP server on another
-// thread calls collect() through loop::post(). Each added counter, gauge or histogram may be written by any one thread.
+// thread calls collect() through loop::post(). Each added instrument may be written by a single thread of your choice.
 #pragma once
 
 #include <phoenix/net/metrics.hpp>
@@ -51,7 +51,7 @@ public:
     registry(const registry&) = delete;
     registry& operator=(const registry&) = delete;
 
-    /// Adds a series, which lives as long as the registry. Returns the existing one if it has the same name and labels.
+    /// Adds a series, which lives as long as the registry. If one has this name and labels already, returns it.
     /// Throws errc::invalid_options if the name breaks the conventions (metric_names.hpp), or is in use with another type.
     [[nodiscard]] net::counter& add_counter(std::string name, std::string help, label_set labels = {});
 

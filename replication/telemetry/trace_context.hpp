@@ -29,8 +29,8 @@ public:
     /// The last seven bytes of the trace id are random.
     static constexpr std::uint8_t random = 2;
 
-    /// Clears unknown flags. An invalid `tracestate` is dropped as a whole. A valid one loses its whitespace, empty
-    /// members and repeated keys. If it still exceeds 512 bytes, whole members are removed, starting with those over
+    /// Clears unknown flags. An invalid `tracestate` is dropped as a whole. Otherwise, whitespace, empty members and
+    /// repeated keys are removed. If the rest exceeds 512 bytes, whole members are removed, starting with those over
     /// 128 bytes. Throws errc::invalid_options if an id is all zeros.
     trace_context(const trace_id_bytes& trace_id, const parent_id_bytes& parent_id,
                   std::uint8_t flags = sampled, std::string_view tracestate = {});

@@ -46,7 +46,7 @@ enum class trace_outcome : std::uint8_t {
 struct trace_event {
     /// The context that was passed to node::traced(), unchanged on all nodes. Valid only during the call of the hook.
     const trace_context& context;
-    /// Identifies the span among those of this node object. Several writes may have the same context.
+    /// Identifies the span; unique within one instance of `node`. Several writes may have the same context.
     std::uint64_t span = 0;
     trace_step step = trace_step::changed;
     /// This machine's wall time. Within a span it advances with the steady clock, so it never runs backwards.

@@ -15,8 +15,8 @@ namespace phoenix::replication {
 
 namespace {
 
-/// For each origin, erases the first writes as long as `is_done(key, value)` returns true. So the time depends on the
-/// number of origins and of erased writes, and not on the backlog.
+/// For each origin, erases the first writes as long as `is_done(key, value)` returns true. So the cost depends on the
+/// number of origins and of erased writes, not on the backlog.
 template <class Map, class Predicate>
 void erase_first_writes(Map& writes, Predicate is_done) {
     constexpr std::uint64_t highest = std::numeric_limits<std::uint64_t>::max();

@@ -39,7 +39,7 @@ public:
 
     ~write_tracer() override;
 
-    /// Begins the span of a local write, which began at `began` and has changed the objects at these places.
+    /// Begins the span of a local write. `began` is the write's start time; `places` are those of the changed objects.
     void add_write(const trace_context& context, net::monotonic_time began, std::set<std::size_t> places);
 
     /// Ends all spans, and ignores all later writes.
@@ -120,7 +120,7 @@ private:
     void advance(net::monotonic_time now, protocol_output& out);
     /// Begins the spans of the announced writes whose batches are joined now.
     void join_announced(net::monotonic_time now, link_state& from);
-    /// Makes a span wait for all linked peers except the node `source` and the origin. Ends it if there are none.
+    /// Makes a span wait for all linked peers except `source` and the origin. Without such peers, the span ends.
     void await_peers(const write_key& key, traced_write write, std::uint64_t source,
                      trace_outcome without_peers);
     void settle_awaited(net::monotonic_time now, link_id id, link_state& link);

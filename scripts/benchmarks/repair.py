@@ -23,7 +23,7 @@ AIMS = {"repair: heartbeat": "<= 96", "repair, 1 differing keys: bytes": "<= 1,2
 # For each scene: the command, the number of different keys or members, and the longest duration in seconds.
 WRITES = {"SET among a million keys": (("SET", "key:__rand_int__", "value"), 1_000_000, 300),
           "SADD to a set of 100,000 members": (("SADD", "basket", "member:__rand_int__"), 100_000, 65)}
-# If a peer spends more than this fraction of a second on comparisons, it is considered to be hashing in that second.
+# A peer counts as hashing during any second in which it spends more than this fraction on comparisons.
 HASHING = 0.01
 
 
@@ -44,7 +44,7 @@ def result(name, unit, rival, lines):
 def sample_times(server, seconds):
     """Returns a peer's total CPU time and the time that it spent on comparisons, both in seconds.
 
-    A peer hashes the changed keys all at once, and then pauses for a time that depends on their number. The result
+    A peer hashes the changed keys all at once, and then pauses for a time that depends on the key count. The result
     covers one such cycle, or the whole duration if no cycle completes."""
     samples, beginnings, was_hashing = [], [], True
     while len(samples) <= seconds and len(beginnings) < 2:

@@ -110,7 +110,7 @@ class Process:
 
     def stop(self, seconds=10):
         """Ends the process by SIGTERM and returns its exit status. A peer first waits, for at most 8 s,
-        until another one has its data."""
+        until it has handed its data over to another peer."""
         self.process.terminate()
         try:
             return self.process.wait(seconds)

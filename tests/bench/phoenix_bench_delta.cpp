@@ -7,8 +7,8 @@
 // - Changes per second: the near side increments counters, and pauses whenever it is about 17,000 increments ahead
 //   of the far side. Each increment counts as one change, even if several increments of a counter are sent as one
 //   delta.
-// - Time until a write is visible at the far side: writes are scheduled at a fixed rate. Each time is measured from
-//   the moment when the write was due, even if the write was made later. A stall therefore adds to the time of every
+// - Time until a write is visible at the far side: writes are scheduled at a fixed rate. Each latency is measured from
+// the moment the write was due, even if the write was made later. A stall therefore adds to the latency of every
 //   write that it delays. Both processes read the same clock.
 // - Time from the start of a new node on the far side until it has all entries of the near side.
 // - The share of a node's CPU time that goes into scrapes: both nodes collect their metrics and format them as text,

@@ -3,9 +3,9 @@
 //
 //   phoenix_bench_latency --cpu N --far-cpu N [--seconds S] [--only WORDS]
 //
-// A write is timed from the call of change(). The raw round trip is that of 64 bytes between blocking sockets, on the
-// same two CPUs, and is measured directly before each scene. It is measured in two ways: back to back, so that the CPUs
-// have no time to fall asleep deeply, and at the rate of the scene's writes.
+// A write is timed from the call of change(). For the raw round trip, 64 bytes are echoed between blocking sockets on
+// the same two CPUs. That baseline is measured just before each scene, in two ways: back to back, so that the CPUs have
+// no time to enter a deep sleep state, and at the rate of the scene's writes.
 #include <phoenix/crdt/lww_register.hpp>
 #include <phoenix/net/cpu_set.hpp>
 #include <phoenix/net/loop.hpp>

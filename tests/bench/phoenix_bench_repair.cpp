@@ -204,7 +204,7 @@ private:
     std::uint64_t links_ = 0;
 };
 
-/// Measures the bytes that a node needs to catch up after reconnecting, as a percentage of those that a new node needs.
+/// Measures the traffic needed to catch up after reconnecting, as a percentage of the traffic for a new node.
 void measure_return(const replication::type_registry& types, std::size_t keys) {
     side ours(types, 1);
     side theirs(types, 2);

@@ -1,4 +1,4 @@
-// The command line of the benchmarks, and the pinning that it asks for.
+// Helpers of the benchmarks: parsing the command line, and pinning a thread to a CPU.
 #pragma once
 
 #include <cstddef>

@@ -154,6 +154,7 @@ BOOST_AUTO_TEST_CASE(trap_frame_alignment) {
 }
 
 BOOST_AUTO_TEST_CASE(trap_length_bomb) {
+    // A vector claims billions of elements that the payload does not contain.
     const auto bomb = hand_made().column(0, std::vector<vector_entry>{{{1, 1}, 1}}, 0, 0x7fffffff).payload();
     BOOST_TEST(says(refusal(errc::malformed_message, [&] { (void)decode<behind>(bomb.bytes(), {}); }),
                     "behind: expected a valid FlatBuffer"));

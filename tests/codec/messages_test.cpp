@@ -99,7 +99,7 @@ BOOST_AUTO_TEST_CASE(a_hello_must_support_at_least_one_version) {
                     "hello.wire_max: expected wire_min (3) or more, found 2"));
 }
 
-BOOST_AUTO_TEST_CASE(a_trace_context_needs_a_batch_and_ids_and_fits_into_the_smallest_frame) {
+BOOST_AUTO_TEST_CASE(a_batch_trace_needs_a_batch_number_and_ids_and_fits_into_the_smallest_frame) {
     const batch_trace longest{{1, 1}, 1, {std::byte{1}}, {std::byte{1}}, 1, std::string(512, 'x')};
     BOOST_TEST((decode<batch_trace>(encode(longest, {.frame_bytes_max = 1024}).payload(), {}) == longest));
     batch_trace wrong = longest;

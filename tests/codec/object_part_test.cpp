@@ -23,7 +23,7 @@ using testing::says;
 
 } // namespace
 
-BOOST_AUTO_TEST_CASE(decoded_parts_form_the_object) {
+BOOST_AUTO_TEST_CASE(an_object_can_be_reassembled_from_its_decoded_parts) {
     random_source from;
     for (std::size_t left = case_count(50); left > 0; --left) {
         const limits bounds{.frame_bytes_max = static_cast<std::uint32_t>(1024 + from.below(1000))};
@@ -74,6 +74,7 @@ BOOST_AUTO_TEST_CASE(a_part_outside_its_object_is_refused) {
 }
 
 BOOST_AUTO_TEST_CASE(trap_length_bomb) {
+    // A tiny part is refused if it announces an object that exceeds the size limit.
     const std::vector<std::byte> bytes(1);
     const object_part part{.total = limits{}.object_bytes_max + 1, .bytes = bytes};
     BOOST_TEST(says(refusal(errc::limit_exceeded, [&] { (void)encode(transfer_part{1, part}); }),

@@ -139,7 +139,7 @@ BOOST_AUTO_TEST_CASE(small_blocks_compress_better_if_they_share_a_window) {
     }
 }
 
-BOOST_AUTO_TEST_CASE(frames_are_restored_however_their_stream_is_cut_into_packed_frames) {
+BOOST_AUTO_TEST_CASE(frames_are_restored_no_matter_how_the_stream_is_cut_into_packed_frames) {
     random_source from;
     for (const compression method : methods()) {
         for (std::size_t left = case_count(10); left > 0; --left) {

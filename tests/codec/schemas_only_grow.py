@@ -40,8 +40,8 @@ def definitions(text, kinds="table|struct"):
 
 
 def trap_nested_verifier_options(current):
-    """Yields an error for each field that holds tables or a list of strings, and for nested buffers: codec/WIRE.md excludes
-    them from messages."""
+    """Yields an error for each field that holds tables or a list of strings, and for nested buffers. codec/WIRE.md bans
+    all three from messages."""
     text = current.read_text()
     if "nested_flatbuffer" in text:
         yield f"{current.name}: expected one table for each message, found a nested buffer"

@@ -216,7 +216,7 @@ BOOST_AUTO_TEST_CASE(an_acknowledgement_takes_40_bytes_and_is_restored) {
     }
 }
 
-BOOST_AUTO_TEST_CASE(a_report_that_says_more_than_an_acknowledgement_is_not_shortened) {
+BOOST_AUTO_TEST_CASE(a_report_is_shortened_only_if_it_is_a_plain_acknowledgement) {
     const auto is_shortened = [](auto change) {
         report message = acknowledgement();
         change(message);

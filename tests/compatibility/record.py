@@ -103,7 +103,7 @@ def write_history(client, status):
 
 
 def write_live(client):
-    """Runs write commands once peer 2 is linked. Waits for peer 2 after each, so that each gets a batch of its own."""
+    """Runs write commands once peer 2 is linked. Waits for peer 2 after each command, so that no two share a batch."""
     for command in (("INCR", "hits"), ("SET", "name", "bob"), ("SADD", "fruits", "cherry"), ("SREM", "fruits", "apple"),
                     ("HSET", "user", "city", "rome"), ("HDEL", "user", "name"), ("DEL", "city"), ("PERSIST", "session"),
                     ("SET", "token", "t", "EXAT", EXPIRES_AT), ("SET", "large", "L" * (FRAME_BYTES * 3 // 2))):

@@ -265,8 +265,8 @@ public:
         }
     }
 
-    /// Mirrors a frame that the recorded dialer sent. If that frame asks for a report, the machine asks for one, too,
-    /// since it would otherwise refuse the recorded answer. If the frame requests a state transfer, checks that the
+    /// Mirrors a frame that the recorded dialer sent. If that frame asks for a report, the machine asks for one, too;
+    /// otherwise the machine would refuse the recorded answer. If the frame requests a state transfer, checks that the
     /// machine has requested the same transfer.
     void repeat(const codec::frame& frame) {
         if (frame.kind() == frame_kind::report) {

@@ -13,8 +13,8 @@ three peers, which all dial each other. A round has four parts:
 Between two replacements, the cluster works for a while with both releases. As soon as a restarted peer answers, it must
 have all keys that existed before the first round. Within 5 more seconds, it must be linked to both other peers. After
 the last round, one peer is stopped for good and the others are upgraded. One of them must then accept PHOENIX.FORGET
-for the stopped peer. After each part, all peers must have the same contents, with every acknowledged write except for
-the removed ones. During the mixed part, a write counts as acknowledged only when a second peer has it (WAIT 1), since a
+for the stopped peer. After each part, all peers must have the same contents, with every acknowledged write that was
+not removed. During the mixed part, a write counts as acknowledged only when a second peer has it (WAIT 1), since a
 killed peer cannot hand over its writes.
 """
 
@@ -109,7 +109,7 @@ class Writer(Client):
         return self.insist("WAIT", 1, 1000) >= 1 and moves == self.moves
 
     def remove(self, place):
-        """Removes the writes of an even-numbered round. They count as removed only if every removal found its write,
+        """Removes the writes of an even-numbered round. They count as removed only if each removal found its target,
         and the writer switched peers neither during the writes nor during the removals."""
         book = self.book
         if place not in book.present or int(place) % 2:
@@ -168,8 +168,8 @@ class Upgrade:
         expect(old == self.keys, f"expected {self.keys} old keys at all peers, found {old}")
 
     def start(self, peer, which):
-        """Starts a peer with the program `which` ("current" or "old"). Once it answers, it must be linked to all other peers
-        within LINK_SECONDS. Returns the seconds until it answered."""
+        """Starts a peer with the program `which` ("current" or "old"). Once the peer answers, it must be linked
+        to all others within LINK_SECONDS. Returns the seconds until it answered."""
         peer.command[0] = str(self.programs[which])
         begun = time.monotonic()
         peer.start().ready(OPEN_SECONDS)

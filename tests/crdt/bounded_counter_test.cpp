@@ -31,7 +31,7 @@ using seats = bounded_counter<100, bound_side::upper>;
 static_assert(decomposable<stock> && operable<stock> && explainable<stock>);
 static_assert(decomposable<seats> && operable<seats> && explainable<seats>);
 
-/// A random call. A replica that moves the counter away from the bound gains the right to move it back by that amount.
+/// A random call. Moving the counter away from the bound gives a replica the right to move it back by that amount.
 /// A move towards the bound spends such rights. A gift transfers rights to another replica.
 struct drawn {
     enum class kind : std::uint8_t { away, towards, gift };

@@ -1,5 +1,5 @@
-// A reference model for CRDTs. For each call that changes a replica, it records which earlier calls the replica had
-// seen. Tests derive a replica's expected value from this record alone, without using dots (write ids).
+// A reference model for CRDTs. For each call that changes a replica, the model records which earlier calls the replica
+// had seen. Tests derive a replica's expected value from this record alone, without using dots (write ids).
 //
 // States and deltas arrive in random but causal order: a replica receives a call only after, or together with, all
 // calls that the caller had seen.
@@ -33,7 +33,7 @@ public:
     }
 
     /// Returns the events that a replica can receive next without violating causal order. `seen` marks the events that
-    /// the replica has already seen. These are returned only if `again` is true.
+    /// the replica has already seen; the result includes those only if `again` is true.
     [[nodiscard]] std::vector<std::size_t> deliverable(const seen_set& seen, bool again) const {
         std::vector<std::size_t> found;
         for (std::size_t each = 0; each < events.size(); ++each) {

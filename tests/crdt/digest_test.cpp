@@ -105,7 +105,7 @@ BOOST_AUTO_TEST_CASE(deltas_for_large_maps_and_sets_without_dots_are_complete) {
     });
 }
 
-BOOST_AUTO_TEST_CASE(a_digest_with_another_seed_finds_a_difference_that_equal_hashes_hide) {
+BOOST_AUTO_TEST_CASE(a_digest_with_another_seed_finds_a_difference_hidden_by_a_hash_collision) {
     // With seed 0, Bob's two entries below have equal hashes. Finding such values took about 100,000 tries.
     prices theirs;
     for (std::uint16_t key = 0; key < 20; ++key) {

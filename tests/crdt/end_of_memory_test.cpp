@@ -71,8 +71,8 @@ void expect_indexed(Set mine) {
 }
 
 /// Tells survives_joins() whether the joined dots (write ids) have gaps. Even a failed join must add its dots to the
-/// causal context. If there are gaps, this step can need memory, so with `some` only one allocation fails per run. With
-/// `none`, there are extra runs in which all later allocations fail, too.
+/// causal context. With gaps, that can need memory, so `gaps::some` lets only one allocation fail per run. `gaps::none`
+/// adds runs in which all later allocations fail, too.
 enum class gaps { none, some };
 
 template <class State>

@@ -32,8 +32,8 @@ static_assert(decomposable<disable_wins_flag> && operable<disable_wins_flag> &&
 static_assert(!std::is_convertible_v<enable_wins_flag, bool>);
 static_assert(!std::is_convertible_v<disable_wins_flag, bool>);
 
-/// Enable-wins and disable-wins flags mirror each other, so most tests run for both types. Of enable() and disable(),
-/// win() calls the one that wins if the two are concurrent, and lose() calls the other.
+/// Enable-wins and disable-wins flags mirror each other, so most tests run for both types. If enable() and disable()
+/// are concurrent, one of them wins. win() calls that one, and lose() calls the other.
 struct enabling {
     using flag = enable_wins_flag;
     using win_operation = flag::store_type::operations::enable;
@@ -176,6 +176,7 @@ BOOST_AUTO_TEST_CASE_TEMPLATE(a_flag_stores_only_one_dot_after_repeated_calls, e
 }
 
 BOOST_AUTO_TEST_CASE_TEMPLATE(trap_remove_without_context, each, both) {
+    // A call of lose() cancels only the calls of win() that its replica has seen.
     typename each::flag flag;
     const auto nothing = each::lose(flag, alice);
     BOOST_TEST(nothing.is_bottom());
@@ -220,6 +221,7 @@ BOOST_AUTO_TEST_CASE_TEMPLATE(trap_present_in_both_still_removed, each, both) {
 }
 
 BOOST_AUTO_TEST_CASE_TEMPLATE(trap_stale_peer_reinserts, each, both) {
+    // Joining an old delta again must not bring back a cancelled win().
     typename each::flag mine;
     const auto old = each::win(mine, alice);
     typename each::flag theirs;
@@ -230,6 +232,7 @@ BOOST_AUTO_TEST_CASE_TEMPLATE(trap_stale_peer_reinserts, each, both) {
 }
 
 BOOST_AUTO_TEST_CASE_TEMPLATE(trap_context_alias_on_copy, each, both) {
+    // A copy must not share its causal context with the original.
     typename each::flag mine;
     (void)each::win(mine, alice);
     typename each::flag copy = mine;

@@ -33,7 +33,7 @@ template <class T>
     return decode<T>(encode(state));
 }
 
-/// Forgets a stable state, and returns a new object that takes its place.
+/// Forgets all of `state`, as if every replica had seen it. Returns the empty object that takes its place.
 template <class T>
 [[nodiscard]] T forgotten(T state, const replica_id& here) {
     state.forget(state, here);
@@ -84,7 +84,7 @@ BOOST_AUTO_TEST_CASE(an_expiring_set_satisfies_every_law) {
         }});
 }
 
-BOOST_AUTO_TEST_CASE(an_object_that_returns_uses_no_dot_that_another_replica_remembers) {
+BOOST_AUTO_TEST_CASE(a_recreated_object_does_not_reuse_the_dots_of_the_forgotten_one) {
     names remembers;
     remembers.add(first, "old");
     remembers.remove_all(other);
@@ -93,21 +93,21 @@ BOOST_AUTO_TEST_CASE(an_object_that_returns_uses_no_dot_that_another_replica_rem
     BOOST_TEST(remembers.contains("new"));
 }
 
-BOOST_AUTO_TEST_CASE(a_counter_that_returns_uses_no_total_that_another_replica_remembers) {
+BOOST_AUTO_TEST_CASE(a_recreated_counter_does_not_reuse_the_totals_of_the_forgotten_one) {
     folding_counter remembers;
     remembers.increment(first, 3);
     folding_counter late = remembers;
     remembers.increment(first, 2);
     remembers.remove_all(other);
     folding_counter again = forgotten(remembers, first);
-    // A delayed reset reaches the new counter. Its writer had seen the increment by 3, but not the increment by 2.
+    // A delayed reset reaches the new counter. The reset covers the increment by 3, but not the increment by 2.
     again.join(sent(late.remove_all(other)));
     remembers.join(sent(again.increment(first)));
     BOOST_TEST(again.value() == 1);
     BOOST_TEST(remembers.value() == 1);
 }
 
-BOOST_AUTO_TEST_CASE(a_late_increment_counts_without_the_forgotten_total_before_it) {
+BOOST_AUTO_TEST_CASE(a_late_increment_does_not_bring_back_a_forgotten_total) {
     folding_counter away;
     away.increment(first, 5);
     folding_counter remembers = away;
@@ -120,7 +120,7 @@ BOOST_AUTO_TEST_CASE(a_late_increment_counts_without_the_forgotten_total_before_
     BOOST_TEST(remembers.value() == 2);
 }
 
-BOOST_AUTO_TEST_CASE(a_huge_total_is_remembered_by_its_writer_alone) {
+BOOST_AUTO_TEST_CASE(only_the_writer_of_a_huge_total_remembers_it) {
     folding_counter counter;
     counter.increment(first, std::int64_t{1} << 62);
     counter.remove_all(first);
@@ -145,7 +145,7 @@ BOOST_AUTO_TEST_CASE(a_set_forgets_only_the_replicas_whose_removals_are_stable) 
     BOOST_TEST((sent(set) == set));
 }
 
-BOOST_AUTO_TEST_CASE(a_removal_that_hides_later_additions_is_dropped_by_all_replicas_alike) {
+BOOST_AUTO_TEST_CASE(a_retired_removal_does_not_hide_later_additions_at_another_replica) {
     rw_set<int> mine;
     mine.add(first, 1);
     mine.remove(first, 1);
@@ -195,7 +195,7 @@ BOOST_AUTO_TEST_CASE(a_fold_that_arrives_after_the_counter_was_forgotten_brings_
     BOOST_TEST(cluster.is_removed());
 }
 
-BOOST_AUTO_TEST_CASE(a_late_fold_beside_that_of_a_successor_doubles_nothing) {
+BOOST_AUTO_TEST_CASE(nothing_counts_twice_if_a_fold_arrives_after_the_fold_of_a_later_incarnation) {
     folding_counter away = counted_twice();
     away.prepare_fold(third);
     folding_counter cluster = away;
@@ -216,14 +216,14 @@ BOOST_AUTO_TEST_CASE(a_late_increment_of_a_folded_share_counts_once) {
     BOOST_TEST(cluster.value() == 111);
 }
 
-BOOST_AUTO_TEST_CASE(the_missing_delta_of_a_single_increment_is_that_increment) {
+BOOST_AUTO_TEST_CASE(delta_since_returns_just_the_increment_that_a_replica_lacks) {
     folding_counter hits;
     const folding_counter earlier = hits.increment({1, 10});
     const folding_counter later = hits.increment({1, 10});
     BOOST_TEST((later.delta_since(earlier) == later));
 }
 
-BOOST_AUTO_TEST_CASE(a_part_of_a_state_has_the_data_of_its_writers_and_all_removals) {
+BOOST_AUTO_TEST_CASE(restricting_a_state_to_some_writers_keeps_their_data_and_all_removals) {
     names set;
     set.add(first, "removed here");
     set.add(first, "removed there");
@@ -237,7 +237,7 @@ BOOST_AUTO_TEST_CASE(a_part_of_a_state_has_the_data_of_its_writers_and_all_remov
     BOOST_TEST((theirs.size() == 1U && theirs.contains("new")));
 }
 
-BOOST_AUTO_TEST_CASE(of_concurrent_deadlines_the_latest_holds_and_a_change_after_the_deadline_starts_anew) {
+BOOST_AUTO_TEST_CASE(the_latest_concurrent_deadline_wins_and_a_change_after_expiry_starts_from_zero) {
     expiring<folding_counter> mine;
     const auto count = [](folding_counter& counter) {
         return counter.increment(first, 2);
@@ -253,7 +253,7 @@ BOOST_AUTO_TEST_CASE(of_concurrent_deadlines_the_latest_holds_and_a_change_after
     BOOST_TEST(mine.at(1000).value() == 2);
 }
 
-BOOST_AUTO_TEST_CASE(the_deadline_of_a_removed_object_is_dropped_by_all_replicas_alike) {
+BOOST_AUTO_TEST_CASE(retiring_a_removed_object_drops_its_deadline_at_all_replicas) {
     expiring<names> mine;
     const auto add = [](names& set) {
         return set.add(first, "a");

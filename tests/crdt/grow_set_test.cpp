@@ -119,6 +119,7 @@ BOOST_AUTO_TEST_CASE(trap_digest_changes_when_a_merge_changes_the_state) {
 }
 
 BOOST_AUTO_TEST_CASE(trap_context_alias_on_copy) {
+    // Changing the original must not change a copy.
     words mine;
     (void)mine.add(alice, "tea");
     const words copy = mine;

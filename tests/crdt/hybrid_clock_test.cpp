@@ -64,8 +64,8 @@ BOOST_AUTO_TEST_CASE(a_wall_clock_that_goes_backwards_only_advances_the_counter)
 BOOST_AUTO_TEST_CASE(receive_returns_a_time_later_than_the_local_and_the_received_timestamp) {
     hybrid_clock clock;
     (void)clock.now(noon);
-    // The latest time is that of the received timestamp in the first call, of the hybrid clock in the second, and of
-    // the wall clock in the fourth. In the third call, the received timestamp and the hybrid clock tie.
+    // In the first call, the received timestamp is ahead; in the second, the hybrid clock is. In the third call, the
+    // two have the same wall time. In the fourth, the wall clock is ahead of both.
     BOOST_TEST((clock.receive({noon + 10, 7}, noon) == timestamp{noon + 10, 8}));
     BOOST_TEST((clock.receive({noon, 50}, noon) == timestamp{noon + 10, 9}));
     BOOST_TEST((clock.receive({noon + 10, 20}, noon) == timestamp{noon + 10, 21}));

@@ -298,7 +298,7 @@ BOOST_AUTO_TEST_CASE(trap_timed_tombstone_gc) {
     BOOST_TEST((mine == asleep));
 }
 
-BOOST_AUTO_TEST_CASE(compaction_drops_only_tombstones_that_the_stable_state_has) {
+BOOST_AUTO_TEST_CASE(compaction_drops_a_tombstone_only_if_the_stable_state_contains_it) {
     prices map;
     (void)map.put(alice, "stays", 1, at(0));
     (void)map.remove(alice, "a", at(5));
@@ -369,6 +369,7 @@ BOOST_AUTO_TEST_CASE(trap_digest_changes_when_a_merge_changes_the_state) {
 }
 
 BOOST_AUTO_TEST_CASE(trap_context_alias_on_copy) {
+    // Changing the original must not change a copy.
     prices mine;
     (void)mine.put(alice, "tea", 3, at(0));
     const prices copy = mine;

@@ -158,7 +158,7 @@ BOOST_AUTO_TEST_CASE(values_with_colliding_hashes_are_ordered_by_their_bytes) {
 }
 
 BOOST_AUTO_TEST_CASE(trap_lww_monotonic_clock) {
-    // A write wins over the value that its writer has read, even if the writer's wall clock is 30 s behind.
+    // A replica can overwrite a value that it has read, even if the replica's wall clock is 30 s behind.
     hybrid_clock ahead;
     hybrid_clock behind;
     text mine;

@@ -169,6 +169,7 @@ BOOST_AUTO_TEST_CASE(a_concurrent_write_survives_a_clear) {
 }
 
 BOOST_AUTO_TEST_CASE(trap_remove_without_context) {
+    // clear() removes only the values that its replica has seen.
     text reg;
     const auto nothing = reg.clear(alice);
     BOOST_TEST(nothing.is_bottom());
@@ -211,6 +212,7 @@ BOOST_AUTO_TEST_CASE(trap_present_in_both_still_removed) {
 }
 
 BOOST_AUTO_TEST_CASE(trap_stale_peer_reinserts) {
+    // An old delta that arrives late must not bring back an overwritten value.
     text mine;
     const auto old = mine.set(alice, "old");
     text theirs;
@@ -220,6 +222,7 @@ BOOST_AUTO_TEST_CASE(trap_stale_peer_reinserts) {
 }
 
 BOOST_AUTO_TEST_CASE(trap_context_alias_on_copy) {
+    // A copy must not share its causal context with the original.
     text mine;
     (void)mine.set(alice, "a");
     text copy = mine;

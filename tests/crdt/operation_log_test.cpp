@@ -384,6 +384,7 @@ BOOST_AUTO_TEST_CASE(the_counter_refuses_negative_amounts_and_overflow) {
 }
 
 BOOST_AUTO_TEST_CASE(trap_remove_without_context) {
+    // A removal cancels only the additions that its replica has seen.
     words mine;
     const auto nothing = mine.apply(alice, word::remove{"tea"});
     words theirs;

@@ -211,6 +211,7 @@ BOOST_AUTO_TEST_CASE(trap_reset_remove_counter) {
 }
 
 BOOST_AUTO_TEST_CASE(trap_remove_without_context) {
+    // A removal cancels only the updates that its replica has seen.
     baskets mine;
     baskets theirs;
     (void)mine.update(alice, "ann", [](auto&& set) { set.add(1); });
@@ -240,6 +241,7 @@ BOOST_AUTO_TEST_CASE(trap_context_alias_on_copy) {
 }
 
 BOOST_AUTO_TEST_CASE(trap_partial_state_full_context) {
+    // If a part from decompose() had the whole context, joining that part would remove the values of other parts.
     pages whole;
     for (int key = 0; key < 3; ++key) {
         (void)whole.update(alice, key, [](auto&& all) {
@@ -262,6 +264,7 @@ BOOST_AUTO_TEST_CASE(trap_partial_state_full_context) {
 }
 
 BOOST_AUTO_TEST_CASE(trap_chunk_forgets_removes) {
+    // The parts from decompose() must include the removal of key 2. Otherwise, peers that have the key would keep it.
     pages mine;
     (void)mine.update(alice, 1, [](auto&& all) { all.at(&page::tags).add("news"); });
     (void)mine.update(alice, 2, [](auto&& all) { all.at(&page::tags).add("old"); });

@@ -153,6 +153,7 @@ BOOST_AUTO_TEST_CASE(an_addition_wins_over_a_concurrent_removal) {
 }
 
 BOOST_AUTO_TEST_CASE(trap_remove_without_context) {
+    // A removal cancels only the additions that its replica has seen.
     words set;
     const auto nothing = set.remove(alice, "tea");
     BOOST_TEST(nothing.is_bottom());
@@ -216,6 +217,7 @@ BOOST_AUTO_TEST_CASE(trap_context_max_is_not_a_set) {
 }
 
 BOOST_AUTO_TEST_CASE(trap_stale_peer_reinserts) {
+    // Joining an old addition again must not bring back a removed element.
     words mine;
     const auto addition = mine.add(alice, "tea");
     words theirs;
@@ -362,6 +364,7 @@ BOOST_AUTO_TEST_CASE(trap_digest_changes_when_a_merge_changes_the_state) {
 }
 
 BOOST_AUTO_TEST_CASE(trap_context_alias_on_copy) {
+    // A copy must not share its causal context with the original.
     words mine;
     (void)mine.add(alice, "tea");
     words copy = mine;

@@ -22,7 +22,7 @@ bool finds(const detail::place_index& index, Hash&& hash, std::uint32_t place) {
     return index.find(hash(place), [&](std::uint32_t each) { return each == place; }) == place;
 }
 
-/// Inserts and erases random places, whose range grows slowly.
+/// Inserts and erases random places. The range from which they are drawn grows slowly.
 template <class Hash>
 void finds_exactly_the_inserted_places(Hash&& hash) {
     const std::uint64_t seed = testing::random_seed();

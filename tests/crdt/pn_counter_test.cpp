@@ -150,7 +150,7 @@ BOOST_AUTO_TEST_CASE(overflow_is_refused_and_concurrent_overflow_saturates) {
     BOOST_TEST(low.increment(bob, 1).value() == 1);
 }
 
-BOOST_AUTO_TEST_CASE(the_sum_of_increments_of_a_replica_is_limited_even_if_the_value_is_small) {
+BOOST_AUTO_TEST_CASE(the_total_added_by_one_replica_is_limited_even_if_the_value_is_small) {
     pn_counter mine;
     for (int i = 0; i < 2; ++i) {
         (void)mine.increment(alice, most);

@@ -161,7 +161,7 @@ BOOST_AUTO_TEST_CASE(matches_the_reference_model) {
                                                       : state.set(here, what.value, what.at);
         },
         [](const number& state, const auto& history, const auto& seen) -> std::optional<std::string> {
-            // A resolution replaces the siblings that the replica `only` wrote. Without such siblings, it does nothing.
+            // A resolution replaces the siblings written by `call::only`. Without such siblings, it does nothing.
             std::vector<bool> is_value(seen.size());
             const auto stands = [&](std::size_t event, const auto& among) {
                 bool found = is_value[event];
@@ -257,7 +257,7 @@ BOOST_AUTO_TEST_CASE(trap_lww_equal_timestamps) {
 }
 
 BOOST_AUTO_TEST_CASE(writes_of_one_replica_with_equal_timestamps_are_ordered_by_hash) {
-    // Alice resolves only Bob's value, so her earlier value remains. That value and her resolution have equal times.
+    // Alice's resolution replaces only Bob's value. Her earlier value remains, with the same time as the resolution.
     bool earlier_won = false;
     bool later_won = false;
     for (const char* decided : {"b", "c", "d", "e", "f", "g", "h", "i", "j", "k"}) {
@@ -346,6 +346,7 @@ BOOST_AUTO_TEST_CASE(a_concurrent_write_survives_a_clear) {
 }
 
 BOOST_AUTO_TEST_CASE(trap_remove_without_context) {
+    // clear() removes only the values that its replica has seen.
     text reg;
     const auto nothing = reg.clear(alice);
     BOOST_TEST(nothing.is_bottom());
@@ -381,6 +382,7 @@ BOOST_AUTO_TEST_CASE(trap_present_in_both_still_removed) {
 }
 
 BOOST_AUTO_TEST_CASE(trap_stale_peer_reinserts) {
+    // An old delta that arrives late must not bring back an overwritten value.
     text mine;
     const auto old = mine.set(alice, "old", {9, 0});
     text theirs;
@@ -390,6 +392,7 @@ BOOST_AUTO_TEST_CASE(trap_stale_peer_reinserts) {
 }
 
 BOOST_AUTO_TEST_CASE(trap_context_alias_on_copy) {
+    // A copy must not share its causal context with the original.
     text mine;
     (void)mine.set(alice, "a", {1, 0});
     text copy = mine;

@@ -157,7 +157,7 @@ BOOST_AUTO_TEST_CASE(the_latest_delta_of_a_replica_includes_its_earlier_incremen
     BOOST_TEST((theirs == mine));
 }
 
-BOOST_AUTO_TEST_CASE(an_increment_that_arrives_after_a_reset_is_ignored_if_the_reset_has_seen_it) {
+BOOST_AUTO_TEST_CASE(a_late_increment_is_ignored_if_a_reset_has_already_covered_it) {
     resettable_counter mine;
     const auto counted = mine.increment(alice, 5);
     resettable_counter theirs = mine;

@@ -335,6 +335,7 @@ BOOST_AUTO_TEST_CASE(trap_update_carries_superseded_dots) {
 }
 
 BOOST_AUTO_TEST_CASE(trap_stale_peer_reinserts) {
+    // A late or repeated delta must not undo a later change of the same element.
     words mine;
     const auto addition = mine.add(alice, "tea");
     const auto removal = mine.remove(alice, "tea");
@@ -349,6 +350,7 @@ BOOST_AUTO_TEST_CASE(trap_stale_peer_reinserts) {
 }
 
 BOOST_AUTO_TEST_CASE(trap_context_alias_on_copy) {
+    // A copy must not share its causal context with the original.
     words mine;
     (void)mine.add(alice, "tea");
     words copy = mine;
@@ -377,6 +379,7 @@ BOOST_AUTO_TEST_CASE(trap_canonical_bytes) {
 }
 
 BOOST_AUTO_TEST_CASE(trap_timed_tombstone_gc) {
+    // A removal must be kept until all replicas have seen it, no matter how long that takes.
     words mine;
     words theirs;
     words asleep;

@@ -176,7 +176,7 @@ std::string run_history(std::uint64_t seed, std::size_t replicas, int steps) {
     return disagreement(together);
 }
 
-/// An insertion or erasure of `text` at index `at`. No two insertions use the same letter.
+/// An insertion or erasure of `text` at the index given by `at`. No two insertions use the same letter.
 struct edit {
     bool types;
     std::size_t at;

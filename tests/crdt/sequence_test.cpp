@@ -340,6 +340,7 @@ BOOST_AUTO_TEST_CASE(an_erased_value_is_destroyed) {
 }
 
 BOOST_AUTO_TEST_CASE(trap_stale_peer_reinserts) {
+    // Joining an old delta or an old state must not bring back erased elements.
     page mine;
     const auto typed = mine.insert(alice, 0, "abc");
     page theirs = mine;
@@ -353,6 +354,7 @@ BOOST_AUTO_TEST_CASE(trap_stale_peer_reinserts) {
 }
 
 BOOST_AUTO_TEST_CASE(trap_remove_without_context) {
+    // An erasure affects only the elements that its replica has seen.
     page mine;
     (void)mine.insert(alice, 0, "abc");
     page theirs = mine;
@@ -381,6 +383,7 @@ BOOST_AUTO_TEST_CASE(trap_context_max_is_not_a_set) {
 }
 
 BOOST_AUTO_TEST_CASE(trap_context_alias_on_copy) {
+    // A copy and its original must change independently of each other.
     page mine;
     (void)mine.insert(alice, 0, "abc");
     page copy = mine;

@@ -68,8 +68,8 @@ reading expected_reading(const shape& root, const placed_calls& history, const p
     return expected;
 }
 
-/// Returns the leaves (innermost stores) that are cleared by `call`, a reset or a removal. The calling replica has seen
-/// the calls in `seen`. The call affects only keys that are present. The fields of a record are always present.
+/// Returns the leaves (innermost stores) cleared by `call`, which is a reset or a removal. `seen` marks the calls that
+/// the calling replica knows. The call affects only keys that are present. The fields of a record are always present.
 std::set<place> leaves_taken(const placed_call& call, const shape& root, const placed_calls& history,
                              const placed_calls::seen_set& seen) {
     const reading there = expected_reading(root, history, seen);

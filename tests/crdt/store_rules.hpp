@@ -39,14 +39,14 @@ struct words {
         placed_call::kind what;
         std::uint64_t value;
         replica_id by;
-        std::vector<std::size_t> answers; ///< indexes of the earlier words that the writer had seen
+        std::vector<std::size_t> answers; ///< indexes in `all` of the earlier calls that the writer had seen
     };
 
     std::vector<word> all;
     std::vector<std::size_t> events;
 
-    /// Returns the words of kind `what` that no later word replaces. A word `later` replaces a word `earlier` if the
-    /// writer of `later` had seen `earlier`, and `answers(later, earlier)` is true.
+    /// Returns the calls of the given kind that are still in effect. A call `b` replaces an earlier call `a` if the
+    /// writer of `b` had seen `a`, and `answers(b, a)` is true.
     template <class Answers>
     [[nodiscard]] std::vector<const word*> standing(placed_call::kind what, Answers&& answers) const {
         std::vector<const word*> found;
@@ -81,7 +81,7 @@ using rule = std::string (*)(const words&);
     return value % 3;
 }
 
-/// The structure of a store. `leaf` is set only for a leaf. `keys`, the number of possible keys, is set only for a map.
+/// The structure of a store. Only a leaf has a rule (`leaf`), and only a map has a number of possible keys (`keys`).
 /// For a map, `below` holds the one shape that all values share. For a record, it holds one shape per field.
 struct shape {
     rule leaf = nullptr;

@@ -14,7 +14,7 @@ template <class Call>
     return allocations() - before;
 }
 
-/// Lets this thread allocate `more` times. The next allocation throws, and so do all later ones if `for_good` is true.
+/// Allows this thread a number of further allocations. The next one throws, as do all later ones if `for_good` is true.
 void end_memory_after(int more, bool for_good) noexcept;
 
 /// Lets allocations succeed again. Returns true if an allocation has failed.

@@ -136,7 +136,7 @@ void survives_changes(const State& before, Change&& change) {
     BOOST_TEST(copy > 1);
 }
 
-/// Checks sets of `few` elements. Callers also pass large numbers, because large sets are stored differently.
+/// Checks sets of the given size. Callers also pass large sizes, because large sets are stored differently.
 template <class Set>
 void sets_survive(int few) {
     Set mine;

@@ -132,6 +132,7 @@ BOOST_AUTO_TEST_CASE(a_removal_wins_over_a_concurrent_addition) {
 }
 
 BOOST_AUTO_TEST_CASE(trap_remove_without_context) {
+    // A removal has no effect if its replica has not seen the element.
     words mine;
     BOOST_TEST(mine.remove(alice, "tea").is_bottom());
     words other;
@@ -140,6 +141,7 @@ BOOST_AUTO_TEST_CASE(trap_remove_without_context) {
 }
 
 BOOST_AUTO_TEST_CASE(trap_stale_peer_reinserts) {
+    // Joining an old addition again must not bring back a removed element.
     words mine;
     const auto addition = mine.add(alice, "tea");
     words theirs;

@@ -1,10 +1,10 @@
-// Records a malicious peer's data that a delta machine (delta_machine.hpp) joined although no valid batch contained it.
-// Such data comes in a state transfer, or in a batch that the machine refused after joining some of the entries.
+// A malicious peer can make a delta machine (delta_machine.hpp) join data that no valid batch contains: through a state
+// transfer, or through a batch that the machine refuses after joining some entries. This class records such data.
 //
 // The other nodes may never get this data. If the peer claims to have batches that the machine lacks, the machine
 // assumes that those batches contain the data and will reach all nodes. The machine forwards the data only if the
-// batches do not arrive. If they arrive but contain different data, the machine does not notice, and no other node gets
-// the recorded data. believed() returns such data, so that the test can allow for the difference.
+// batches do not arrive. If the batches arrive but contain different data, the machine does not notice, and no other
+// node gets the recorded data. believed() returns such data, so that the test can allow for the difference.
 #pragma once
 
 #include <phoenix/codec/batch.hpp>
@@ -35,9 +35,9 @@ public:
         part_ = {};
     }
 
-    /// Records a received frame of a transfer. `told` lists the batches that the peer, in earlier frames, claimed to
-    /// have. `is_believed` is true if the machine lacked some of these batches. In that case, the machine assumes that
-    /// the missing batches contain the frame's data.
+    /// Records a received frame of a transfer. `told` lists the batches that the peer has claimed to have so far.
+    /// `is_believed` is true if the machine lacked some of these batches. In that case, the machine assumes that the
+    /// missing batches contain the frame's data.
     void in_transfer(const codec::frame& frame, const crdt::version_vector& told, bool is_believed) {
         try {
             if (frame.kind() == codec::frame_kind::transfer_objects) {
@@ -68,8 +68,8 @@ public:
         note(batch.entries(), told);
     }
 
-    /// Returns the join of the data recorded for an object. `has` is the machine's version vector. Omits data if the
-    /// batches that supposedly contain it have not arrived, because the machine then forwards the data itself.
+    /// Returns the join of the data recorded for an object. `has` is the machine's version vector. Data is omitted
+    /// while the batches that supposedly contain it are missing, because the machine then forwards that data itself.
     template <class T>
     [[nodiscard]] T believed(std::uint64_t type, std::string_view key,
                              const crdt::version_vector& has) const {

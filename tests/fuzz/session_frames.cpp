@@ -300,8 +300,8 @@ template <class T>
     return a == b;
 }
 
-/// A register keeps the first value that it sees for a dot. If a malicious peer sends two values for one of
-/// its own dots, nodes may keep different values. Values that honest nodes wrote must be equal.
+/// A register keeps the first value that it sees for a dot. If a malicious peer sends two values for the same dot of
+/// that peer, nodes may keep different values. Values that honest nodes wrote must be equal.
 [[nodiscard]] bool is_alike(const text_register& a, const text_register& b) {
     return a.digest() == b.digest() &&
            std::ranges::equal(a.siblings(), b.siblings(), [](const auto& mine, const auto& theirs) {

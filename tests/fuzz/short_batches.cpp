@@ -1,7 +1,7 @@
 // Expands arbitrary payloads of `short_batch` frames. Each result that is a valid batch must survive being shortened and
 // expanded again.
 //
-// The input is a series of payloads. Each is preceded by one byte, which gives its size. The target adds the
+// The input is a series of payloads. One byte before each payload gives the payload's size. The target adds the
 // correct checksum to each payload.
 #include <phoenix/codec/crc32c.hpp>
 #include <phoenix/codec/error.hpp>

@@ -68,7 +68,7 @@ def statement_start(code, position):
 
 
 def without_headers(prefix):
-    """Strips from the start of a statement: labels, `else`, `do`, and `if`, `for`, `while` or `switch` headers."""
+    """Strips leading labels, the keywords `else` and `do`, and the headers of `if`, `for`, `while` and `switch`."""
     while True:
         prefix = prefix.strip()
         label = re.match(r"(?:case\b(?:[^?:]|::)*|default\s*|[A-Za-z_]\w*\s*):(?!:)", prefix)

@@ -2,7 +2,7 @@
 
 Each law defines a function `check(root, files)`, which returns a list of `Finding`, and ends with
 `sys.exit(tree.main(__doc__, check))`. When a law is run, it first tests itself on fixtures/<law>/ and then checks the
-tree. Each folder in fixtures/<law>/ is a small source tree. There, each line that the law must reject ends with
+tree. Each folder in fixtures/<law>/ is a small source tree. There, a line that must be rejected ends with
 `// red:` or `# red:`, followed by some words of the expected message. The law must accept all other lines.
 """
 

@@ -28,7 +28,8 @@ Simplifications:
 import collections, itertools, math, random, re, sys
 from types import SimpleNamespace as Record
 
-# Each switch has a rule, and a schedule that fails without it. Steps name `World` methods or, in capitals, `PHRASES`.
+# Each switch has a rule, and a schedule that fails without it. A step names a method of `World`, or (in capitals) an
+# entry of `PHRASES`.
 RULES = dict(
     start_above=('own dots and totals start above those that were dropped', 'increment 0, reset 0, FORGET 0, increment 0'),
     raise_own=('an own share that a join brings back is raised to that start, too',
@@ -84,13 +85,13 @@ class Node:
     def __init__(self, index, incarnation):
         self.index, self.origin, self.vector, self.watermarks = index, (index, incarnation), {}, []
         self.objects = {'set': Object(), 'counter': Object()}
-        self.highest = {'set': 0, 'counter': 0}     # The highest dot and total of its own that this node has dropped.
+        self.highest = {'set': 0, 'counter': 0}     # The highest dropped dot and total written by this node.
         self.content = []                           # Pairs: (a set of origins, the vector of their transfer).
         self.incarnations = {index: incarnation}    # The latest known incarnation of each node; 1 if it is missing.
         self.heard = []                             # The watermarks of peers that this node lacked.
         self.leftovers = {}                         # The batches whose changes may have arrived in transfers.
         self.round, self.fold, self.incoming, self.has_folded, self.loading = None, None, None, False, incarnation > 1
-        self.excused = False                        # True if a fold may have ignored this node since it last caught up.
+        self.excused = False                        # True if a fold may have ignored this node since its last catch-up.
 
     def lacks(self, peer): return [mark for mark in peer.watermarks if not covers(self.vector, mark)]
     def is_stale(self, peer):
@@ -243,7 +244,7 @@ class World:
             if entries := removals(key, state.entries): self.write(node, key, entries, state.needs)
         self.set_unlisted(self.unlisted - {p})
 
-    # Barriers. A node starts or answers a barrier only if its batches contain all changes to its objects.
+    # Barriers. A node starts or answers a barrier only if all changes to the node's objects are in batches it has.
     def answer(self, p, q):
         asker, peer = self.nodes[p], self.nodes[q]
         for barrier in filter(None, (asker.round, asker.fold) if self.meet(p, q) and peer.is_covered() else ()):
@@ -254,7 +255,7 @@ class World:
         for q in self.indexes: self.answer(p, q)
 
     def has_passed(self, node, barrier):
-        """Once this returns true for a barrier, it always does, even if the members change."""
+        """Returns true if the barrier has passed. A barrier stays passed, even if the members change."""
         answers = [barrier.answers.get((q, node.incarnations.get(q, 1))) for q in {*self.indexes} - self.unlisted - {node.index}]
         barrier.passed |= node.index not in self.unlisted and all(a and a.joined and covers(node.vector, a.has) for a in answers)
         return barrier.passed

@@ -173,8 +173,7 @@ BOOST_AUTO_TEST_CASE(the_context_runs_until_spawned_tasks_have_ended) {
     BOOST_TEST(ended);
 }
 
-BOOST_AUTO_TEST_CASE(
-    the_context_does_not_wait_for_a_cancelled_sleep_that_began_just_after_another_had_expired) {
+BOOST_AUTO_TEST_CASE(a_cancelled_sleep_does_not_block_the_context_even_if_an_earlier_timer_has_just_expired) {
     host here;
     net::scope first(here.guest);
     net::scope second(here.guest);
@@ -201,7 +200,7 @@ BOOST_AUTO_TEST_CASE(
     BOOST_TEST((std::chrono::steady_clock::now() - began < 5s));
 }
 
-BOOST_AUTO_TEST_CASE(a_loop_destroyed_before_its_context_ran_cancels_its_tasks) {
+BOOST_AUTO_TEST_CASE(destroying_a_loop_cancels_its_tasks_even_if_the_context_never_ran) {
     asio::io_context context;
     bool was_canceled = false;
     {
@@ -314,7 +313,7 @@ BOOST_AUTO_TEST_CASE(a_loop_in_an_asio_context_can_also_be_run_directly) {
     BOOST_TEST(again == 42);
 }
 
-BOOST_AUTO_TEST_CASE(asio_context_refuses_a_loop_with_another_driver) {
+BOOST_AUTO_TEST_CASE(the_function_asio_context_refuses_a_loop_with_another_driver) {
     net::loop_options options;
     options.driver = net::driver_kind::automatic;
     net::loop other(options);

@@ -27,7 +27,7 @@ std::uint32_t kept(std::size_t bytes) {
 /// Under the address sanitizer, blocks are not pooled. The tests must still run without errors.
 const bool pooling = PHOENIX_UNDER_ASAN == 0;
 
-// Frees a block in its destructor. A thread-local instance that is created before the thread's freelists outlives them.
+// Frees a block in its destructor. If a thread-local instance is created before the freelists, it outlives them.
 struct late_free {
     void* block = nullptr;
     std::size_t bytes = 0;

@@ -243,7 +243,7 @@ BOOST_AUTO_TEST_CASE(reads_and_writes_may_fail) {
     BOOST_TEST(write(its, file, 0, "c") == 1);
 }
 
-BOOST_AUTO_TEST_CASE(a_quarter_of_the_random_disks_is_small_and_a_quarter_corrupts_data) {
+BOOST_AUTO_TEST_CASE(a_quarter_of_the_random_disks_are_small_and_a_quarter_corrupt_data) {
     int small = 0;
     int damages = 0;
     for (std::uint64_t seed = 1; seed <= 1'000; ++seed) {

@@ -360,7 +360,7 @@ BOOST_AUTO_TEST_CASE(monotonic_clocks_run_fast_or_slow) {
     }
 }
 
-BOOST_AUTO_TEST_CASE(random_clock_jumps_do_not_accumulate_and_calling_calm_corrects_the_clocks) {
+BOOST_AUTO_TEST_CASE(random_clock_jumps_do_not_accumulate_and_clocks_are_corrected_when_faults_end) {
     sim::world all(1, with([](sim::fault_plan& faults) {
                        faults.clock_jumps.every = 10ms;
                        faults.clock_jump = 1s;

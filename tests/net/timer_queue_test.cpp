@@ -109,7 +109,7 @@ BOOST_AUTO_TEST_CASE(a_disarmed_timer_does_not_fire_and_may_be_armed_again) {
     BOOST_TEST(fired == names({2, 1}), boost::test_tools::per_element());
 }
 
-BOOST_AUTO_TEST_CASE(timers_armed_by_a_firing_timer_fire_only_in_the_next_call_of_expire) {
+BOOST_AUTO_TEST_CASE(a_timer_armed_while_another_fires_waits_for_the_next_call_of_expire) {
     noted_timer a(1, fired, queue, [](noted_timer& self) { self.queue.arm(self, self.deadline); });
     a.deadline = at(1);
     queue.arm(a, at(1));

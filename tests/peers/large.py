@@ -5,7 +5,8 @@
 
 Three peers form a line, and the last one keeps its data on disk. A client of the first peer writes, overwrites and deletes
 large strings and fields. All peers are then killed. The last one must restore the values from its disk, and pass them on to
-the others. Without --short, the longest turn of a median round may take at most 5 ms of CPU time.
+the others. The test measures the CPU time of each peer's longest turn in each round. Without --short, the median of
+these times must not exceed 5 ms.
 """
 
 import re

@@ -143,7 +143,7 @@ def stop_before_it_is_open(cluster, driver):
 
 
 def handover_without_a_peer(cluster, driver):
-    """A peer that is waiting to hand over its data before it exits refuses new clients, so they connect elsewhere."""
+    """While a stopping peer waits to hand over its data, it refuses new clients, so that they connect elsewhere."""
     first, _ = cluster.mesh([driver] * 2)
     with first.client() as client:
         client("PHOENIX.LINK", "DOWN", 2)
@@ -178,7 +178,7 @@ def suspended(cluster, driver):
 
 
 def json_log(cluster, driver):
-    """A collector parses each line of the log as JSON, including the first and the last, whatever bytes the lines quote."""
+    """Every line of the log is valid JSON, including the first, the last, and lines that quote arbitrary bytes."""
     def records(peer):
         lines = peer.log.read_bytes().split(b"\n")[:-1]
         try:

@@ -118,7 +118,7 @@ def check_other_servers(top, cluster):
         expect_line(text, rf"{HOST}:{redis} +- +error +expected a phoenix-peer")
         expect_line(text, rf"{HOST}:{web} +- +error +expected the address")
 
-    # A restarted peer may have counted more than its predecessor, but the difference must not be shown as a rate.
+    # After a restart, a peer's counter may be higher than before. That difference must not be shown as a rate.
     starts = iter(range(1, 1000))
     with scripted_server(lambda _: bulk(b"phoenix_id:7\r\nphoenix_incarnation:%d\r\ntotal_commands_processed:%d\r\n"
                                         % (2 * (next(starts),)))) as port:

@@ -54,7 +54,7 @@ BOOST_AUTO_TEST_CASE(options_that_do_not_fit_together_are_refused) {
     BOOST_TEST(error_of_words({}) == either);
     BOOST_TEST(error_of_words({"-s", "-c", "host"}) == either);
     BOOST_TEST(error_of_words({"-c", "host:7802"}) ==
-               "--client: expected a host without a port, which --port sets, found 'host:7802'");
+               "--client: expected a host without a port, found 'host:7802'; set the port with --port");
     BOOST_TEST(error_of_words({"-s", "resp"}) ==
                "-s: expected no workload, since each client chooses one, found 'resp'");
     BOOST_TEST(error_of_words({"-s", "-p", "65535"}) ==

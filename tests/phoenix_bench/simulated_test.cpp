@@ -152,7 +152,7 @@ BOOST_AUTO_TEST_CASE(a_test_without_end_has_results_when_the_user_ends_it) {
     BOOST_TEST(static_cast<double>(seen.total.messages()) == 2.7 * 5000, boost::test_tools::tolerance(0.01));
 }
 
-BOOST_AUTO_TEST_CASE(a_pause_of_the_server_counts_for_all_messages_that_were_due_meanwhile) {
+BOOST_AUTO_TEST_CASE(a_pause_of_the_server_adds_to_the_latency_of_all_messages_that_were_due_meanwhile) {
     lab here;
     here.all().after(2s, [&] { here.all().pause(here.server(), 500ms); });
     const result seen = here.measure(test_of("ping", 1000));

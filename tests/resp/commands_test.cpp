@@ -499,7 +499,7 @@ BOOST_AUTO_TEST_CASE(scan_skips_deleted_keys_before_they_are_forgotten) {
     BOOST_TEST(run({"SCAN", "0"}) == "*2\r\n$1\r\n0\r\n*1\r\n$4\r\nleft\r\n");
 }
 
-BOOST_AUTO_TEST_CASE(a_block_does_not_run_once_the_peer_loads_again) {
+BOOST_AUTO_TEST_CASE(a_multi_block_is_aborted_if_the_peer_starts_loading_again) {
     bench run;
     BOOST_TEST(run({"MULTI"}) == ok);
     BOOST_TEST(run({"SETNX", "a", "1"}) == "+QUEUED\r\n");
@@ -507,6 +507,7 @@ BOOST_AUTO_TEST_CASE(a_block_does_not_run_once_the_peer_loads_again) {
     BOOST_TEST(run({"EXEC"}).starts_with("-EXECABORT "));
 }
 
+/// A loading peer refuses commands on keys with -LOADING, instead of answering from incomplete data.
 BOOST_AUTO_TEST_CASE(trap_ready_while_empty) {
     constexpr const char* loading = "-LOADING Redis is loading the dataset in memory\r\n";
     bench run;

@@ -150,7 +150,7 @@ public:
         }
     }
 
-    /// Delivers to node `to` the oldest write of node `from` that it lacks. Returns false if there is none.
+    /// Delivers one write of node `from` to node `to`: the oldest that `to` lacks. Returns false if there is none.
     bool receive(std::size_t to, std::size_t from) {
         for (std::size_t i = 0; i < writes_.size(); ++i) {
             if (writes_[i].node == from && (joined_[to] >> i & 1) == 0) {
@@ -194,8 +194,8 @@ private:
         return made;
     }
 
-    /// True if `joined` is causally complete: for each of its writes, it also contains all writes that the writer had
-    /// seen. If a write is missing, the content that it removed may still be visible.
+    /// True if the set `joined` is causally complete: with each write, it contains all writes that the writer had seen.
+    /// If a write is missing, the content that this write removed may still be visible.
     [[nodiscard]] bool is_complete(write_set joined) const {
         for (std::size_t i = 0; i < writes_.size(); ++i) {
             if ((joined >> i & 1) != 0 && (writes_[i].seen & ~joined) != 0) {

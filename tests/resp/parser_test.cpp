@@ -107,7 +107,7 @@ BOOST_AUTO_TEST_CASE(the_result_does_not_depend_on_where_the_input_is_split) {
     BOOST_TEST((parse(bytes) == expected));
 }
 
-BOOST_AUTO_TEST_CASE(several_requests_are_parsed_at_once_and_hold_copies_the_remaining_input) {
+BOOST_AUTO_TEST_CASE(several_requests_are_parsed_at_once_and_calling_hold_copies_the_remaining_input) {
     request_parser parser;
     std::string bytes = "*1\r\n$1\r\na\r\n*2\r\n$1\r\nb\r\n$1\r\nc\r\n*1\r\n$1\r\nd\r\n*1\r\n:";
     parser.feed(bytes);

@@ -26,7 +26,7 @@ void start_counting(redis_value::editor& value) {
 
 } // namespace
 
-BOOST_AUTO_TEST_CASE(a_key_that_returns_gets_the_same_deadline_where_it_was_forgotten_and_where_not) {
+BOOST_AUTO_TEST_CASE(a_recreated_key_gets_the_same_deadline_whether_or_not_a_peer_forgot_the_old_key) {
     const crdt::replica_id creator{1, 10};
     const crdt::replica_id here{2, 10};
     redis_value mine;
@@ -75,7 +75,7 @@ BOOST_AUTO_TEST_CASE(a_hash_and_a_counter_keep_their_size_over_many_incarnations
     BOOST_TEST(crdt::encode(hash).size() + crdt::encode(counter).size() <= early + 8);
 }
 
-BOOST_AUTO_TEST_CASE(the_previous_version_gets_whole_totals_and_no_incomplete_fold) {
+BOOST_AUTO_TEST_CASE(conversion_to_the_previous_version_keeps_totals_and_omits_an_incomplete_fold) {
     phoenix::replication::type_registry types;
     add_redis_value(types);
     const auto in_version_1 = [&](const redis_value& value) {

@@ -292,6 +292,7 @@ BOOST_AUTO_TEST_CASE(trap_node_id_reuse) {
     BOOST_TEST(text(mine) == "7");
 }
 
+/// A DEL on a replica that has never seen the key removes nothing.
 BOOST_AUTO_TEST_CASE(trap_remove_without_context) {
     redis_value blind;
     const redis_value removal = del(blind, bob);
@@ -304,6 +305,7 @@ BOOST_AUTO_TEST_CASE(trap_remove_without_context) {
     BOOST_TEST(mine.set().size() == 1U);
 }
 
+/// An element stays removed if both replicas removed it, even if one of them added it again in between.
 BOOST_AUTO_TEST_CASE(trap_present_in_both_still_removed) {
     redis_value mine;
     sadd(mine, alice, "x");
@@ -349,6 +351,7 @@ BOOST_AUTO_TEST_CASE(trap_canonical_bytes) {
     BOOST_TEST((crdt::decode<redis_value>(crdt::encode(one)) == one));
 }
 
+/// A copy of a value shares no state with the original.
 BOOST_AUTO_TEST_CASE(trap_context_alias_on_copy) {
     redis_value mine;
     sadd(mine, alice, "x");
@@ -446,7 +449,7 @@ BOOST_AUTO_TEST_CASE(states_that_look_the_same_to_clients_have_the_same_content)
     BOOST_TEST((content(lived) != content(fresh)));
 }
 
-BOOST_AUTO_TEST_CASE(copies_that_have_lost_different_increments_of_the_same_amount_differ_in_content) {
+BOOST_AUTO_TEST_CASE(copies_differ_in_content_if_each_lacks_a_different_one_of_two_equal_increments) {
     const auto content_after_increment = [](const crdt::replica_id& by) {
         redis_value value;
         (void)incr(value, by, 5);

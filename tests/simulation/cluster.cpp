@@ -220,7 +220,8 @@ net::task<> cluster::watch_opening(member& own) {
                std::ranges::none_of(links, [&](const auto& each) { return each.peer.node == other->id; });
     };
     if (std::ranges::any_of(members_, is_apart)) {
-        // The node has opened (with a warning) although it lacks a link to some running node, so it may lack writes.
+        // The node began to serve clients (with a warning) before it was linked to every running node. It may
+        // therefore lack writes, so nothing is checked.
         co_return;
     }
     for (const auto& [key, value] : before) {
@@ -273,7 +274,7 @@ net::task<> cluster::write(net::sim::node& self, member& own) {
             continue;
         }
         if (own.peer->is_overtaken() && !shape_.is_orderly) {
-            // An earlier process had a higher incarnation, so this one refuses writes. Restart it, as supervisors do.
+            // This process refuses writes, since an earlier one had a higher incarnation. Restart it like a supervisor.
             ++restarts_;
             world_.kill(self);
             world_.after(1s, [this, &self] { world_.start(self); });

@@ -54,7 +54,7 @@ struct cluster_shape {
     bool has_damaged_disk = false;
     net::sim::journal_sink journal;
 
-    /// Draws 3 to 7 nodes in any topology. Buffers may be so small that a node needs a state transfer on return.
+    /// Draws 3 to 7 nodes in any topology. Buffers may be so small that a returning node needs a state transfer.
     [[nodiscard]] static cluster_shape drawn_from(net::sim::random_source& random);
 
     /// Draws an orderly cluster of 2 to 5 nodes that all dial each other.
@@ -137,8 +137,8 @@ public:
     /// Checks the nodes' content. Returns the first error, or an empty string if the content is equal and correct.
     [[nodiscard]] std::string judge();
 
-    /// Returns an error if a node believes that a peer has a batch which the peer lacks. If `is_complete`, each
-    /// node must also know of all other nodes, and of all batches that they have.
+    /// Returns an error if a node wrongly believes that a peer has a batch. If `is_complete` is true, each node must
+    /// also know of every other node, and of all batches that the other node has.
     [[nodiscard]] std::string judge_knowledge(bool is_complete) const;
 
     [[nodiscard]] std::size_t size() const noexcept { return members_.size(); }

@@ -70,7 +70,7 @@ net::sim::plan draw_orderly_plan(std::uint64_t seed) {
     net::sim::fault_plan& faults = drawn.faults;
     faults.kills = {};
     faults.power_losses = {};
-    // A node notices a silenced connection only after 5 s, too late to hand over its data when it stops.
+    // A node needs 5 s to notice a silenced connection. A stopping node could then not hand over its data in time.
     faults.silences = {};
     // Turns off the random faults of loop::buggify(), which could break connections again and again during a transfer.
     faults.buggify_sites = 0;

@@ -1,5 +1,5 @@
 // A machine is isolated while clients still write to it. Meanwhile, a second machine starts a node with the same id.
-// When the first machine returns, its writes must reach all nodes, although the second one runs a later incarnation.
+// When the first machine returns, its writes must reach all nodes, although the second machine has a later incarnation.
 #include "cluster_run.hpp"
 #include "scenarios.hpp"
 

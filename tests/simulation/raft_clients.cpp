@@ -146,8 +146,8 @@ std::string raft_clients::judge() const {
     }
     const held_lock* last = nullptr;
     for (const auto& [index, each] : locks_) {
-        // The previous holder got the lock after `last->asked`, and this holder got it before `each.learned`. The
-        // margin allows for leaders whose clocks run 1 % fast.
+        // The previous holder got the lock after the time `last->asked`, and this holder got it before the time
+        // `each.learned`. The margin allows for leaders whose clocks run 1 % fast.
         if (last != nullptr && each.learned < last->asked + register_file::lock_time * 98 / 100) {
             return "the lock was granted at entry " + std::to_string(index.value) +
                    ", while another client held it";

@@ -50,7 +50,7 @@ public:
 
     // --- Events.
 
-    /// Sets whether the leader makes a voter of every node that is not one yet.
+    /// Sets whether the leader turns all other nodes into voters.
     void add_members(bool is_wanted) noexcept { adds_members_ = is_wanted; }
 
     /// Asks a random node to add or remove a member, change a member's kind or priority, or transfer the leadership.

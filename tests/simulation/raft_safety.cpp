@@ -20,7 +20,7 @@ std::string raft_safety::check(std::span<const member> running) {
     bool has_changed = false;
     for (const member each : running) {
         const raft::entry_log& log = each->log();
-        // A sole voter leads before its term is durable, so it may reuse the term after a crash. Skip it for now.
+        // A sole voter leads before its term is durable, so it may reuse the term after a crash. Skip such a voter.
         if (each->leading() != nullptr && log.term_at(log.durable()) != each->vote().term &&
             log.members().has_quorum([&](const raft::member_id& id) { return id == each->self(); })) {
             continue;
@@ -104,7 +104,7 @@ std::string raft_safety::check_commits(member of, const seen_member& before) {
     return {};
 }
 
-/// Checks that a member that lacks a committed entry is not the leader, and could not win an election.
+/// Checks that the leader has all committed entries, and that no member could win an election without them.
 std::string raft_safety::check_leader_completeness(std::span<const member> running) const {
     for (const member each : running) {
         const raft::entry_log& log = each->log();

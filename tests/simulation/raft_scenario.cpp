@@ -15,8 +15,8 @@ namespace {
 
 constexpr net::nanoseconds raft_faulty_time = 10s;
 
-/// The kind of events that a run has in addition to the random faults. Themes are never combined, because a group
-/// might not survive if one member loses its data while another is being removed.
+/// The kind of events that a run has in addition to the random faults. A run has only one theme, because a group might
+/// not survive if one member loses its data while another is being removed.
 enum class theme : std::uint8_t { plain, changing_members, lost_disks, changed_bytes, orderly_stops };
 
 constexpr std::array theme_texts{"", ", changing members", ", losing disks", ", changing bytes on disks",

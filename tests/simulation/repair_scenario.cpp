@@ -83,7 +83,7 @@ private:
         const std::size_t chosen = random_.below(all.size());
         for (std::size_t at = is_whole ? 0 : chosen; at < (is_whole ? all.size() : chosen + 1); ++at) {
             const copy& earlier = all[at];
-            // Skip objects that the node has written since the backup, or its next writes would reuse sequence numbers.
+            // Skip objects that the node has written since the backup. Restoring them would make it reuse dots.
             if (earlier.writes == nodes.writes_to(earlier.key, self.self())) {
                 self.objects().restore(earlier.type, earlier.key, earlier.state);
             }

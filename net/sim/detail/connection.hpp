@@ -34,7 +34,7 @@ public:
 
     [[nodiscard]] sim_driver& owner() const noexcept { return owner_; }
 
-    /// Connects two sides. `accepting` can send immediately; `asking` can send once its request has been answered.
+    /// Connects two sides. The side `accepting` can send at once; the side `asking` must wait for the answer.
     static void join(connection_end& asking, connection_end& accepting);
 
     /// Returns the numbers of the nodes on this side and on the other side. The second number is 0 until join().
@@ -62,7 +62,7 @@ public:
     [[nodiscard]] int end_sending();
     void release(bool reset);
 
-    /// Operations that wait for this side; null if there is none.
+    /// The operations that are waiting on this side; each pointer is null if no such operation is waiting.
     recv_op* receiving = nullptr;
     send_op* sending = nullptr;
     connect_op* connecting = nullptr;
@@ -147,7 +147,7 @@ private:
     bool end_came_ = false;
     bool released_ = false;
     int failure_ = 0;
-    /// The error that was not reported to the node yet. As in a kernel, only the first operation receives it.
+    /// An error that was not reported to the node yet. As in a kernel, only the first operation gets the error.
     int untold_ = 0;
     /// Number of times that the peer has granted credit.
     std::uint64_t rooms_ = 0;

@@ -28,9 +28,9 @@ std::size_t choose(luck drawn, random_source& random, std::size_t first, std::si
     }
 }
 
-/// Merges two adjacent versions: the newer one stays, but takes the older one's change number. A synchronization that
-/// began between the two changes then makes the newer data durable, too, as a kernel may do. Versions that are on the
-/// disk or result from a truncation are not merged. Returns false if no two adjacent versions can be merged.
+/// Merges two adjacent versions: the newer one stays, but takes the older one's change number. If a synchronization
+/// began between the two changes, it then makes the newer data durable, too, as a kernel may do. A version is never
+/// merged if it is on the disk or results from a truncation. Returns false if no two adjacent versions can be merged.
 template <class Known>
 bool forget_one(std::vector<Known>& all) {
     const auto found =

@@ -14,8 +14,8 @@ constexpr std::size_t unsynced_max = 10'000;
 
 } // namespace
 
-/// The directories affected by a set of changes. any() returns true if the given change must stay in order with at
-/// least one change of the set. See disk_names.hpp for the rules.
+/// The directories affected by a set of changes. any() returns true if the order between the given change and some
+/// change of the set must be preserved. See disk_names.hpp for the rules.
 class disk_names::concerned {
 public:
     [[nodiscard]] bool any(const name_change& by) const {

@@ -18,8 +18,8 @@ struct link {
     /// Numbers of active faults that cut or clog the link. The link is open if both numbers are 0.
     std::uint32_t cuts = 0;
     std::uint32_t clogs = 0;
-    /// Number of times that waiting connections were told to try again, because a fault of the link ended or the
-    /// receiver's process started.
+    /// Number of times that waiting connections were told to try again. They are told when a fault of the link ends,
+    /// and when the receiver's process starts.
     std::uint64_t openings = 0;
     /// Time at which the first of the waiting connections began to wait.
     monotonic_time stands_since{};
@@ -28,8 +28,8 @@ struct link {
     bool loses = false;
     /// Time at which all data sent so far has left the sender, if the plan limits the bandwidth.
     monotonic_time free_at{};
-    /// Connections that wait for the link to open or for the receiver's machine to start, in the order in which they
-    /// began to wait. Includes connections that the sender has already closed.
+    /// Waiting connections, in the order in which they began to wait. They wait for the link to open, or for the
+    /// receiver's machine to start. Includes connections that the sender has already closed.
     std::vector<std::shared_ptr<one_way>> waiting;
 
     [[nodiscard]] bool is_open() const noexcept { return cuts == 0 && clogs == 0; }

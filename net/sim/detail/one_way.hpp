@@ -1,10 +1,10 @@
 // One direction of a simulated connection. Messages arrive in the order in which they were sent, or not at all.
 //
 // Messages wait as long as the link is cut or clogged, or the receiving machine has no power. This models
-// retransmission by a kernel. If a message stays unacknowledged for too long, even though it may have arrived, the
-// sender's side fails with ETIMEDOUT. The limit is the sender's `user_timeout` if set, else plan::retransmit_timeout.
+// retransmission by a kernel. If a message is not acknowledged in time, the sender's side fails with ETIMEDOUT, even if
+// the message has arrived. The timeout is the sender's `user_timeout`, or plan::retransmit_timeout if that is not set.
 //
-// A machine that has lost the connection's state answers arriving data with a reset. If a side closes the connection
+// If a machine has lost the connection's state, it answers incoming data with a reset. If a side closes the connection
 // with a reset, that reset is sent only once: if it is lost, the other side stays half-open.
 #pragma once
 
@@ -107,8 +107,8 @@ private:
     void deliver(message arrived);
     /// True if the receiver no longer exists and its machine answers with a reset.
     [[nodiscard]] bool asks_for_reset(const message& arrived) const noexcept;
-    /// Suspends this direction until the given link reopens. That link is needed either for the first waiting message
-    /// or for the answer to that message.
+    /// Suspends this direction until the given link reopens. Either the first waiting message or its answer must travel
+    /// over that link.
     void stand_still(link& closed);
     /// Starts the retransmission timeout, if any of the waiting messages needs an acknowledgement.
     void bound_wait();

@@ -56,12 +56,13 @@ public:
     /// Completes a read, with a delay if a slow-reader fault is active.
     void complete_receive(recv_op& operation, int result);
 
-    /// These two return how many bytes to transfer: `most` or, at random, fewer. A slow reader gets at most 64 bytes.
+    /// The next two functions return how many bytes to transfer: `most` or, at random, fewer. A slow reader gets at
+    /// most 64 bytes.
     [[nodiscard]] std::size_t part_to_read(std::size_t most);
     [[nodiscard]] std::size_t part_to_send(std::size_t most);
 
-    /// Creates this node's side of a connection from `from`. Returns null if no listener accepts the connection;
-    /// `was_full` is true if there is a listener, but its backlog is full.
+    /// Creates this node's side of a connection whose client has the address `from`. Returns null if no listener
+    /// accepts the connection; `was_full` is true if there is a listener, but its backlog is full.
     [[nodiscard]] std::shared_ptr<connection_end> arrive(const endpoint& to, const endpoint& from,
                                                          bool& was_full);
 

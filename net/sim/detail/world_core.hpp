@@ -66,7 +66,7 @@ public:
         schedule_.add(std::max(when, now_), std::move(what));
     }
 
-    /// Runs the next event, and then the nodes for which the event called touch(). If no event is due by `until`,
+    /// Runs the next event, and then the nodes that the event has passed to touch(). If no event is due by `until`,
     /// only advances the time and returns false.
     bool step_until(monotonic_time until);
 
@@ -116,7 +116,7 @@ public:
     [[nodiscard]] monotonic_time due_over(node_number from, node_number to, std::size_t bytes);
 
     /// Returns the time from the opening of a link to the arrival of waiting messages. This is normally the plan's
-    /// latency. If the link lost data, it is a random time until the next retransmission.
+    /// latency. If the link lost data, the result is a random time until the next retransmission.
     [[nodiscard]] nanoseconds delay_after_opening(node_number from, node_number to);
 
     /// Called when a fault of the link ends. Waiting connections continue unless another fault keeps the link closed.

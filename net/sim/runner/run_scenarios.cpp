@@ -301,7 +301,7 @@ std::function<void(plan&)> adjustment(bool without_faults, std::vector<plan_sett
     };
 }
 
-/// Prints a journal entry. Skips all `sent` entries, and `arrived` entries of messages that took under 100 ms.
+/// Prints a journal entry. Skips all `sent` entries. Skips an `arrived` entry if the message took under 100 ms.
 void show(const journal_entry& told) {
     const bool is_in_time = told.what == happening::arrived && told.duration < std::chrono::milliseconds(100);
     if (told.what != happening::sent && !is_in_time) {

@@ -81,7 +81,7 @@ struct scenario {
     std::string name;
     /// A description for --help.
     std::string about;
-    /// Called for each seed, in worker processes that run many seeds one after the other. An exception makes the seed
+    /// Called for each seed. A worker process runs many seeds, one after the other. An exception makes the seed
     /// red.
     std::function<outcome(const run_options& how)> run;
 };

@@ -101,7 +101,7 @@ void consensus::receive(net::monotonic_time /*now*/, const message& /*from*/, co
 
 void consensus::refuse(const message& from, const append_request& request) {
     append_reply reply;
-    // Echo these numbers only within their term: they restart in each term, and would mislead a re-elected sender.
+    // Echo `session` and `round` only within their term: they restart each term, and would mislead a re-elected sender.
     if (from.term == vote().term) {
         reply.session = request.session;
         reply.round = request.round;

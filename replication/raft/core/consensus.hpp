@@ -70,9 +70,9 @@ public:
     /// leads.
     void resign(net::monotonic_time now);
 
-    /// Makes this member the only one, and commits its whole log. Use it only if the majority is lost for good, since
-    /// entries that other members had committed may be missing. `founding` is the group's new configuration::founding;
-    /// changing that id keeps former members from disturbing the group.
+    /// Makes this member the only one, and commits its whole log. That log may lack entries that other members had
+    /// committed, so call this only if the majority is lost for good. `founding` is the group's new
+    /// configuration::founding; changing that id keeps former members from disturbing the group.
     void recover(net::monotonic_time now, std::uint64_t founding);
 
     /// Starts an election now.

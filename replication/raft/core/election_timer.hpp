@@ -1,4 +1,4 @@
-// The time at which a member that has not heard from a leader starts an election.
+// The time at which a member starts an election, unless it hears from a leader first.
 #pragma once
 
 #include <phoenix/net/time.hpp>
@@ -10,8 +10,8 @@ namespace phoenix::replication::raft {
 
 class election_timer {
 public:
-    /// Acts as if a leader was heard from at `now`, because just before a restart this member may have promised not to
-    /// elect another leader.
+    /// Acts as if a leader was heard from at `now`. Just before a restart, this member may have promised not to elect
+    /// another leader.
     election_timer(net::nanoseconds timeout, std::uint64_t seed, net::monotonic_time now) noexcept
         : timeout_(timeout), random_(seed), heard_at_(now) {}
 

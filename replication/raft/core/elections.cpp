@@ -1,4 +1,4 @@
-// The part of consensus that elects leaders.
+// The part of the class `consensus` that elects leaders.
 #include <phoenix/replication/raft/core/consensus.hpp>
 
 #include <algorithm>

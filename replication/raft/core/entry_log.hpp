@@ -85,8 +85,8 @@ public:
     /// Returns the last index at or before `from` whose term is at most `limit`. The result may be before base().
     [[nodiscard]] log_index last_within(log_index from, term limit) const noexcept;
 
-    /// Returns true if a log that ends with the given entry is at least as up to date as this one. That log then
-    /// contains all of this log's entries that may be committed.
+    /// Returns true if a log that ends with the given entry is at least as up to date as this one. If an entry of this
+    /// log may be committed, the other log then contains it, too.
     [[nodiscard]] bool is_covered_by(log_index its_last, term its_last_term) const noexcept {
         return its_last_term != last_term() ? its_last_term > last_term() : its_last >= last();
     }
@@ -110,8 +110,8 @@ public:
 
     [[nodiscard]] bool has_unwritten() const noexcept { return written_ < last(); }
 
-    /// Returns the entries that were appended since the last call. `write` must be higher than in all earlier calls. If
-    /// the range begins at or before an entry that was returned earlier, it replaces that entry and all later ones.
+    /// Returns the entries that were appended since the last call. `write` must be higher than in all earlier calls.
+    /// The range may overlap entries that were returned earlier; it then replaces all entries from its first index on.
     [[nodiscard]] index_range take_unwritten(std::uint64_t write);
 
     /// Records that the entries of this write, and of all earlier ones, are durable.
@@ -127,7 +127,7 @@ public:
 
     [[nodiscard]] const snapshot_point& snapshot() const noexcept { return snapshot_; }
 
-    /// Returns the point of a snapshot that contains the entries up to `index`. Precondition:
+    /// Returns the `snapshot_point` for a snapshot of the entries up to `index`. Precondition:
     /// `snapshot().index < index <= applied()`.
     [[nodiscard]] snapshot_point point_at(log_index index) const;
 

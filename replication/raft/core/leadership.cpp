@@ -226,7 +226,7 @@ bool leadership::flush(net::monotonic_time now) {
         if (is_beat) {
             each.retry();
         }
-        // A member that is being probed also gets a heartbeat, because it can answer that without waiting for its disk.
+        // A member that is being probed also gets a heartbeat, which it can answer without waiting for its disk.
         const bool is_enough = send_entries(each, round, now) &&
                                (each.state() != replication_state::probing || !is_beat || now == began_);
         if (!is_enough && (round != 0 || each.is_behind(log_.committed()))) {

@@ -1,7 +1,7 @@
 // The work of a leader: replicates its log, commits entries, and confirms reads.
 //
-// One instance exists for each term that a member leads. New entries are held back until flush(), so all proposals of
-// one event loop turn travel in one message to each follower.
+// A member creates one instance for each term in which it is the leader. New entries are held back until flush(), so
+// all proposals of one event loop turn travel in one message to each follower.
 #pragma once
 
 #include <phoenix/net/time.hpp>
@@ -103,7 +103,7 @@ private:
     /// Ends a joint configuration once it is committed. Turns waiting learners into voters once they have caught up.
     void advance_members(net::monotonic_time now);
     [[nodiscard]] bool is_ready_to_read() const noexcept;
-    /// Renews the lease, and answers reads, if a quorum has answered newer rounds.
+    /// If a quorum has answered newer rounds of heartbeats, renews the lease and answers the confirmed reads.
     void confirm_reads();
     void advance_transfer(net::monotonic_time now);
     /// Hands over if this member's disk does not respond, or if a member with a higher priority is ready.
@@ -134,7 +134,7 @@ private:
     net::monotonic_time awake_since_;
     /// No transfer to a member with a higher priority begins before this time.
     net::monotonic_time preference_due_;
-    /// This member's disk has had entries to write, but has made no progress, since this time.
+    /// The time since which this member's disk has had entries to write without making progress.
     net::monotonic_time unwritten_since_ = net::no_deadline;
     std::optional<handover> transfer_;
     bool is_quiet_ = false;

@@ -1,4 +1,4 @@
-// The part of leadership that changes the members of the group, and hands over to another leader.
+// The part of the class `leadership` that changes the members of the group, and hands over to another leader.
 #include <phoenix/replication/raft/core/leadership.hpp>
 
 #include <algorithm>
@@ -110,7 +110,7 @@ void leadership::transfer(net::monotonic_time now, std::uint64_t node, election_
 
 void leadership::resign(net::monotonic_time now, election_cause cause) {
     if (is_quiet_) {
-        wake(now); // a quiet group has no recent replies to choose a successor by
+        wake(now); // choosing a successor needs recent replies, and a quiet group has none
     } else if (const replica_progress* const next = successor(now)) {
         transfer(now, next->id.node, cause);
     }

@@ -21,8 +21,8 @@ struct vote_request {
     /// The end of the candidate's log.
     log_index last;
     raft::term last_term;
-    /// True for a pre-vote, which only asks whether the receiver would vote. This keeps a node that was cut
-    /// off from disrupting the others with a higher term when it returns.
+    /// True for a pre-vote, which only asks whether the receiver would vote. Without pre-votes, an isolated node would
+    /// return with a higher term and disrupt the others.
     bool is_pre_vote = false;
     /// True if the leader has asked for this election. Voters then ignore their promise not to replace that leader.
     bool is_transfer = false;

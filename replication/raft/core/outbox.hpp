@@ -1,4 +1,4 @@
-// The outgoing messages of one member. Each is held back until the vote and the entries that it relies on are durable.
+// The outgoing messages of one member. If a message relies on a vote or on entries, it waits until they are durable.
 #pragma once
 
 #include <phoenix/config.hpp>

@@ -41,7 +41,7 @@ struct output {
     /// `unwritten`, then make both durable, and call consensus::written(write).
     std::uint64_t write = 0;
     std::optional<vote_record> vote;
-    /// If the range begins at or before an entry that was written earlier, it replaces that entry and all later ones.
+    /// The range may overlap entries that were written earlier; it then replaces all entries from its first index on.
     index_range unwritten;
     /// Messages to send once this write and all earlier ones are durable.
     std::vector<message> messages_after;
@@ -53,7 +53,7 @@ struct output {
 
     /// Members to which the latest snapshot must be sent. Each receiver must then call consensus::installed().
     std::vector<snapshot_task> snapshots;
-    /// Members that have lost entries they had reported as durable. They no longer count towards a quorum, and must be
+    /// Members that reported entries as durable, but have lost them. They no longer count towards a quorum, and must be
     /// replaced.
     std::vector<member_id> unreliable;
 

@@ -37,7 +37,7 @@ public:
         return !has_given_up_lease_ && now < lease_end_;
     }
 
-    /// Ends the lease for the rest of the term. Needed once a member is asked to campaign: it can win at any time.
+    /// Ends the lease for the rest of the term. Needed once a member is asked to campaign, since it can win any time.
     void give_up_lease() noexcept { has_given_up_lease_ = true; }
 
     void add(const read& asked) { reads_.push_back({asked, latest_ + 1}); }

@@ -71,8 +71,8 @@ public:
     /// Begins a new session, since messages may have been lost.
     void reconnect() noexcept;
 
-    /// Records that the member refuses entries that it has acknowledged. Returns true only if this happens at least
-    /// twice in a row, since a single refusal may be older than the acknowledgement.
+    /// Records that the member refuses entries although it acknowledged them earlier. Returns true only if this happens
+    /// at least twice in a row, since a single refusal may be older than the acknowledgement.
     [[nodiscard]] bool doubt() noexcept;
 
     void distrust() noexcept;

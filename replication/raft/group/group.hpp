@@ -56,8 +56,8 @@ public:
     [[nodiscard]] net::task<outcome> propose_if_leading(std::vector<std::byte> command,
                                                         net::nanoseconds timeout = default_timeout);
 
-    /// Settles a proposal of unknown outcome, even one from another node. Afterwards, the proposal either has been
-    /// applied or never will be. The outcome is `unknown` only if the group does not answer in time.
+    /// Settles a proposal whose outcome is unknown, even if another node made it. Afterwards, the proposal either has
+    /// been applied or never will be. The outcome is `unknown` only if the group does not answer in time.
     [[nodiscard]] net::task<outcome> resolve(operation_id which, net::nanoseconds timeout = default_timeout);
 
     // --- Reading. The state machine is incomplete while a snapshot is being restored, so read it only right after one

@@ -16,8 +16,8 @@ namespace phoenix::replication::raft {
 
 /// Totals since this process started.
 struct group_counters {
-    /// Calls of propose() and resolve(), by outcome. The outcome `expired` counts as `unknown`. For resolve(), the
-    /// outcome of its own log entry is counted, not the outcome of the proposal that it settles.
+    /// Calls of propose() and resolve(), by outcome. The outcome `expired` counts as `unknown`. A call of resolve()
+    /// writes a log entry of its own, and counts with that entry's outcome, not the settled proposal's.
     std::uint64_t committed = 0;
     std::uint64_t rejected = 0;
     std::uint64_t unknown = 0;

@@ -6,9 +6,9 @@
 //   void pass_time(microseconds now) override { for (const std::string& key : leases_.expire(now)) { ... } }
 //   std::optional<microseconds> next_deadline() const override { return leases_.next_deadline(); }
 //
-// A lease holds any number of keys, and releases all of them when it ends. Its length is measured in the group's time
-// (command::time), so it never ends early: a holder may rely on its full length, counted from when the grant or renewal
-// was proposed. A change of leader extends a lease by at most the duration of an election plus one second.
+// A lease holds any number of keys, and releases all of them when it ends. Leases run on the group's time
+// (command::time), so they never end early. A holder may rely on the lease's full length, counted from when the grant
+// or renewal was proposed. A change of leader extends a lease by at most the duration of an election plus one second.
 //
 // A holder can be paused for longer than its lease without noticing. So it should send its fencing number with each
 // request to a shared resource. The resource should refuse numbers below the highest one it has seen. Source: M.

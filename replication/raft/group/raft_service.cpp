@@ -23,8 +23,8 @@ namespace {
     return PHOENIX_PLANTED(lost_disk_votes) ? 1 : here.random() | 1;
 }
 
-/// Reads the directory, and sets the id of this member. If the data is damaged, or if `doubt` gives another reason not
-/// to trust it, sets the data aside and takes a new id.
+/// Reads the directory, and sets the id of this member. Sets the data aside and takes a new id if the data is damaged,
+/// or if `doubt` (a reason to distrust the data) is not empty.
 [[nodiscard]] net::task<directory_content> open_directory(service_context* with, std::string doubt) {
     const std::string& folder = with->options.directory;
     std::optional<std::uint64_t> disk = co_await read_disk_id(folder);

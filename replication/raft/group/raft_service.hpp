@@ -12,7 +12,7 @@
 // are added: `co_await stock.add_member(2)`.
 //
 // A member of a group is a node together with its data directory. If the directory was emptied or is a copy, the node
-// automatically rejoins as a new member. Without a directory, that happens at every start.
+// automatically rejoins as a new member. A node without a directory does so at every start.
 #pragma once
 
 #include <phoenix/net/loop.hpp>
@@ -65,8 +65,8 @@ private:
     [[nodiscard]] bool delays_stop() const noexcept override;
     void write_metrics(telemetry::metric_writer& out) const override;
 
-    /// Runs the groups under one member id. A non-empty `doubt` is a reason to drop the old data first. Returns such a
-    /// reason if the node must rejoin as a new member, otherwise an empty string.
+    /// Runs the groups under one member id. If `doubt` is not empty, it says why the old data must be dropped first.
+    /// Returns such a reason if the node must rejoin as a new member, otherwise an empty string.
     [[nodiscard]] net::task<std::string> run_as_member(std::string doubt);
 
     const std::unique_ptr<service_context> context_;

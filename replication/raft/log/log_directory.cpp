@@ -75,7 +75,7 @@ net::task<directory_content> read_directory(std::string folder) {
         }
     };
     found.journal = co_await read_journal(folder, first_record, visit);
-    // The checkpoint file is written only after the records that it names are durable.
+    // The checkpoint file refers to records of the journal, and is written only after they are durable.
     const bool lacks_checkpoint = found.has_checkpoint && found.journal.next <= first_record;
     if (!found.journal.damaged.empty() || lacks_checkpoint) {
         throw_error(errc::unreadable_data, "reading the write-ahead log in " + folder);

@@ -42,7 +42,7 @@ struct directory_content {
 /// True if an error of read_directory() means that data is damaged or missing.
 [[nodiscard]] bool is_damage(const std::system_error& error) noexcept;
 
-/// Records that the write-ahead log is needed only from this record on.
+/// Writes the checkpoint file, which states that the write-ahead log is needed only from `first_record` on.
 [[nodiscard]] net::task<> write_checkpoint_file(std::string folder, std::uint64_t first_record);
 
 /// Renames all data files to "damaged-NUMBER-NAME", so that a new member can use the directory.

@@ -1,7 +1,7 @@
 // A snapshot that arrives record by record.
 //
-// The records are kept in a file, which is renamed to the snapshot's name only when it is complete and intact. So half
-// a snapshot is never mistaken for a complete one, and after an interruption only the missing records are sent.
+// The records are kept in a file. That file gets the snapshot's name only once it is complete and intact, so half a
+// snapshot is never mistaken for a whole one. After an interruption, only the missing records are sent.
 #pragma once
 
 #include <phoenix/net/task.hpp>

@@ -40,8 +40,7 @@ public:
     /// Writes records and checkpoints until the task is cancelled.
     [[nodiscard]] net::task<> run();
 
-    /// Returns the data that a group had before the restart. If this is never called for a group, its data stays on
-    /// disk.
+    /// Returns the data that a group had before the restart. The data of a group that is never taken stays on disk.
     [[nodiscard]] saved_state take(std::uint64_t group);
 
     /// Makes checkpoints include this member's vote and log. The member must live until run() has ended.

@@ -64,7 +64,7 @@ enum class heap {
     fresh,   ///< large blocks come from the system, as in a program that has just started
 };
 
-/// Prepares the heap for a measurement. A settled heap takes `bytes` from the system in advance.
+/// Prepares the heap for a measurement. For heap::settled, takes `bytes` of memory from the system in advance.
 void prepare_heap(heap kind, std::size_t bytes);
 
 [[nodiscard]] std::size_t heap_in_use();

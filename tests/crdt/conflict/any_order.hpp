@@ -45,7 +45,7 @@ template <byte_value Value>
     return (said ? "resolved " + shown(said.result()) : "unresolved") + " (" + said.why() + ")";
 }
 
-/// Returns the outcome of the strategy `by`. Checks that the outcome does not change if the siblings (the conflicting
+/// Returns the outcome of the given strategy. Checks that the outcome does not change if the siblings (the conflicting
 /// writes, at most 5) are reordered or duplicated.
 template <byte_value Value>
 [[nodiscard]] outcome<Value> decided(const context<Value>& about, const strategy<Value>& by) {

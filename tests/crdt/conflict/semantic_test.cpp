@@ -200,7 +200,7 @@ BOOST_AUTO_TEST_CASE(maps_are_merged_key_by_key) {
                R"("tags": the union of 2 sets)");
 }
 
-BOOST_AUTO_TEST_CASE(a_sibling_does_not_affect_a_map_key_that_it_left_unchanged) {
+BOOST_AUTO_TEST_CASE(a_map_key_is_not_affected_by_a_sibling_that_left_it_unchanged) {
     const value before(value::map{{"name", "old"}, {"other", 1}});
     const value earlier(value::map{{"name", "new"}, {"other", 1}});
     const value later(value::map{{"name", "old"}, {"other", 2}});

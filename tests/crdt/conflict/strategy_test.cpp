@@ -52,7 +52,7 @@ BOOST_AUTO_TEST_CASE(one_dot_with_two_values_is_refused) {
                           std::system_error, is_invalid);
 }
 
-BOOST_AUTO_TEST_CASE(last_writer_and_first_writer_choose_by_time) {
+BOOST_AUTO_TEST_CASE(the_strategies_last_writer_and_first_writer_choose_by_time) {
     const text_context about{.siblings = {written<std::string>(alice, 5, "five"),
                                           written<std::string>(bob, 9, "nine"),
                                           written<std::string>(carol, 1, "one")}};

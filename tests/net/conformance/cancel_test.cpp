@@ -79,7 +79,7 @@ task<> session(progress& so_far) {
     so_far.has_ended = true;
 }
 
-/// Waits for `count` turns (iterations) of the loop, or until the session ends, and then yields `passes` times.
+/// Waits for `count` turns (iterations) of the loop, or until the session ends. Then calls yield() `passes` times.
 /// Consecutive turns without progress count as one.
 task<> wait_for_point(const progress& so_far, unsigned count, unsigned passes) {
     loop& here = co_await this_loop();
@@ -288,7 +288,7 @@ task<> write_both(stream& to, std::string& how) {
     co_await when_all(write_letter(to, 'a', 0, how), write_letter(to, 'b', 3, how));
 }
 
-/// Cancels two writes, of which the first is being sent and the second is queued.
+/// Cancels two writes: one that is being sent, and one that is still queued.
 task<> cancel_two_writes(stream& to, writes_end_by end, std::string& how) {
     loop& here = co_await this_loop();
     scope first(here);

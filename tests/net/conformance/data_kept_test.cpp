@@ -1,4 +1,4 @@
-// An operation that is cancelled, or that loses in a when_any(), consumes no bytes, connections, values or permits.
+// If an operation is cancelled or loses a when_any() race, it consumes no bytes, connections, values or permits.
 #include <phoenix/net/channel.hpp>
 #include <phoenix/net/deadline.hpp>
 #include <phoenix/net/event.hpp>

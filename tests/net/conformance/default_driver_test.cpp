@@ -103,6 +103,7 @@ BOOST_AUTO_TEST_CASE(trap_ring_refused_einval) {
 }
 
 BOOST_AUTO_TEST_CASE(trap_memlock) {
+    // io_uring_setup() fails with ENOMEM if the limit on locked memory is too low.
     case_in_child(ENOMEM, "raise RLIMIT_MEMLOCK (ulimit -l; LimitMEMLOCK= in systemd)");
 }
 

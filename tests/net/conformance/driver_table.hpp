@@ -23,7 +23,7 @@ public:
 
     [[nodiscard]] virtual loop& here() noexcept = 0;
 
-    /// Runs the loop until `work` has ended. Rethrows any exception from `work`, unless loop::stop() cancelled it.
+    /// Runs the loop until `work` has ended. Rethrows its exception, unless loop::stop() cancelled the task.
     virtual void run(task<> work) = 0;
 
     /// Runs the loop for the given time, as measured by the loop's clock. May return earlier if no task is left.

@@ -55,8 +55,8 @@ public:
 /// Exchanges a greeting over a new connection. Throws on errors, since a child process cannot use BOOST_TEST.
 [[nodiscard]] task<> small_talk();
 
-/// An awaitable that resumes its coroutine in the next turn of the loop, before coroutines whose operations complete in
-/// that turn. The loop begins that turn without sleeping. Throws errc::canceled if the task was stopped meanwhile.
+/// An awaitable that resumes its coroutine at the start of the loop's next turn, before I/O completions are handled.
+/// The loop begins that turn without sleeping. Throws errc::canceled if the task was stopped meanwhile.
 class next_turn : private timer, private waitable {
 public:
     next_turn() noexcept : timer(&fire), waitable(&stop) {}

@@ -329,6 +329,7 @@ CONFORMANCE_CASE(writes_report_a_reset_by_the_peer, needs_nothing) {
     row.open(loop_options())->run(reset_by_peer(false));
 }
 
+/// A connection reset must not be reported as a normal end of the stream.
 CONFORMANCE_CASE(trap_reset_is_no_end, needs_nothing) {
     const auto world = row.open(loop_options());
     world->run(reset_in_mid_message(false));

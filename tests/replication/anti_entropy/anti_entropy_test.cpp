@@ -196,7 +196,7 @@ BOOST_AUTO_TEST_CASE(a_comparison_with_one_peer_does_not_cancel_that_with_anothe
     BOOST_TEST(repair_lab::agrees(here[0]));
 }
 
-BOOST_AUTO_TEST_CASE(a_peer_that_took_no_part_in_a_comparison_gives_no_vote) {
+BOOST_AUTO_TEST_CASE(a_peer_has_no_vote_in_a_comparison_unless_it_took_part) {
     repair_lab here(3, {.interval = 20s, .scrub_interval = 0s});
     for (int i = 0; i < 10'000; ++i) {
         repair_lab::add(here[0], "large", "element " + std::to_string(i));
@@ -239,7 +239,7 @@ BOOST_AUTO_TEST_CASE(rounds_are_skipped_after_a_slow_one) {
     BOOST_TEST(rounds.size() <= 6U);
 }
 
-BOOST_AUTO_TEST_CASE(under_heavy_load_parts_of_the_objects_are_repaired_in_turn) {
+BOOST_AUTO_TEST_CASE(under_heavy_load_objects_are_repaired_one_subset_at_a_time) {
     repair_lab here(2);
     for (int i = 0; i < 100; ++i) {
         repair_lab::add(here[0], std::to_string(i), "tea");
@@ -415,7 +415,7 @@ BOOST_AUTO_TEST_CASE(a_damaged_key_does_not_spread_and_the_original_is_restored)
     }
 }
 
-BOOST_AUTO_TEST_CASE(a_node_that_is_hashing_already_checks_its_memory_if_a_peer_asks) {
+BOOST_AUTO_TEST_CASE(a_peer_can_request_a_memory_check_after_hashing_has_begun) {
     lab bench(2);
     anti_entropy repair(bench.objects(0), bench.machine(0).reports(), {}, {}, {});
     repair.link_up(bench.now(), link_id{1},

@@ -104,7 +104,7 @@ BOOST_AUTO_TEST_CASE(all_differences_are_found) {
     }
 }
 
-BOOST_AUTO_TEST_CASE(the_second_question_omits_the_sketch_that_follows_from_the_others) {
+BOOST_AUTO_TEST_CASE(the_second_question_omits_one_sketch_because_it_can_be_derived_from_the_others) {
     const two_sides both(30);
     difference_search search(both.ours.index);
     difference_server answers(both.theirs.index);

@@ -46,7 +46,7 @@ key_sketch sketch_of(const differences& objects) {
 
 } // namespace
 
-BOOST_AUTO_TEST_CASE(elements_calculate_modulo_the_prime) {
+BOOST_AUTO_TEST_CASE(field_elements_use_arithmetic_modulo_the_prime) {
     std::mt19937_64 random(net::testing::random_seed());
     const field_element one(1);
     const field_element last(field_element::prime - 1);

@@ -68,7 +68,7 @@ BOOST_AUTO_TEST_CASE(a_change_crosses_a_line_of_nodes_and_is_acknowledged) {
     BOOST_TEST(bench.machine(0).counters().batches_redundant == 0U);
 }
 
-BOOST_AUTO_TEST_CASE(a_batch_that_reached_one_peer_reaches_all_although_its_origin_died) {
+BOOST_AUTO_TEST_CASE(a_batch_spreads_from_one_peer_to_all_nodes_after_its_origin_dies) {
     lab bench(4);
     bench.connect_all();
     bench.settle();
@@ -149,6 +149,7 @@ BOOST_AUTO_TEST_CASE(trap_residue_under_old_number) {
     BOOST_TEST(bench.set(2, "basket").contains("milk"));
 }
 
+/// A returning peer still has a removed element, but must not bring it back.
 BOOST_AUTO_TEST_CASE(trap_stale_peer_reinserts) {
     lab bench(3, small_buffers());
     bench.connect_all();
@@ -291,6 +292,7 @@ BOOST_AUTO_TEST_CASE(a_restarted_peer_does_not_count_as_a_holder_of_earlier_batc
     BOOST_TEST(bench.holders(0, number) == 1U);
 }
 
+/// Removing a counter cancels only the increments that the remover has seen. A concurrent increment survives.
 BOOST_AUTO_TEST_CASE(trap_reset_remove_counter) {
     lab bench(2);
     bench.connect(0, 1);

@@ -93,7 +93,7 @@ BOOST_AUTO_TEST_CASE(a_full_batch_is_closed_although_another_is_in_flight) {
     BOOST_TEST(bench.machine(0).counters().batches_made == 2U);
 }
 
-BOOST_AUTO_TEST_CASE(a_batch_is_not_forwarded_at_once_between_peers_that_both_get_it_from_a_third_node) {
+BOOST_AUTO_TEST_CASE(a_batch_is_not_forwarded_at_once_if_the_peer_also_gets_it_from_a_third_node) {
     // Node 0 makes the batch, and node 1 forwards it to nodes 2 and 3. Nodes 2 and 3 are also linked to each other.
     lab bench(4);
     bench.connect(0, 1);

@@ -40,7 +40,7 @@ namespace {
 
 BOOST_AUTO_TEST_SUITE(pacing_test)
 
-BOOST_AUTO_TEST_CASE(changes_after_a_pause_are_visible_at_once_and_share_their_reports) {
+BOOST_AUTO_TEST_CASE(infrequent_changes_are_sent_at_once_but_acknowledged_together) {
     lab bench = quiet_mesh(2);
     const std::size_t reports_before = bench.sent(1, 0, frame_kind::report).size();
     for (int number = 1; number <= 100; ++number) {
@@ -150,7 +150,7 @@ BOOST_AUTO_TEST_CASE(batches_grow_while_a_peer_has_a_backlog) {
     BOOST_TEST(bench.machine(0).counters().batches_made == 2U);
 }
 
-BOOST_AUTO_TEST_CASE(a_peer_that_cannot_request_reports_gets_them_at_once_and_is_not_asked) {
+BOOST_AUTO_TEST_CASE(a_peer_without_support_for_report_requests_is_sent_none_and_needs_none) {
     lab bench(2);
     bench.set_features(0);
     bench.connect(0, 1);

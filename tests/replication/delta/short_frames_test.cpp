@@ -61,7 +61,7 @@ BOOST_AUTO_TEST_CASE(a_peer_of_an_earlier_release_gets_no_short_frames) {
     BOOST_TEST(bench.sent(0, 2, frame_kind::short_report).empty());
 }
 
-BOOST_AUTO_TEST_CASE(a_short_batch_is_forwarded_as_the_frame_that_its_origin_has_logged) {
+BOOST_AUTO_TEST_CASE(a_short_batch_is_forwarded_in_the_full_form_that_its_origin_logged) {
     lab bench = linked_pair();
     bench.connect(1, 2);
     count_slowly(bench, 0, 3);

@@ -96,7 +96,7 @@ delta_options small_batches() {
 
 } // namespace
 
-BOOST_AUTO_TEST_CASE(state_that_was_not_sent_before_an_upgrade_is_published_one_batch_at_a_time) {
+BOOST_AUTO_TEST_CASE(after_an_upgrade_unsent_state_is_published_one_batch_at_a_time) {
     upgrade_lab upgrade(small_batches());
     lab& bench = upgrade.bench;
     bench.connect(0, 1);
@@ -121,7 +121,7 @@ BOOST_AUTO_TEST_CASE(state_that_was_not_sent_before_an_upgrade_is_published_one_
     BOOST_TEST(upgrade.complete(1) == 10);
 }
 
-BOOST_AUTO_TEST_CASE(state_that_a_transfer_contains_after_an_upgrade_reaches_the_other_nodes) {
+BOOST_AUTO_TEST_CASE(after_an_upgrade_state_sent_in_a_transfer_also_reaches_the_other_nodes) {
     delta_options how = small_buffers();
     how.batch_changes_max = 2;
     upgrade_lab upgrade(how);
@@ -144,7 +144,7 @@ BOOST_AUTO_TEST_CASE(state_that_a_transfer_contains_after_an_upgrade_reaches_the
     BOOST_TEST(upgrade.complete(2) == 10);
 }
 
-BOOST_AUTO_TEST_CASE(a_node_that_lacks_state_of_the_latest_version_counts_as_a_holder_of_other_writes) {
+BOOST_AUTO_TEST_CASE(a_node_that_skipped_the_latest_version_of_a_type_still_acknowledges_other_writes) {
     upgrade_lab upgrade(small_batches());
     lab& bench = upgrade.bench;
     const object_type& type = types().at<tally>();
@@ -161,7 +161,7 @@ BOOST_AUTO_TEST_CASE(a_node_that_lacks_state_of_the_latest_version_counts_as_a_h
     BOOST_TEST(bench.holders(0, written) == 1U);
 }
 
-BOOST_AUTO_TEST_CASE(objects_that_a_member_refuses_do_not_delay_the_others_after_an_upgrade) {
+BOOST_AUTO_TEST_CASE(after_an_upgrade_objects_refused_by_a_member_do_not_delay_other_objects) {
     upgrade_lab upgrade(small_batches());
     lab& bench = upgrade.bench;
     upgrade.write("z");

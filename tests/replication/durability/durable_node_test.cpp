@@ -202,7 +202,7 @@ BOOST_AUTO_TEST_CASE(a_slow_disk_is_noticed_before_changes_are_refused) {
     BOOST_TEST(one->status().durability->accepts_changes);
 }
 
-BOOST_AUTO_TEST_CASE(a_lone_node_refuses_damaged_data_and_one_with_peers_replaces_it) {
+BOOST_AUTO_TEST_CASE(a_node_with_damaged_data_opens_only_if_a_peer_can_replace_the_data) {
     for (const bool has_peer : {false, true}) {
         sim_lab here;
         const sim_peer& one = here.add(

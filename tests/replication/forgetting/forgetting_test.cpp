@@ -96,8 +96,8 @@ void with_disk(node_options& how) {
     how.durability.snapshot_after_bytes = 4096;
 }
 
-/// Lets node 3 remove two objects whose additions only node 3 has in the end. The other nodes get the removals, remove
-/// node 3 from the members, and forget the removals.
+/// Node 3 removes two objects of node 1, and is then isolated. Node 1 loses power, so only node 3 keeps the batches
+/// that added the objects. The other nodes get the removals, drop node 3 from the member list, and forget the removals.
 void leave_additions_with_absent_remover(trio& here) {
     here.all.clog(here[1].machine(), here[2].machine());
     add(here[1], "basket");
@@ -137,6 +137,7 @@ BOOST_AUTO_TEST_CASE(trap_gone_members_cost_nothing) {
     }
 }
 
+/// A removal is not forgotten while a member lacks it, however long that member is unreachable.
 BOOST_AUTO_TEST_CASE(trap_timed_tombstone_gc) {
     trio here;
     add(here[1], "basket");
@@ -171,6 +172,7 @@ BOOST_AUTO_TEST_CASE(a_counter_that_changes_all_the_time_is_folded_too) {
     BOOST_TEST(shares(here[2]) == 2U);
 }
 
+/// Node 3 returns after the others have forgotten some removals. Its new writes survive; the removed data stays gone.
 BOOST_AUTO_TEST_CASE(trap_collected_below_vector) {
     trio here;
     add(here[3], "basket", "old");
@@ -193,7 +195,7 @@ BOOST_AUTO_TEST_CASE(trap_collected_below_vector) {
     BOOST_TEST((here[3]->self() > before && !here[3]->is_loading()));
 }
 
-BOOST_AUTO_TEST_CASE(a_removal_that_overtook_its_addition_holds_after_the_remover_has_returned) {
+BOOST_AUTO_TEST_CASE(a_removal_that_arrived_before_the_addition_still_applies_after_the_remover_returns) {
     for (const bool must_load_again : {false, true}) {
         trio here;
         leave_additions_with_absent_remover(here);
@@ -261,6 +263,7 @@ BOOST_AUTO_TEST_CASE(a_stale_directory_is_recognized_after_all_nodes_have_restar
     BOOST_TEST(here[3]->status().forgetting.reloads == 0U);
 }
 
+/// A removal is not forgotten until every member has it on disk; an acknowledgement from memory is not enough.
 BOOST_AUTO_TEST_CASE(trap_stability_from_volatile_ack) {
     trio here(with_disk);
     add(here[1], "basket");
@@ -293,7 +296,7 @@ BOOST_AUTO_TEST_CASE(folds_wait_for_a_node_that_may_return_with_a_removal) {
     }
 }
 
-BOOST_AUTO_TEST_CASE(the_counts_of_an_overtaken_process_arrive_after_its_share_was_folded) {
+BOOST_AUTO_TEST_CASE(increments_of_an_overtaken_process_still_count_after_its_share_was_folded) {
     trio here;
     count(here[3], 1);
     here.all.run_for(100ms);
@@ -317,7 +320,7 @@ BOOST_AUTO_TEST_CASE(the_counts_of_an_overtaken_process_arrive_after_its_share_w
     BOOST_TEST(here[1]->status().objects == 1U);
 }
 
-BOOST_AUTO_TEST_CASE(a_node_that_has_forgotten_things_alone_makes_no_other_node_load_again) {
+BOOST_AUTO_TEST_CASE(no_node_reloads_when_a_standalone_node_joins_after_forgetting_removals) {
     trio here;
     add(here[1], "gone");
     here[1]->open<names>("gone").remove();
@@ -384,7 +387,7 @@ BOOST_AUTO_TEST_CASE(a_map_whose_last_key_was_removed_is_forgotten) {
     BOOST_TEST(here.all_have(0));
 }
 
-BOOST_AUTO_TEST_CASE(forgetting_inside_of_an_object_tells_paused_readers) {
+BOOST_AUTO_TEST_CASE(forgetting_metadata_inside_an_object_increments_the_rebuild_counter) {
     trio here;
     add(here[1], "basket", "tea");
     add(here[2], "basket", "rum");
@@ -396,7 +399,7 @@ BOOST_AUTO_TEST_CASE(forgetting_inside_of_an_object_tells_paused_readers) {
     BOOST_TEST(here[1]->objects().table().rebuilds() > before);
 }
 
-BOOST_AUTO_TEST_CASE(a_copy_from_a_node_that_has_forgotten_more_causes_no_reuse_of_numbers) {
+BOOST_AUTO_TEST_CASE(writes_reuse_no_dots_after_an_object_is_replaced_by_a_copy_without_its_history) {
     trio here([](node_options& how) { how.forgetting.is_enabled = false; });
     add(here[1], "basket", "old");
     count(here[1], 5);

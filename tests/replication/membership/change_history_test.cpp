@@ -34,7 +34,7 @@ BOOST_AUTO_TEST_CASE(a_node_has_the_changes_that_its_batches_cover) {
     BOOST_TEST(history.find(elsewhere) == 0U);
 }
 
-BOOST_AUTO_TEST_CASE(a_node_that_was_away_gets_few_changes_that_it_already_has) {
+BOOST_AUTO_TEST_CASE(a_returning_node_is_sent_few_redundant_changes) {
     change_history history;
     constexpr std::uint64_t last = 100'000;
     for (std::uint64_t batch = 1; batch <= last; ++batch) {

@@ -54,6 +54,7 @@ BOOST_AUTO_TEST_CASE(nodes_that_start_together_open_together) {
         (lives.run_until([&] { return lives.is_open(0) && lives.is_open(1) && lives.is_open(2); }) < 1s));
 }
 
+/// A restarted node must not serve clients until it has loaded the data of its peer.
 BOOST_AUTO_TEST_CASE(trap_ready_while_empty) {
     life_lab lives(2, small_buffers());
     open_pair(lives);

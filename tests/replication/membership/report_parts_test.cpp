@@ -143,7 +143,7 @@ BOOST_AUTO_TEST_CASE(a_row_larger_than_a_frame_is_sent_in_pieces) {
         const auto message = codec::decode<codec::report>(each.frame.payload(), limits);
         BOOST_TEST_REQUIRE(message.peers.size() == 1U);
         has.insert(has.end(), message.peers[0].has.begin(), message.peers[0].has.end());
-        // Only the last frame has `asks` and `joined_us`, since the peer needs the whole row before it uses them.
+        // Only the last frame has the fields `asks` and `joined_us`, since the peer needs the whole row to use them.
         const bool is_last = &each == &out.frames.back();
         BOOST_TEST(message.tells_more == !is_last);
         BOOST_TEST(message.asks == (is_last ? 4U : 0U));
@@ -232,7 +232,7 @@ BOOST_AUTO_TEST_CASE(only_new_entries_are_relayed) {
     BOOST_TEST((rows[0].has == std::vector<codec::vector_entry>{{{8, 1}, 5}}));
 }
 
-BOOST_AUTO_TEST_CASE(reports_of_a_node_that_the_peer_is_linked_to_are_not_relayed) {
+BOOST_AUTO_TEST_CASE(a_report_is_not_relayed_to_a_peer_that_gets_it_directly) {
     relay_lab node;
     node.peers.meet({2, 1})->neighbours = {3};
     node.add_node(3);

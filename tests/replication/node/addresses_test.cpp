@@ -125,7 +125,7 @@ BOOST_AUTO_TEST_CASE(a_node_finds_a_peer_whose_host_name_first_resolved_to_the_n
     BOOST_TEST(self->status().targets.size() == 1U);
 }
 
-BOOST_AUTO_TEST_CASE(addresses_that_a_name_gains_are_found_and_those_that_it_loses_are_dropped) {
+BOOST_AUTO_TEST_CASE(a_node_follows_changes_to_the_addresses_of_a_host_name) {
     sim_lab here;
     const sim_peer& one = here.add(here.options(1, {everybody}));
     here.all.run_for(5s);

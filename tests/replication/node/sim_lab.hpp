@@ -34,7 +34,7 @@ public:
     node_options how;
     /// An optional function that registers further types at each start.
     void (*add_types)(type_registry&) = nullptr;
-    /// A further protocol for each start, unless null.
+    /// An optional protocol that is added to the node at each start.
     protocol* own_protocol = nullptr;
     /// The log lines of this machine's processes, from level info on.
     std::vector<std::string> said;

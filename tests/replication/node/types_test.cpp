@@ -214,7 +214,7 @@ BOOST_AUTO_TEST_CASE(a_type_is_added_by_a_rolling_upgrade) {
     on_each_driver(add_a_type);
 }
 
-BOOST_AUTO_TEST_CASE(a_type_can_be_used_after_the_only_node_without_it_is_forgotten) {
+BOOST_AUTO_TEST_CASE(a_type_can_be_used_once_the_only_node_that_lacks_it_is_forgotten) {
     on_each_driver(forget_a_node);
 }
 

@@ -99,7 +99,7 @@ BOOST_AUTO_TEST_CASE(changes_that_would_stop_the_group_are_refused) {
     here.write(1, "tea");
 }
 
-BOOST_AUTO_TEST_CASE(a_frozen_member_of_a_quiet_group_does_not_count_for_a_change) {
+BOOST_AUTO_TEST_CASE(a_change_of_members_is_refused_if_the_new_majority_needs_a_frozen_member) {
     service_lab here;
     here.all.run_for(5s);
     here.all.pause(here.machine(3), 10s);
@@ -120,6 +120,7 @@ BOOST_AUTO_TEST_CASE(a_learner_serves_clients_but_does_not_count_for_a_majority)
     BOOST_TEST(mentions(here.failure_of(3, here.group(3).catch_up(1s)).what(), "no answer from node 2"));
 }
 
+/// A removed node that is added again under the same id must get the complete log, with or without its old disk.
 BOOST_AUTO_TEST_CASE(trap_rejoin_same_id) {
     for (const bool has_empty_disk : {false, true}) {
         service_lab here({.snapshot_after = 20});
@@ -172,7 +173,7 @@ BOOST_AUTO_TEST_CASE(a_leader_that_is_stopped_hands_over_without_a_pause) {
     }
 }
 
-BOOST_AUTO_TEST_CASE(a_leader_that_cannot_apply_commands_hands_over_and_is_not_preferred_any_more) {
+BOOST_AUTO_TEST_CASE(a_leader_that_cannot_apply_commands_hands_over_and_is_no_longer_preferred) {
     service_lab here;
     here.await(1, here.group(1).add_member(1, member_kind::voter, 5));
     here.state(1).is_broken = true;

@@ -55,7 +55,7 @@ void stop(service_lab& here, std::uint64_t id) {
 
 // --- Restarts.
 
-BOOST_AUTO_TEST_CASE(the_next_node_without_a_disk_can_be_restarted_as_soon_as_the_last_one_serves_reads) {
+BOOST_AUTO_TEST_CASE(diskless_nodes_can_be_restarted_in_turn_as_soon_as_the_previous_one_serves_reads) {
     for (std::uint64_t seed = 1; seed <= 50; ++seed) {
         service_lab here({.has_disks = false, .seed = seed, .latency = 2ms});
         here.write(1, "tea", 5);
@@ -122,7 +122,7 @@ BOOST_AUTO_TEST_CASE(a_group_can_shrink_to_one_node_and_grow_again) {
     }
 }
 
-BOOST_AUTO_TEST_CASE(one_of_two_nodes_can_be_switched_off_as_soon_as_its_removal_has_returned) {
+BOOST_AUTO_TEST_CASE(in_a_group_of_two_a_node_can_be_switched_off_as_soon_as_it_has_been_removed) {
     for (std::uint64_t seed = 1; seed <= 10; ++seed) {
         for (const std::uint64_t gone : {1, 2}) {
             for (const std::uint64_t asked : {1, 2}) {
@@ -271,7 +271,7 @@ BOOST_AUTO_TEST_CASE(a_group_with_slow_disks_elects_a_leader) {
     BOOST_TEST(added.is_committed(), added.reason);
 }
 
-BOOST_AUTO_TEST_CASE(a_member_that_the_majority_needs_gets_a_snapshot_over_a_slow_link) {
+BOOST_AUTO_TEST_CASE(a_member_needed_for_the_majority_gets_a_snapshot_over_a_slow_link) {
     service_lab here({.snapshot_after = 20, .bytes_per_second = 1'000'000});
     here.all.isolate(here.machine(3));
     here.write(1, noise(50'000), 100);
@@ -281,7 +281,7 @@ BOOST_AUTO_TEST_CASE(a_member_that_the_majority_needs_gets_a_snapshot_over_a_slo
     BOOST_TEST(here.all.run_until([&] { return here.state(3).list.size() == 100; }, 30s));
 }
 
-BOOST_AUTO_TEST_CASE(a_member_catches_up_by_one_snapshot_under_steady_writes) {
+BOOST_AUTO_TEST_CASE(one_snapshot_is_enough_for_a_member_to_catch_up_under_steady_writes) {
     service_lab here({.snapshot_after = 20,
                       .adjust =
                           [](service_options& how) {

@@ -60,7 +60,7 @@ BOOST_AUTO_TEST_CASE(every_node_takes_commands_and_all_apply_them_in_the_same_or
     }
 }
 
-BOOST_AUTO_TEST_CASE(a_proposal_caught_by_the_death_of_the_leader_ends_within_an_election) {
+BOOST_AUTO_TEST_CASE(a_proposal_pending_when_the_leader_dies_is_committed_right_after_the_election) {
     for (std::uint64_t seed = 1; seed <= 10; ++seed) {
         service_lab here({.seed = seed});
         here.write(2, "tea");
@@ -75,7 +75,7 @@ BOOST_AUTO_TEST_CASE(a_proposal_caught_by_the_death_of_the_leader_ends_within_an
     }
 }
 
-BOOST_AUTO_TEST_CASE(a_proposal_to_the_frozen_leader_of_a_quiet_group_goes_to_the_next_one) {
+BOOST_AUTO_TEST_CASE(a_proposal_goes_to_the_next_leader_if_the_leader_of_an_idle_group_is_frozen) {
     for (std::uint64_t seed = 1; seed <= 10; ++seed) {
         service_lab here({.seed = seed});
         here.write(2, "tea");
@@ -121,7 +121,7 @@ BOOST_AUTO_TEST_CASE(without_a_quorum_requests_end_within_two_election_timeouts_
     }
 }
 
-BOOST_AUTO_TEST_CASE(a_follower_of_a_leader_without_a_quorum_gives_up_in_time) {
+BOOST_AUTO_TEST_CASE(a_proposal_on_a_follower_ends_in_time_if_the_leader_has_no_quorum) {
     for (std::uint64_t seed = 1; seed <= 5; ++seed) {
         service_lab here({.nodes = 5, .seed = seed});
         here.write(2, "tea");
@@ -133,7 +133,7 @@ BOOST_AUTO_TEST_CASE(a_follower_of_a_leader_without_a_quorum_gives_up_in_time) {
     }
 }
 
-BOOST_AUTO_TEST_CASE(an_old_request_survives_an_ordinary_election) {
+BOOST_AUTO_TEST_CASE(a_long_pending_request_survives_an_ordinary_election) {
     service_lab here;
     here.write(2, "tea");
     for (const std::uint64_t id : {1, 2, 3}) {
@@ -162,7 +162,7 @@ BOOST_AUTO_TEST_CASE(thousands_of_unknown_outcomes_can_be_settled) {
     BOOST_TEST((here.await(2, here.group(2).resolve(first->id)).kind == outcome_kind::rejected));
 }
 
-BOOST_AUTO_TEST_CASE(an_unknown_outcome_is_settled_within_a_second_and_for_good) {
+BOOST_AUTO_TEST_CASE(an_unknown_outcome_is_resolved_within_a_second_and_the_result_is_final) {
     service_lab here;
     here.write(1, "tea");
     here.all.isolate(here.machine(1));
@@ -201,6 +201,7 @@ BOOST_AUTO_TEST_CASE(trap_resolve_without_fence) {
     BOOST_TEST(here.has_converged());
 }
 
+/// Every pending proposal gets an outcome, even if the leader restarts or the proposer's service ends.
 BOOST_AUTO_TEST_CASE(trap_promises_resolved) {
     service_lab here({.snapshot_after = 20});
     std::vector<const std::optional<outcome>*> offers;
@@ -259,6 +260,7 @@ BOOST_AUTO_TEST_CASE(clients_can_be_redirected_to_the_leader) {
     BOOST_TEST(here.await(1, here.group(1).propose_if_leading(bytes_of("tea"))).is_committed());
 }
 
+/// An entry of an unknown kind must not be skipped: each member stops applying entries, and asks for an upgrade.
 BOOST_AUTO_TEST_CASE(trap_unknown_entry_skipped) {
     service_lab here;
     here.write(1, "tea");
@@ -271,7 +273,7 @@ BOOST_AUTO_TEST_CASE(trap_unknown_entry_skipped) {
     }
 }
 
-BOOST_AUTO_TEST_CASE(a_state_machine_that_throws_is_no_longer_read) {
+BOOST_AUTO_TEST_CASE(reads_fail_after_the_state_machine_has_thrown) {
     service_lab here({.nodes = 1});
     here.state(1).is_broken = true;
     BOOST_TEST((here.propose(1, "tea").kind == outcome_kind::unknown));
@@ -373,7 +375,7 @@ BOOST_AUTO_TEST_CASE(trap_watch_skips_changes) {
 
 // --- Leases.
 
-BOOST_AUTO_TEST_CASE(a_lease_never_ends_early_and_a_change_of_leader_adds_an_election_and_a_second_at_most) {
+BOOST_AUTO_TEST_CASE(a_lease_never_ends_early_and_a_failover_adds_at_most_an_election_plus_one_second) {
     for (const net::nanoseconds wait : {50ms, 990ms, 2500ms, 10'000ms}) {
         service_lab here;
         here.write(2, "tea");

@@ -59,7 +59,7 @@ struct running_snapshot {
 
 } // namespace
 
-BOOST_AUTO_TEST_CASE(each_snapshot_has_the_content_of_its_moment) {
+BOOST_AUTO_TEST_CASE(each_snapshot_has_the_content_from_the_time_when_it_began) {
     const std::uint64_t seed = replication::testing::from_environment("PHOENIX_TEST_SEED", 1);
     BOOST_TEST_INFO_SCOPE("seed " << seed);
     net::sim::random_source random(seed, "snapshot map");

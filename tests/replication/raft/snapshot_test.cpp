@@ -84,7 +84,7 @@ BOOST_AUTO_TEST_CASE(a_former_leader_that_lacks_few_entries_needs_no_snapshot) {
     BOOST_TEST(here.status(1).counters.snapshots_installed == 0U);
 }
 
-BOOST_AUTO_TEST_CASE(no_read_sees_a_state_that_is_restored_in_part) {
+BOOST_AUTO_TEST_CASE(reads_never_see_a_partly_restored_state) {
     service_lab here({.nodes = 1, .snapshot_after = 20});
     here.write(1, std::string(50'000, 'x'), 25);
     here.all.run_for(1s);

@@ -101,6 +101,7 @@ BOOST_AUTO_TEST_CASE(trap_torn_tail) {
     BOOST_TEST(torn_writes > 0U);
 }
 
+/// New files must survive a loss of power, so their directory must be synchronized too.
 BOOST_AUTO_TEST_CASE(trap_directory_fsync) {
     for (std::uint64_t seed = 1; seed <= 20; ++seed) {
         service_lab here({.nodes = 1, .snapshot_after = 30, .adjust = frequent_checkpoints, .seed = seed});
@@ -153,7 +154,7 @@ BOOST_AUTO_TEST_CASE(missing_files_are_noticed) {
     }
 }
 
-BOOST_AUTO_TEST_CASE(a_sole_member_that_lost_a_short_log_notices_it_and_does_not_begin_with_an_empty_state) {
+BOOST_AUTO_TEST_CASE(a_sole_member_notices_the_loss_of_a_short_log_and_refuses_to_start_empty) {
     service_lab here({.nodes = 1});
     here.write(1, "tea");
     here.all.run_for(100ms);
@@ -195,7 +196,7 @@ BOOST_AUTO_TEST_CASE(a_node_without_groups_takes_no_space_for_a_log) {
     BOOST_TEST(files_in(here.copy_disk(1), "") == (texts{"disk", "lock"}));
 }
 
-BOOST_AUTO_TEST_CASE(idle_and_unopened_groups_neither_lose_entries_nor_keep_the_shared_log_long) {
+BOOST_AUTO_TEST_CASE(idle_and_unopened_groups_keep_their_entries_while_the_shared_log_is_truncated) {
     service_lab here({.nodes = 1, .groups = 3, .snapshot_after = 50, .adjust = frequent_checkpoints});
     const texts few{"tea"};
     const texts many(20, std::string(500, 'y'));
@@ -218,7 +219,7 @@ BOOST_AUTO_TEST_CASE(idle_and_unopened_groups_neither_lose_entries_nor_keep_the_
     BOOST_TEST(here.group(1, 1).status().snapshot.value == 0U);
 }
 
-BOOST_AUTO_TEST_CASE(a_member_with_a_full_disk_holds_nobody_up_and_catches_up_later) {
+BOOST_AUTO_TEST_CASE(a_member_with_a_full_disk_does_not_delay_the_others_and_catches_up_later) {
     service_lab here({.snapshot_after = 50, .adjust = frequent_checkpoints});
     here.all.change_disk(here.machine(1), {.capacity_bytes = 60'000});
     here.write(2, std::string(1000, 'x'), 200);

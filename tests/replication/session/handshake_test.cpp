@@ -242,6 +242,7 @@ BOOST_AUTO_TEST_CASE(a_wrong_secret_is_refused) {
     BOOST_TEST((both.dialer_end->why == close_reason::wrong_proof));
 }
 
+/// A secret is changed in steps. Nodes that are one step apart must be able to link, whichever of them dials.
 BOOST_AUTO_TEST_CASE(trap_secret_change_splits_cluster_every_step_links_with_the_one_before) {
     const std::string old_secret = "the secret of last year";
     const std::string new_secret = "the secret of this year";

@@ -151,7 +151,7 @@ BOOST_AUTO_TEST_CASE(a_peer_with_another_secret_is_refused_and_listed_in_refusal
     BOOST_TEST(two.up == 0U);
 }
 
-BOOST_AUTO_TEST_CASE(a_peer_that_the_mesh_handler_refuses_is_told_the_reason) {
+BOOST_AUTO_TEST_CASE(a_peer_refused_by_the_mesh_handler_is_told_the_reason) {
     mesh_lab here;
     mesh_machine& one = here.add(1);
     one.unwanted = 2;

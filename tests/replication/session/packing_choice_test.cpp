@@ -133,7 +133,7 @@ BOOST_AUTO_TEST_CASE(a_network_that_becomes_faster_is_measured_again) {
     BOOST_TEST(!link.is_packing());
 }
 
-BOOST_AUTO_TEST_CASE(a_network_that_takes_long_for_each_write_is_not_idle) {
+BOOST_AUTO_TEST_CASE(a_network_with_slow_writes_is_not_mistaken_for_an_idle_one) {
     connection link{.network = 0.5 * mb, .plain = 300 * mb, .packing = 200 * mb};
     link.observed_every = 700ms;
     link.run_for(5s);

@@ -336,7 +336,7 @@ BOOST_AUTO_TEST_CASE(objects_that_changed_after_a_given_change_are_found) {
     BOOST_TEST(objects.table().find_changed(300, since) >= objects.places());
 }
 
-BOOST_AUTO_TEST_CASE(a_relocated_object_keeps_its_place_and_state_and_makes_no_change) {
+BOOST_AUTO_TEST_CASE(relocating_an_object_keeps_its_place_and_state_and_does_not_count_as_a_change) {
     object_store objects(types(), self);
     const std::size_t place = *objects.join(sets().id(), "basket", set_of({"tea", "rum"}));
     const stored_object* const before = &objects.at(place);
@@ -358,7 +358,7 @@ BOOST_AUTO_TEST_CASE(an_object_with_unsent_changes_is_not_relocated) {
     BOOST_TEST((objects.relocate(0) == nullptr));
 }
 
-BOOST_AUTO_TEST_CASE(a_relocated_object_reuses_no_dot_of_a_forgotten_one) {
+BOOST_AUTO_TEST_CASE(a_relocated_object_does_not_reuse_the_dots_of_a_forgotten_object) {
     object_store objects(types(), self);
     const auto send = [&] {
         objects.settle(*objects.sorted_pending().front());

@@ -186,7 +186,7 @@ BOOST_AUTO_TEST_CASE(a_write_in_several_batches_counts_as_joined_once_its_last_b
     }
 }
 
-BOOST_AUTO_TEST_CASE(a_peer_without_the_feature_acknowledges_writes_and_passes_no_context_on) {
+BOOST_AUTO_TEST_CASE(a_peer_without_tracing_acknowledges_writes_but_does_not_forward_their_contexts) {
     traced_cluster all(3, traced_cluster::shape::line,
                        [](node_options& how) { how.tracing.writes_max = how.id == 2 ? 0 : 8; });
     all.add_traced(1, 1);
@@ -197,11 +197,11 @@ BOOST_AUTO_TEST_CASE(a_peer_without_the_feature_acknowledges_writes_and_passes_n
     BOOST_TEST(all.has(3, "2"));
     BOOST_TEST(all.spans(2).empty());
     BOOST_TEST(all.spans(3).empty());
-    // Node 2 would have logged a context that it cannot hold.
+    // If node 2 had received a context, it would have logged that it has no room for it.
     BOOST_TEST(!all.at(2).has_said("not traced"));
 }
 
-BOOST_AUTO_TEST_CASE(a_cut_link_ends_the_span_and_the_context_follows_when_the_link_returns) {
+BOOST_AUTO_TEST_CASE(a_cut_link_ends_the_span_and_the_context_is_sent_once_the_link_is_restored) {
     traced_cluster all(2);
     all.world().cut(all.at(1).machine(), all.at(2).machine());
     all.add_traced(1, 1);
@@ -246,7 +246,7 @@ BOOST_AUTO_TEST_CASE(a_write_that_is_too_large_ends_its_own_span_only) {
     BOOST_TEST(all.at(1).has_event(R"("too_large","fields":{"node":1,"key":"large","bytes":50)"));
 }
 
-BOOST_AUTO_TEST_CASE(writes_beyond_the_limit_end_at_once_and_ended_ones_make_room) {
+BOOST_AUTO_TEST_CASE(spans_beyond_the_limit_end_at_once_and_finished_spans_make_room_for_new_ones) {
     traced_cluster all(2, traced_cluster::shape::line, [](node_options& how) { how.tracing.writes_max = 2; });
     for (const std::uint64_t write : {1U, 2U, 3U}) {
         all.add_traced(1, write);

@@ -19,7 +19,7 @@ namespace {
 constexpr crdt::replica_id here{1, 1};
 constexpr crdt::replica_id far{9, 1};
 
-/// A tracer with links to the nodes 2, 3 and 4. Node 4 lacks the feature.
+/// A tracer with links to the nodes 2, 3 and 4. Node 4 does not support tracing.
 struct lone_tracer final : batch_progress {
     lone_tracer() {
         for (const std::uint64_t node : {2U, 3U, 4U}) {
@@ -81,7 +81,7 @@ struct lone_tracer final : batch_progress {
 
 } // namespace
 
-BOOST_AUTO_TEST_CASE(a_context_is_sent_only_with_its_batch_and_only_to_peers_with_the_feature) {
+BOOST_AUTO_TEST_CASE(a_context_is_sent_only_with_its_batch_and_only_to_peers_that_support_tracing) {
     lone_tracer node;
     node.tracer.add_write(trace_context({std::byte{1}}, {std::byte{2}}, 3, "a=1"), node.time, {0});
     node.listener->batch_closed(here, 7, {});
@@ -98,7 +98,7 @@ BOOST_AUTO_TEST_CASE(a_context_is_sent_only_with_its_batch_and_only_to_peers_wit
                 codec::batch_trace{to_wire(here), 7, {std::byte{1}}, {std::byte{2}}, 3, "a=1"}));
 }
 
-BOOST_AUTO_TEST_CASE(the_tracer_neither_listens_nor_wakes_up_unless_it_holds_a_write) {
+BOOST_AUTO_TEST_CASE(the_tracer_has_no_listener_and_no_timer_unless_it_is_tracing_a_write) {
     lone_tracer node;
     BOOST_TEST(node.listener == nullptr);
     node.tracer.add_write(trace_context({std::byte{1}}, {std::byte{2}}), node.time, {0});

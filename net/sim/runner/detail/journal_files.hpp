@@ -30,8 +30,8 @@ public:
         std::filesystem::path diagram;
     };
 
-    /// Removes the files that an earlier run of the same command wrote for this seed, since they would suggest that the
-    /// seed still fails. `replay` contains the arguments of that command. Files of other commands, such as one with
+    /// Removes this seed's files if an earlier run of the same command wrote them: they would suggest that the seed
+    /// still fails. `replay` contains the arguments of that command. Files of other commands, such as one with
     /// --no-faults, are kept.
     void remove(const scenario& what, std::uint64_t seed, const std::string& replay) const;
 

@@ -38,8 +38,8 @@ struct runner_options {
 void run_seeds(const scenario& what, seed_range seeds, const runner_options& how,
                const std::function<bool(const seed_result&)>& told);
 
-/// Runs one seed in this process. Repeats it if runner_options::twice is set and the first run is green. A run without
-/// operations is red.
+/// Runs one seed in this process. Repeats the run if runner_options::twice is set and the first run is green. A run
+/// without operations is red.
 [[nodiscard]] outcome run_seed(const scenario& what, const runner_options& how);
 
 } // namespace phoenix::net::sim::detail

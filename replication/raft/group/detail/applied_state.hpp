@@ -1,11 +1,11 @@
 // The state that results from the log of a group: the user's state machine, and the sessions that prevent an operation
 // from being applied twice.
 //
-// A process proposes its operations in a session, and numbers them from 1. If it does not learn the result of an
-// operation, it proposes the same number again, perhaps to another leader. The group remembers each result until the
-// process has received it, so a retry is not applied again. A fence is an entry that settles an unknown outcome: if
-// the operation was not applied before the fence, it never will be. Source: D. Ongaro, "Consensus: Bridging Theory and
-// Practice", 2014, section 6.3.
+// A process proposes its operations in a session, and numbers them from 1. If the process does not learn the result of
+// an operation, it proposes the operation again under the same number, perhaps to another leader. The group remembers
+// each result until the process has received it, so a retry is not applied a second time. A fence is an entry that
+// settles an unknown outcome: if the operation was not applied before the fence, it never will be. Source: D. Ongaro,
+// "Consensus: Bridging Theory and Practice", 2014, section 6.3.
 #pragma once
 
 #include <phoenix/crdt/core/byte_stream.hpp>

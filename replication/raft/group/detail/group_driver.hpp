@@ -37,7 +37,7 @@ public:
     /// Reports that messages to and from a node may have been lost, and that the node may have a new directory.
     void reset_peer(std::uint64_t node);
 
-    /// If a node has lost durable entries, tells it so again, in case it has missed the first message.
+    /// Tells a node again that it has lost durable entries, if so. The node may have missed the first message.
     void repeat_doubts(std::uint64_t node);
 
     /// Does all work that is due. Returns the time at which run() must be called again.

@@ -17,7 +17,8 @@ namespace phoenix::replication::raft {
 
 class group_metrics {
 public:
-    /// The first `groups_max` groups get their own series. So do up to `groups_max` failed or leaderless ones.
+    /// The first `groups_max` groups get their own series. Up to `groups_max` further groups get series if they have
+    /// failed or have no leader.
     group_metrics(telemetry::metric_writer& out, std::size_t groups_max) noexcept
         : out_(out), first_left_(groups_max), unwell_left_(groups_max) {}
 

@@ -166,7 +166,7 @@ void group_runner::reset_peer(std::uint64_t node) {
 }
 
 void group_runner::receive(std::uint64_t node, const codec::raft_hello& greeting) {
-    // Before the peer sent its greeting, it ignored all messages, so they count as lost.
+    // The peer ignored all messages until it sent its greeting, so these messages count as lost.
     reset_peer(node);
     if (greeting.doubted == 0) {
         for (auto& [id, each] : slots_) {

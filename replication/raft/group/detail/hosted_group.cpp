@@ -75,8 +75,9 @@ void hosted_group::reset_peer(std::uint64_t node) {
 }
 
 bool hosted_group::can_submit() const noexcept {
-    // A non-member cannot submit requests, since it would never learn their outcome. A new voter waits until it is
-    // fully promoted: in a rolling restart, operators restart the next node once this one answers a request.
+    // A non-member cannot submit requests, since it would never learn their outcome. A new voter must wait until it is
+    // fully promoted, because in a rolling restart, operators restart the next node as soon as this node answers a
+    // request.
     const configuration& members = core_->log().members();
     const auto own = std::ranges::find(members.learners, core_->self(), &member::id);
     const bool is_joining =

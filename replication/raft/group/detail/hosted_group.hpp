@@ -155,7 +155,7 @@ public:
     /// and at short intervals. After the timeout, throws errc::unavailable with `action` and the last reason.
     [[nodiscard]] net::task<> wait_while(obstacle reason, std::string action, net::nanoseconds timeout);
 
-    /// Asks the leader to change the members. `*refused` is set if it refuses.
+    /// Asks the leader to change the members. If the leader refuses, `*refused` is set to the reason.
     void request_change(configuration wanted, const std::shared_ptr<std::optional<refusal>>& refused);
 
     /// Returns the probable reason why a request makes no progress, such as "no answer from node 2, 3".

@@ -22,8 +22,8 @@ void peer_links::set_greeting(link_id link, const codec::raft_hello& greeting) n
 }
 
 std::optional<std::size_t> peer_links::place_of(std::uint64_t node) const noexcept {
-    // Do not rely on the order of the links. The handshake with a process that has exited can finish later than the
-    // handshake with the process that replaced it.
+    // Do not rely on the order of the links. If a process has exited and was replaced, the handshake with the old
+    // process can still finish after the handshake with the new one.
     std::optional<std::size_t> best;
     for (std::size_t at = 0; at < peers_.size(); ++at) {
         const crdt::replica_id& process = peers_[at].process;

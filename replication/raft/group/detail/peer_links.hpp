@@ -1,9 +1,9 @@
 // The links that carry Raft messages. If there are several links to a node, the link to its latest process is used.
 //
-// Nodes greet each other with the ids of their data directories. A message is sent only if the greeting of the
-// receiving node names the member that the message is addressed to. All groups share the same frames. Each group limits
-// its own data in flight, but many groups together could overload a link. So messages with entries are dropped while
-// the link's backlog is large; Raft sends them again.
+// Nodes greet each other with the ids of their data directories. A message to a member is sent only if the member's
+// node has announced that member's directory id. All groups share the same frames. Each group limits its own data in
+// flight, but many groups together could overload a link. So messages with entries are dropped while the link's backlog
+// is large; Raft sends them again.
 #pragma once
 
 #include <phoenix/codec/raft_messages.hpp>

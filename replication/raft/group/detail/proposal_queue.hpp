@@ -109,8 +109,8 @@ private:
 
     net::loop& loop_;
     const raft_options& options_;
-    /// The id of a proposal is this base plus the operation's number. The base is random, so that a late refusal meant
-    /// for an earlier process of this member matches nothing.
+    /// The id of a proposal is this base plus the operation's number. The base is random, so that no proposal matches a
+    /// late refusal that was meant for an earlier process of this member.
     const std::uint64_t proposal_base_;
 
     std::uint64_t session_ = 0;

@@ -108,7 +108,7 @@ net::task<> snapshot_receiver::discard() {
             co_await net::remove_file(file);
         }
     } catch (const std::system_error& e) {
-        // The file may have been renamed when it was installed. If it is still there, the next process removes it.
+        // Installing the snapshot may have renamed the file. If the file is still there, the next process removes it.
         if (net::is_canceled(e.code())) {
             throw;
         }

@@ -1,4 +1,4 @@
-// Sends the snapshot of a group to members that need entries which the leader has already removed from its log.
+// Sends a group's snapshot to a member if the leader's log no longer has the entries that the member needs.
 //
 // The receiver answers each record with the number of bytes it holds, including any from an earlier transfer. The
 // sender skips these bytes. It waits for answers as long as the link is up: a slow disk is no reason to start over.

@@ -31,8 +31,8 @@ public:
     /// Begins to save the state if the log is long enough. A leader asks all members to do so at the same entry.
     void save_if_due();
 
-    /// Begins to save the state, unless the store is busy. If `is_common` (all members save at this entry), reports the
-    /// state's hash to the other members afterwards.
+    /// Begins to save the state, unless the store is busy. `is_common` means that all members save at this entry; the
+    /// state's hash is then reported to the other members afterwards.
     void save(bool is_common);
 
     /// Returns the records of the latest snapshot, for another member. Throws the errors of net::file.
