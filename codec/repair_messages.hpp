@@ -66,7 +66,7 @@ struct range_sketches {
     /// The sender's sketch of each range. All sketches have the same number of sums, which is odd and at most
     /// `sketch_sums_max`. If `power_sums` is empty, `names` and `states` list the sender's objects in the ranges.
     std::vector<std::uint64_t> power_sums = {};
-    /// Requests the sums of `sum_count` consecutive ranges. Their prefixes have `sum_bits` bits, and the first one is
+    /// Requests one sum of states for each of `sum_count` consecutive ranges. Their prefixes have `sum_bits` bits, and the first one is
     /// `sum_first`. The answer has these sums only if `prefixes` is empty, or if a range has too many differences.
     std::uint8_t sum_bits = 0;
     std::uint64_t sum_first = 0;

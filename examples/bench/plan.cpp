@@ -65,7 +65,7 @@ void plan::validate() const {
            "0.001 to 1,000,000,000 messages per second", short_number(rate));
     const bool sends_objects = workload == "join" || workload == "converge" || workload == "repair";
     expect(!sends_objects || !is_open_loop(), "--rate",
-           "none, since " + workload + " begins again whenever all objects have arrived",
+           "no rate for the workload " + workload + " (it restarts when all objects have arrived)",
            short_number(rate) + " per second");
     expect(objects >= 1 && objects <= objects_max, "--objects", "1 to 10,000,000", count(objects));
     expect((!sends_objects && workload != "resp") || objects * bytes <= total_bytes_max,

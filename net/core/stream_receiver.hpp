@@ -71,8 +71,9 @@ private:
     lent_buffer* first_ = nullptr;
     lent_buffer* last_ = nullptr;
     std::uint32_t queued_ = 0;
-    // Whether the latest `stream_` operation got a buffer, and whether it ended for lack of one without getting any.
+    // True if the latest `stream_` operation got at least one buffer.
     bool has_borrowed_ = false;
+    // True if that operation got no buffer, and ended because none was free.
     bool is_starved_ = false;
 
     std::byte* own_buffer_ = nullptr;

@@ -176,8 +176,8 @@ void delta_machine::tick(net::monotonic_time now, protocol_output& out) {
             // Part of the output may be missing, so the link must be closed.
             out_.fail(id, e.what());
             if (own_.is_open()) {
-                // A report must not carry the current time while changes are pending. serve_transfer() may have added
-                // pending changes before it threw, so the remaining links get their reports in the next tick.
+                // The time in a report promises that all earlier local changes are in batches. serve_transfer() may have
+                // added pending changes before it threw. So stop here, and serve the remaining links in the next tick.
                 wake_at(now);
                 break;
             }

@@ -312,7 +312,8 @@ void node_impl::advance_life() {
         loop_.log(is_complete ? net::log_level::info : net::log_level::warning, node_component, "caught_up",
                   is_complete
                       ? "this node has caught up with its peers"
-                      : "this node has opened without these peers, which may have more data: " + missing,
+                      : "this node has finished loading without these peers, which may have more data: " +
+                            missing,
                   {{"node", objects_.self().node}, {"complete", is_complete}, {"missing", missing}});
         return;
     }

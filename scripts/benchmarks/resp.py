@@ -151,7 +151,7 @@ class Run:
         if done.returncode != 0 or not found:
             raise ProgramFailed(f"{' '.join(words)}: status {done.returncode}: {done.stdout.strip()[-300:]}")
         with self.pair.server.client() as client:
-            # WAIT covers only writes on its own connection, so add one. It is acknowledged after all earlier writes.
+            # WAIT covers only writes on its own connection, so write something first. It is acknowledged after all earlier writes.
             client("SET", "last", "")
             if client("WAIT", 1, 20_000) < 1:
                 raise ProgramFailed(f"the second {self.pair.name} did not acknowledge all writes of the first within 20 s")

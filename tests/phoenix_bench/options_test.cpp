@@ -60,7 +60,8 @@ BOOST_AUTO_TEST_CASE(options_that_do_not_fit_together_are_refused) {
     BOOST_TEST(error_of_words({"-s", "-p", "65535"}) ==
                "--port: expected at most 65534, since some tests also use the next port");
     BOOST_TEST(error_of_words({"-c", "host", "join", "-b", "100"}) ==
-               "--rate: expected none, since join begins again whenever all objects have arrived, found 100 "
+               "--rate: expected no rate for the workload join (it restarts when all objects have arrived), "
+               "found 100 "
                "per second");
     BOOST_TEST(error_of_words({"-c", "host", "join", "-P", "2"}) == "--parallel: join supports only 1");
 }

@@ -432,6 +432,7 @@ task<> end_too_late() {
 
 } // namespace
 
+// A cancelled read must not lose data.
 CONFORMANCE_CASE(trap_cancel_loses_data, needs_nothing) {
     const auto world = row.open(loop_options());
     world->run(read_exactly_late());
@@ -439,6 +440,7 @@ CONFORMANCE_CASE(trap_cancel_loses_data, needs_nothing) {
     world->run(read_exactly_cancelled_often());
 }
 
+// The loser of a race must not take a value from its channel.
 CONFORMANCE_CASE(trap_race_loses_value, needs_nothing) {
     const auto world = row.open(loop_options());
     world->run(race_channels(2, either_of_two));
