@@ -8,6 +8,7 @@
 #pragma once
 
 #include <phoenix/net/metrics.hpp>
+#include <phoenix/net/semaphore.hpp>
 #include <phoenix/net/time.hpp>
 #include <phoenix/replication/node.hpp>
 #include <phoenix/replication/node_status.hpp>
@@ -172,6 +173,9 @@ public:
 
     [[nodiscard]] std::uint64_t connections() const noexcept { return connections_; }
 
+    /// A command needs a permit to pause while it holds a copy of a large value. This bounds the memory of such copies.
+    [[nodiscard]] net::semaphore& paused_copies() noexcept { return paused_copies_; }
+
     /// Starts or restarts measuring the CPU time of each turn (iteration) of the event loop.
     void start_measuring();
 
@@ -201,6 +205,7 @@ private:
     std::map<std::uint64_t, client_state*> clients_;
     std::uint64_t connections_ = 0;
     std::uint64_t executed_ = 0;
+    net::semaphore paused_copies_{4};
     /// Null unless turns are being measured.
     std::unique_ptr<net::histogram> turn_times_;
 };

@@ -53,12 +53,6 @@ constexpr std::size_t bytes_a_turn = 256UL * 1024;
 constexpr std::size_t long_request_bytes = 32UL * 1024;
 constexpr std::size_t long_request_bytes_a_turn = 128UL * 1024;
 
-/// While a client's backlog is larger than this, its next request waits, so that replies are not made faster than they
-/// are sent. However, a client may read nothing until it has sent all its requests. So the wait ends once no part of the
-/// backlog has been sent for `reading_pause_max`.
-constexpr std::size_t paced_backlog_bytes = 1024UL * 1024;
-constexpr net::nanoseconds reading_pause_max = 100ms;
-
 /// The delay before each -LOADING reply, since many clients retry immediately.
 constexpr net::nanoseconds loading_pause = 100ms;
 /// Maximum time for which the reply to a write is delayed when the disk cannot keep up.
@@ -199,7 +193,11 @@ private:
     /// Sends the replies, or queues them if the client is not reading. Returns false if too many are queued.
     net::task<bool> flush();
     bool let_replies_wait();
-    /// Waits until the backlog is small, or until the client stops reading.
+
+    /// True if the client's next request should wait, so that replies are not made faster than they are sent.
+    [[nodiscard]] bool is_ahead() const noexcept { return bytes() > all_.options.backlog_bytes_max / 16; }
+
+    /// Waits while is_ahead() is true, unless the client stops reading.
     net::task<> wait_for_reader();
     void start_sending();
     net::task<> send_backlog();
@@ -307,7 +305,7 @@ net::task<bool> connection::execute() {
             reply_.error("ERR " + requests_.error());
             co_return false;
         }
-        if (bytes() > paced_backlog_bytes) [[unlikely]] {
+        if (is_ahead()) [[unlikely]] {
             co_await wait_for_reader();
         }
         if (slice_ >= slice_units) {
@@ -520,9 +518,10 @@ bool connection::let_replies_wait() {
 
 net::task<> connection::wait_for_reader() {
     net::event_timer timeout(loop_, has_sent_);
-    while (bytes() > paced_backlog_bytes && loop_.now() < sent_at_ + reading_pause_max) {
+    const net::nanoseconds pause_max = all_.options.reading_pause_max;
+    while (is_ahead() && loop_.now() < sent_at_ + pause_max) {
         has_sent_.reset();
-        timeout.set(sent_at_ + reading_pause_max);
+        timeout.set(sent_at_ + pause_max);
         co_await has_sent_.wait();
     }
 }

@@ -37,6 +37,9 @@ struct server_options {
     /// Idle timeout for a client whose last request arrived while this peer was loading. Such a client has probably
     /// moved on to another peer. 0 disables the timeout.
     net::nanoseconds refused_silence_max = std::chrono::seconds(300);
+    /// A client's requests wait while its backlog exceeds a sixteenth of its limit. However, a client may read nothing
+    /// until it has sent all its requests. So the wait ends once no part of the backlog has been sent for this long.
+    net::nanoseconds reading_pause_max = std::chrono::seconds(1);
     /// If true, the reply to a write is sent only once the write is durable. Requires node_options::directory.
     bool commits_writes = false;
     request_limits requests;

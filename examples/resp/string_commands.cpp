@@ -82,7 +82,8 @@ void end_append(call& c, std::string_view text, const crdt::shared_bytes* owner)
 /// again without pauses, so that other writers cannot delay the command for ever.
 steps append_in_steps(call c) {
     crdt::buffer_allocator* const buffers = c.client.large != nullptr ? c.client.large->buffers() : nullptr;
-    for (bool may_pause = true;; may_pause = false) {
+    const auto permit = c.owner.paused_copies().try_acquire();
+    for (bool may_pause = permit.has_value();; may_pause = false) {
         const crdt::shared_string held = text_of_key(c);
         const std::string_view before = held;
         const std::size_t size = before.size() + c[2].size();

@@ -62,15 +62,27 @@ std::optional<net::monotonic_time> batch_log::evicted_after(const crdt::replica_
     return found != samples_.end() ? std::optional(found->arrived) : std::nullopt;
 }
 
+void batch_log::remember(const evicted_sample& latest) {
+    const auto second_of = [](const evicted_sample& each) {
+        return std::chrono::floor<std::chrono::seconds>(each.arrived);
+    };
+    for (auto each = samples_.rbegin(); each != samples_.rend() && second_of(*each) == second_of(latest);
+         ++each) {
+        if (each->origin == latest.origin) {
+            *each = latest;
+            return;
+        }
+    }
+    samples_.push_back(latest);
+    if (samples_.size() > samples_max) {
+        samples_.pop_front();
+    }
+}
+
 void batch_log::evict_oldest() {
     const auto log = by_origin_.find(arrivals_.front());
     const logged_batch& oldest = log->second.front();
-    if (samples_.empty() || oldest.arrived - samples_.back().arrived >= std::chrono::seconds(1)) {
-        samples_.push_back({log->first, oldest.last, oldest.arrived});
-        if (samples_.size() > samples_max) {
-            samples_.pop_front();
-        }
-    }
+    remember({log->first, oldest.last, oldest.arrived});
     bytes_ -= oldest.bytes;
     log->second.pop_front();
     if (log->second.empty()) {

@@ -56,7 +56,7 @@ public:
     [[nodiscard]] std::optional<tail> after(const crdt::replica_id& origin, std::uint64_t number) const;
 
     /// Returns the arrival time of an evicted batch of `origin` whose number is above `number`: of the oldest one that
-    /// the log remembers, if any. The log remembers one evicted batch for each second, up to `samples_max` in all.
+    /// the log remembers, if any. The log remembers each origin's last batch of each second, up to `samples_max` in all.
     [[nodiscard]] std::optional<net::monotonic_time> evicted_after(const crdt::replica_id& origin,
                                                                    std::uint64_t number) const;
 
@@ -83,7 +83,7 @@ public:
 
     [[nodiscard]] std::uint64_t evicted() const noexcept { return evicted_; }
 
-    static constexpr std::size_t samples_max = 1024;
+    static constexpr std::size_t samples_max = 4096;
 
 private:
     struct evicted_sample {
@@ -92,6 +92,7 @@ private:
         net::monotonic_time arrived;
     };
 
+    void remember(const evicted_sample& latest);
     void evict_oldest();
     void check() const noexcept;
 

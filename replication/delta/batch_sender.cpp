@@ -196,9 +196,9 @@ net::monotonic_time batch_sender::earliest(const crdt::replica_id& origin, const
 bool batch_sender::is_damaged(net::monotonic_time now, const logged_batch& batch) const {
     // To save time, new batches are not checked. If one is damaged, the peer refuses it, and a later retry checks it.
     constexpr net::nanoseconds unchecked_max = std::chrono::seconds(1);
-    if (batch.large != nullptr
-            ? !batch.large->is_damaged()
-            : now - batch.arrived <= unchecked_max || are_intact(batch.frames, batch.bytes)) {
+    const bool is_new = now - batch.arrived <= unchecked_max;
+    if (batch.large != nullptr ? !batch.large->is_damaged() && (is_new || batch.large->are_frames_intact())
+                               : is_new || are_intact(batch.frames, batch.bytes)) {
         return false;
     }
     with_.out.log(net::log_level::error, "batch_damaged",

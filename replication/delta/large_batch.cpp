@@ -29,6 +29,21 @@ bool large_batch::extend_checksums(std::size_t bytes) noexcept {
     return checked_ == pieces_.size();
 }
 
+bool large_batch::is_intact(std::size_t piece) const noexcept {
+    // The length is checked first, since a damaged length could cause a read past the end of the frame.
+    const auto* const kept = std::get_if<codec::frame>(&pieces_[piece]);
+    return kept == nullptr || (kept->bytes().size() == piece_bytes_[piece] && kept->has_correct_checksum());
+}
+
+bool large_batch::are_frames_intact() const noexcept {
+    for (std::size_t piece = 0; piece < pieces_.size(); ++piece) {
+        if (!is_intact(piece)) {
+            return false;
+        }
+    }
+    return true;
+}
+
 codec::frame large_batch::reader::next() {
     large_batch& batch = *batch_;
     PHOENIX_ASSERT(!is_done(), "a batch is read only up to its last frame", piece_);
@@ -40,12 +55,8 @@ codec::frame large_batch::reader::next() {
     if (auto* const delta = std::get_if<large_delta>(&batch.pieces_[piece_])) {
         made = delta->next_frame(within_);
         ends_piece = within_.offset == delta->delta().size();
-    } else {
-        // The length is checked first, since a damaged length could cause a read past the end of the frame.
-        const codec::frame& kept = std::get<codec::frame>(batch.pieces_[piece_]);
-        if (kept.bytes().size() == batch.piece_bytes_[piece_] && kept.has_correct_checksum()) {
-            made = kept;
-        }
+    } else if (batch.is_intact(piece_)) {
+        made = std::get<codec::frame>(batch.pieces_[piece_]);
     }
     batch.is_damaged_ = made.empty();
     if (ends_piece && !batch.is_damaged_) {

@@ -41,7 +41,13 @@ public:
     /// True if a reader has found that a piece no longer matches its checksum.
     [[nodiscard]] bool is_damaged() const noexcept { return is_damaged_; }
 
+    /// True if all pieces that are encoded already match their checksums.
+    [[nodiscard]] bool are_frames_intact() const noexcept;
+
 private:
+    /// True if the piece is a delta, or a frame that matches its checksum.
+    [[nodiscard]] bool is_intact(std::size_t piece) const noexcept;
+
     std::vector<batch_piece> pieces_;
     /// The size of the frames of each piece.
     std::vector<std::size_t> piece_bytes_;

@@ -267,8 +267,12 @@ net::task<> node_impl::close_full_batches() {
         co_await batch_filled_.wait();
         batch_filled_.reset();
         if (is_batch_full()) {
-            delta_.close_batch(loop_.now());
             work_.set();
+            try {
+                delta_.close_batch(loop_.now());
+            } catch (const std::exception&) { // NOLINT(bugprone-empty-catch)
+                // The changes stay pending. The next tick tries again, and logs the error if it persists.
+            }
         }
     }
 }

@@ -198,6 +198,18 @@ BOOST_AUTO_TEST_CASE(append_copies_a_large_value_in_steps_and_keeps_its_deadline
     BOOST_TEST(run({"TTL", "a"}) == ":100\r\n");
 }
 
+BOOST_AUTO_TEST_CASE(append_does_not_pause_while_too_many_other_copies_are_unfinished) {
+    const std::string text = large_text(0);
+    bench run;
+    std::vector<net::semaphore::permit> others;
+    while (auto permit = run.run.paused_copies().try_acquire()) {
+        others.push_back(std::move(*permit));
+    }
+    run({"APPEND", "a", text});
+    BOOST_TEST(run.pauses == 0);
+    BOOST_TEST(has_text(run, text));
+}
+
 BOOST_AUTO_TEST_CASE(append_loses_no_write_that_is_made_in_its_pauses) {
     const std::string text = large_text(0);
     std::string other = text;

@@ -307,7 +307,7 @@ net::task<> many_ask_at_once(bench& here) {
 }
 
 net::task<> reads_a_long_pipeline_at_once(bench& here) {
-    constexpr std::size_t count = 800;
+    constexpr std::size_t count = 300;
     net::stream peer = co_await net::connect(here.door.local_endpoint());
     co_await peer.write("SET a " + std::string(60'000, 'v') + "\r\n" + repeated("GET a\r\n", count) +
                         "ECHO end\r\n");
@@ -515,12 +515,14 @@ BOOST_AUTO_TEST_CASE(a_half_closed_client_receives_all_replies) {
 BOOST_AUTO_TEST_CASE(trap_slow_reader) {
     server_options options;
     options.backlog_bytes_max = 2UL * 1024 * 1024;
+    options.reading_pause_max = 0s;
     on_a_port(leaves_too_much_unread, options);
 }
 
 BOOST_AUTO_TEST_CASE(the_client_with_the_most_unread_replies_is_disconnected_above_the_total_limit) {
     server_options options;
     options.total_backlog_bytes_max = 64UL * 1024 * 1024;
+    options.reading_pause_max = 0s;
     on_a_port(costs_the_one_with_the_most, options);
 }
 
@@ -532,7 +534,8 @@ BOOST_AUTO_TEST_CASE(the_total_limit_on_unread_replies_holds_if_many_clients_ask
 
 BOOST_AUTO_TEST_CASE(a_client_that_keeps_reading_may_ask_for_more_than_the_limit_on_unread_replies) {
     server_options options;
-    options.backlog_bytes_max = 12UL * 1024 * 1024;
+    options.backlog_bytes_max = 2UL * 1024 * 1024;
+    options.reading_pause_max = 20s;
     on_a_port(reads_a_long_pipeline_at_once, options);
 }
 

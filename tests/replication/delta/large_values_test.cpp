@@ -217,6 +217,19 @@ BOOST_AUTO_TEST_CASE(a_large_group_with_a_damaged_frame_is_replaced_by_a_state_t
     BOOST_TEST(bench.machine(1).counters().transfers_joined == 1U);
 }
 
+BOOST_AUTO_TEST_CASE(an_old_large_group_is_checked_before_any_part_of_it_is_sent) {
+    lab bench(2, {}, picture_types());
+    paint_together(bench, pixels(0));
+    bench.settle();
+    bench.pass(2s);
+    const batch_piece& first = bench.machine(0).log().find(bench.replica(0), 1)->large->pieces().front();
+    const_cast<std::byte&>(std::get<codec::frame>(first).payload().front()) ^= std::byte{0xff};
+    bench.connect(0, 1);
+    bench.settle();
+    BOOST_TEST(bench.failures().empty());
+    BOOST_TEST(bench.objects(1).size() == 5U);
+}
+
 BOOST_AUTO_TEST_CASE(later_batches_and_the_request_for_a_report_wait_for_the_last_part) {
     lab bench(2, narrow_window(), picture_types());
     bench.connect(0, 1);
