@@ -205,7 +205,7 @@ BOOST_AUTO_TEST_CASE(
 BOOST_AUTO_TEST_CASE(a_large_group_with_a_damaged_frame_is_replaced_by_a_state_transfer) {
     lab bench(2, {}, picture_types());
     paint_together(bench, pixels(0));
-    bench.settle();
+    bench.pass(10ms);
     const batch_piece& first = bench.machine(0).log().find(bench.replica(0), 1)->large->pieces().front();
     const_cast<std::byte&>(std::get<codec::frame>(first).payload().back()) ^= std::byte{1};
     bench.connect(0, 1);
