@@ -163,7 +163,8 @@ struct transfer_cancel {
 };
 
 /// The barrier requests and answers of the node `about`. Nodes exchange them to confirm that all members have the same
-/// batches (WIRE.md). The sender has joined and reported everything that this node had when it wrote these fields.
+/// batches (WIRE.md). The sender may be relaying the message for `about`. In any case, the sender has already joined
+/// and reported all batches that `about` had at the time when `about` set these fields.
 struct barrier {
     static constexpr frame_kind kind = frame_kind::barrier;
 

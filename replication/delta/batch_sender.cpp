@@ -210,7 +210,8 @@ bool batch_sender::is_damaged(net::monotonic_time now, const logged_batch& batch
 
 bool batch_sender::is_accepted(const logged_batch& batch) const {
     // A group of batches spans several numbers. Its receiver buffers all frames until the last one arrives, and accepts
-    // at most `object_bytes_max` bytes in total. A large group may have grown, since its deltas are encoded again.
+    // at most `object_bytes_max` bytes in total. Even a group that this node has accepted can exceed that limit: large
+    // deltas are split into frames anew when they are forwarded, and may then take more bytes than on arrival.
     if (batch.first != batch.last && batch.bytes > accepted_.object_bytes_max) [[unlikely]] {
         return false;
     }
@@ -280,7 +281,8 @@ void batch_sender::check() const noexcept {
                    "the batches in flight exceed the window only if there is just one", window_.bytes(),
                    window_bytes_max_, window_.batches());
     PHOENIX_ASSERT(unrequested_bytes_ <= window_.bytes(),
-                   "only batches in flight lack a request for a report", unrequested_bytes_, window_.bytes());
+                   "the bytes sent since the last report request are at most the bytes in flight",
+                   unrequested_bytes_, window_.bytes());
     PHOENIX_ASSERT(parts_acknowledged_ <= parts_sent_, "only parts that were sent are acknowledged",
                    parts_acknowledged_, parts_sent_);
 }

@@ -56,7 +56,8 @@ public:
     /// time for the next call.
     net::monotonic_time serve(net::monotonic_time now);
 
-    /// Makes the next request to each peer ask for all objects. Call it after this node has dropped its state.
+    /// Forgets all completed transfers, so that the next transfer from a peer is not limited to the objects that have
+    /// changed since the previous one. Must be called after this node has dropped its state.
     void reset() noexcept { completed_.clear(); }
 
     /// Must be called before report_exchange::link_down().

@@ -13,7 +13,8 @@ struct mesh_counters {
     std::uint64_t refused = 0;
     /// Connections that were closed during their handshake, to make room for others.
     std::uint64_t evicted = 0;
-    /// Traffic of ended sessions, in bytes. Excludes bytes carried over to a later session with the same peer.
+    /// Total traffic of the sessions that have ended, in bytes. If a new session with the same peer continues the
+    /// counters of an ended one, the bytes of the ended session are subtracted from these totals.
     std::uint64_t ended_received_bytes = 0;
     std::uint64_t ended_sent_bytes = 0;
 };

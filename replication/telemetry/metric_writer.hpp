@@ -35,8 +35,8 @@ struct metric_value {
 
 /// The buckets in which a net::histogram is exported.
 struct histogram_scale {
-    /// Upper bounds in the metric's unit: positive, finite and ascending. A value that is less than 1/32 below a bound
-    /// may be counted in the next bucket.
+    /// The upper bounds of the buckets, in the metric's unit. They must be positive, finite and ascending. Values are
+    /// recorded with limited precision, so a value just below a bound (within about 3 %) may count as above it.
     std::vector<double> bounds;
     /// Recorded units per unit of the metric: 1e9 if nanoseconds are recorded for a metric in seconds.
     double divisor = 1;

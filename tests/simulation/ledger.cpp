@@ -147,10 +147,10 @@ std::string ledger::write(replication::node& on) {
     const replication::write_mark mark = on.mark();
     written_.advance(mark.origin, mark.number);
     ++writes_;
-    std::string text = (adds      ? "adds " + std::to_string(record.units.size()) + " to "
+    std::string text = (adds      ? "adds unit " + std::to_string(record.units.size()) + " to "
                         : removes ? "removes "
-                                  : "times ") +
-                       key + " in batch " + std::to_string(mark.number) + ", having seen";
+                                  : "sets the deadline of ") +
+                       key + " in batch " + std::to_string(mark.number) + "; units seen:";
     for (const std::size_t each : seen) {
         text += " " + std::to_string(each);
         if (removes && each < record.units.size()) {
@@ -170,11 +170,11 @@ std::string ledger::describe(replication::node& on, const std::string& error) co
         if (error.find(key) == std::string::npos) {
             continue;
         }
-        text += "shows in " + key + " the units";
+        text += "state of " + key + ": units";
         for (const std::size_t each : read(on, key, record.what)) {
             text += " " + std::to_string(each);
         }
-        text += ", and the deadline " + std::to_string(on.objects().read<redis_value>(key).deadline());
+        text += "; deadline " + std::to_string(on.objects().read<redis_value>(key).deadline());
     }
     return text;
 }

@@ -5,7 +5,8 @@
 //
 // - The changes of a directory survive in order: a change survives only if all earlier ones do.
 // - A move between two directories survives in both directories or in neither.
-// - Moves between directories, and changes that add or move a directory, survive in order on the whole disk.
+// - Two kinds of changes share one order across the whole disk: moving a name to another directory, and adding or
+//   moving a directory. Such a change survives only if all earlier changes of these two kinds do.
 //   Without this rule, an entry's move to a new directory could survive while the directory itself is lost.
 //
 // Otherwise, changes in different directories are independent. They are also independent of the content of files, so a

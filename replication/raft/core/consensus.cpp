@@ -101,7 +101,8 @@ void consensus::receive(net::monotonic_time /*now*/, const message& /*from*/, co
 
 void consensus::refuse(const message& from, const append_request& request) {
     append_reply reply;
-    // Echo `session` and `round` only within their term: they restart each term, and would mislead a re-elected sender.
+    // The reply repeats `session` and `round` only if the request is from the current term. Both numbers start again in
+    // each term, so a sender that has been re-elected could mistake old numbers for current ones.
     if (from.term == vote().term) {
         reply.session = request.session;
         reply.round = request.round;

@@ -17,7 +17,8 @@ namespace phoenix::replication::raft {
 /// Totals since this process started.
 struct group_counters {
     /// Calls of propose() and resolve(), by outcome. The outcome `expired` counts as `unknown`. A call of resolve()
-    /// writes a log entry of its own, and counts with that entry's outcome, not the settled proposal's.
+    /// proposes a log entry of its own. The call is counted under the outcome of that new entry, whatever happened to
+    /// the original proposal.
     std::uint64_t committed = 0;
     std::uint64_t rejected = 0;
     std::uint64_t unknown = 0;
