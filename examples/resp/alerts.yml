@@ -4,7 +4,7 @@ groups:
     rules:
       - alert: PhoenixPeerLags
         # Uses min_over_time instead of `for`, whose wait would restart whenever the reason changes.
-        expr: (min_over_time(phoenix_peer_backlog_age_seconds[1m]) > 10) * on (instance, job, peer) group_left (reason) phoenix_peer_lag_reason
+        expr: (phoenix_peer_backlog_age_seconds and min_over_time(phoenix_peer_backlog_age_seconds[1m]) > 10) * on (instance, job, peer) group_left (reason) phoenix_peer_lag_reason
         annotations:
           summary: "Node {{ $labels.peer }} is {{ $value | humanizeDuration }} behind {{ $labels.instance }}: {{ $labels.reason }}"
       - alert: PhoenixPeerMissing
@@ -13,7 +13,8 @@ groups:
         annotations:
           summary: "{{ $labels.instance }} has no link to {{ $labels.address }}"
       - alert: PhoenixLinkFlaps
-        expr: increase(phoenix_link_sessions_total[10m]) > 5
+        # If both sides dial, one reconnection can count as two sessions.
+        expr: increase(phoenix_link_sessions_total[10m]) > 10
         annotations:
           summary: "The link from {{ $labels.instance }} to node {{ $labels.peer }} keeps breaking"
       - alert: PhoenixLoopStuck
