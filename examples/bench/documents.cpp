@@ -40,9 +40,9 @@ std::vector<json::object> parse_documents(std::string_view text, const std::stri
         parser.reset();
         text.remove_prefix(parser.write_some(text.data(), text.size(), failed));
         if (!parser.done()) {
-            throw std::runtime_error(
-                source + ": expected a JSON document, " +
-                (failed ? "found an error: " + failed.message() : "but the file ends in it"));
+            throw std::runtime_error(source + ": expected a JSON document, " +
+                                     (failed ? "found an error: " + failed.message()
+                                             : "but the file ends before the document is complete"));
         }
         json::value document = parser.release();
         all.push_back(document.is_object() ? std::move(document.get_object()) : json::object());

@@ -176,7 +176,7 @@ net::task<raft::outcome> agreement::propose(const agreed_request& wanted) {
     // Check the size here. If the group rejected the command, the reply would be CLUSTERDOWN, and clients would retry.
     if (command.size() > raft::command_bytes_max) {
         refuse("ERR expected at most " + std::to_string(raft::command_bytes_max) +
-               " bytes in a command or block on keys that begin with raft:, found " +
+               " bytes in a command or MULTI block that uses raft:* keys, found " +
                std::to_string(command.size()));
     }
     return group_.propose(std::move(command));

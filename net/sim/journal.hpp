@@ -34,7 +34,7 @@ enum class happening : std::uint8_t {
     resumed,
     slow_reader,  ///< the node reads slowly for `duration`; a `duration` of 0 marks the end of the fault
     clock_jumped, ///< by `duration`
-    disk, ///< `text` describes `number` faults, or a power loss if `number` is 0; the disk stalls for `duration`
+    disk, ///< described by `text`. `number` counts the faults (0 for a power loss); `duration` is that of a stall
     file, ///< an operation on files, described by `text`, ended after `duration`; `number` is its errno or 0
     unresolved, ///< an injected fault: the lookup of the host name `text` failed
     buggified,  ///< loop::buggify() returned true at the site `text`

@@ -33,7 +33,7 @@ void uncovered_objects::cover_by(const crdt::version_vector& has, net::monotonic
 }
 
 net::monotonic_time uncovered_objects::serve(net::monotonic_time now, bool is_receiving, bool is_under_way) {
-    // More objects are published only once the peers have last_batch(). Otherwise, the log could evict
+    // No further objects are published until the peers have received last_batch(). Otherwise, the log could evict
     // batches that were not sent yet.
     net::monotonic_time due = refused_.empty() ? net::no_deadline : retry_refused(now);
     if (!is_under_way) {

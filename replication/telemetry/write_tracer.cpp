@@ -42,7 +42,7 @@ write_tracer::~write_tracer() {
 void write_tracer::add_write(const trace_context& context, net::monotonic_time began,
                              std::set<std::size_t> places) {
     const bool has_room = !is_stopped_ && make_room();
-    // The spans of refused writes can fill the queue only if a hook makes traced writes of its own.
+    // Writes beyond the limit still queue events. The queue fills up only if a hook makes traced writes of its own.
     if (!has_room && (is_stopped_ || events_.size() >= 2 * options_.writes_max)) {
         return;
     }

@@ -39,7 +39,7 @@ public:
 
     ~write_tracer() override;
 
-    /// Begins the span of a local write. `began` is the write's start time; `places` are those of the changed objects.
+    /// Begins the span of a local write. `began` is the write's start time. `places` holds the indexes of the changed objects in the store.
     void add_write(const trace_context& context, net::monotonic_time began, std::set<std::size_t> places);
 
     /// Ends all spans, and ignores all later writes.

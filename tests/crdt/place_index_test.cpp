@@ -65,7 +65,7 @@ BOOST_AUTO_TEST_CASE(probing_wraps_around_at_the_end) {
 }
 
 BOOST_AUTO_TEST_CASE(a_search_ends_although_every_group_has_overflow) {
-    // Places 0 to 15 belong to the first of two groups, and the last of them overflows.
+    // Places 0 to 15 hash to the first of two groups. A group has 15 slots, so place 15 overflows.
     const auto first_group = [](std::uint64_t place) {
         return place << 32;
     };

@@ -46,11 +46,11 @@ namespace {
         co_await write_disk_id(folder, *disk);
     }
     if (!doubt.empty()) {
-        with->loop.log(
-            net::log_level::error, raft_component, "raft_data_damaged",
-            "the Raft groups of this node get their data from the other members, and the files in " + folder +
-                " are renamed to damaged-*. The reason: " + doubt,
-            {{"reason", doubt}});
+        with->loop.log(net::log_level::error, raft_component, "raft_data_damaged",
+                       "the Raft data of this node cannot be trusted, so the groups get their data from the "
+                       "other members. The files in " +
+                           folder + " are renamed to damaged-*. The reason: " + doubt,
+                       {{"reason", doubt}});
         co_await set_aside(folder, *disk % 1'000'000);
         content = co_await read_directory(folder);
     }
@@ -119,10 +119,11 @@ net::task<std::string> raft_service::run_as_member(std::string doubt) {
     } else {
         context_->self.disk = new_disk_id(context_->loop);
         if (!doubt.empty()) {
-            context_->loop.log(
-                net::log_level::error, raft_component, "raft_data_damaged",
-                "the Raft groups of this node get their data from the other members. The reason: " + doubt,
-                {{"reason", doubt}});
+            context_->loop.log(net::log_level::error, raft_component, "raft_data_damaged",
+                               "the Raft data of this node cannot be trusted, so the groups get their data "
+                               "from the other members. The reason: " +
+                                   doubt,
+                               {{"reason", doubt}});
         }
     }
     group_runner runner(*context_, groups_, std::move(content));

@@ -202,7 +202,7 @@ net::task<> interrupt_on_full_disk(journal& log, journal_lab* here) {
     co_await log.until_durable(log.last());
 }
 
-/// Appends the text once for each element of `most`, which receives the largest step for that record.
+/// Appends one record for each element of `most`. The element receives the most bytes read from its record in one turn.
 net::task<> append_backlog(journal& log, const std::string* text, std::vector<std::size_t>* most) {
     const net::loop& here = co_await net::this_loop();
     for (std::size_t& each : *most) {
@@ -328,7 +328,7 @@ BOOST_AUTO_TEST_CASE(the_steps_for_large_payloads_grow_with_the_backlog) {
     std::vector<std::size_t> most(12);
     journal_lab here;
     here.start([&](journal& log) { return append_backlog(log, &text, &most); });
-    // A step is a sixteenth of the backlog behind the record, but at least 512 KiB. It ends after a whole piece.
+    // A large record is written in steps of 1/16 of the bytes queued after it, but of at least 512 KiB. It ends after a whole piece.
     BOOST_TEST(most.front() == 1'100'000U);
     BOOST_TEST(most.back() == 600'000U);
 }

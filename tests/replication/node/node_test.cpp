@@ -344,7 +344,7 @@ BOOST_AUTO_TEST_CASE(the_node_with_the_higher_id_stops_dialling_if_both_nodes_di
     on_each_driver(higher_first);
 }
 
-BOOST_AUTO_TEST_CASE(trap_node_id_reuse_a_restarted_node_is_a_new_incarnation) {
+BOOST_AUTO_TEST_CASE(trap_node_id_reuse_after_a_restart_gives_a_new_incarnation) {
     on_each_driver(comes_back);
 }
 
