@@ -55,7 +55,7 @@ public:
 
     folding_counter prepare_fold(const replica_id& here);
     folding_counter complete_fold(const replica_id& here);
-    /// Removes the share left by an incomplete fold, if the counter was reset and equals the earlier state `stable`.
+    /// Removes the share that prepare_fold() left unused, if the counter was reset and has not changed since `stable`.
     folding_counter retire(const replica_id& here, const folding_counter& stable);
 
     // --- The requirements of delta_crdt and decomposable (lattice.hpp).

@@ -148,7 +148,7 @@ int run_program(const command& wanted) {
         convert_to_report(wanted.files.front(), wanted.files.back());
         return 0;
     }
-    // By default, the kernel delays timers by up to 50 us. That would delay the messages of an open loop.
+    // By default, the kernel delays timers by up to 50 us. That would delay messages that are sent at a fixed rate.
     ::prctl(PR_SET_TIMERSLACK, 1);
     (void)std::signal(SIGPIPE, SIG_IGN);
     net::loop_options how;

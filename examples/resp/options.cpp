@@ -200,10 +200,10 @@ parsed_options parse_options(int argc, char** argv) {
         "--strict-nx", made.strict_nx,
         "Refuse SET with NX and an expiry: clients use it as a lock, but two peers may both grant it");
     std::int64_t keepalive = made.client_keepalive.count();
-    app.add_option(
-           "--client-keepalive", keepalive,
-           "Seconds of silence after which a client is probed. If it does not answer for as long again, it "
-           "is disconnected. 0 disables both")
+    app.add_option("--client-keepalive", keepalive,
+                   "Seconds of silence after which a client is probed. If it does not answer within the same "
+                   "time, it "
+                   "is disconnected. 0 disables both")
         ->check(CLI::Range(0, 32767))
         ->capture_default_str();
     app.add_option("--max-clients", made.clients.clients_max,
@@ -247,7 +247,7 @@ parsed_options parse_options(int argc, char** argv) {
                                             std::to_string(static_cast<std::int64_t>(made.memory_max)));
             }
             server_options& all = made.clients;
-            // Leaves room for the largest value that can be stored, behind a few other replies.
+            // The backlog must hold a reply with the largest storable value, plus 2 MiB of other replies.
             const std::size_t one_value =
                 std::min(all.requests.bulk_bytes_max, made.memory_max) + (2UL << 20);
             all.total_backlog_bytes_max =

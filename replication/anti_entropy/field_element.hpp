@@ -19,7 +19,7 @@ public:
 
     [[nodiscard]] constexpr std::uint64_t value() const noexcept { return value_; }
 
-    /// Returns the lowest 16 bits. When nodes compare the sums of their ranges, they use only these bits.
+    /// Returns the lowest 16 bits. Nodes use only these bits to compare sums of object hashes.
     [[nodiscard]] constexpr std::uint16_t last_bits() const noexcept {
         return static_cast<std::uint16_t>(value_);
     }

@@ -84,7 +84,8 @@ public:
 
 private:
     void find_unsent();
-    /// Sends batches of one origin. Returns false if the window is full. A delayed batch lowers `due` to its send time.
+    /// Sends batches of one origin. Returns false if the window is full, or if a large batch was begun. If a batch
+    /// must wait, lowers `due` to its send time.
     [[nodiscard]] bool send_batches_of(net::monotonic_time now, const crdt::replica_id& origin,
                                        net::monotonic_time& due);
     void send(net::monotonic_time now, const crdt::replica_id& origin, const logged_batch& batch);

@@ -51,8 +51,8 @@ struct snapshot_content {
     std::vector<codec::member> members;
     /// The batches whose removals the node may have forgotten (membership/watermarks.hpp).
     std::vector<crdt::version_vector> watermarks;
-    /// A version vector that covers every change in the objects. It exceeds the vector `has` if changes arrived without
-    /// their batches, or arrived while the snapshot was being written.
+    /// A version vector that covers every change in the objects. It exceeds `has` if the objects changed while the
+    /// snapshot was being written, or if they contain changes from batches that were not joined (uncovered_objects.hpp).
     crdt::version_vector covered;
     /// False if a part of the snapshot cannot be read. The objects before that part were still joined.
     bool is_complete = false;

@@ -14,7 +14,8 @@ template <class Call>
     return allocations() - before;
 }
 
-/// Allows this thread a number of further allocations. The next one throws, as do all later ones if `for_good` is true.
+/// Allows this thread a number of further allocations. The one after them throws. If `for_good` is true, all later
+/// allocations throw, too.
 void end_memory_after(int more, bool for_good) noexcept;
 
 /// Lets allocations succeed again. Returns true if an allocation has failed.

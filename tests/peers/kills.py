@@ -84,7 +84,7 @@ def judge_kills(given, random):
             writer.may_end.set()
         total = sum(len(writer.acknowledged) for writer in writers)
         expect(total > 0, "expected some writes to be acknowledged")
-        say(f"{given.rounds} kills, {power_cuts} of all peers at once: all {total:,} acknowledged writes are at all peers")
+        say(f"{given.rounds} kills, {power_cuts} times all peers at once: all {total:,} acknowledged writes are at all peers")
 
 
 if __name__ == "__main__":

@@ -317,9 +317,9 @@ std::string raft_cluster::describe() const {
         text += "/" + std::to_string(status.self.disk % 100) + " " + std::string(to_text(status.role)) +
                 " of term " + std::to_string(status.term.value) + ", led by " +
                 std::to_string(status.leader.node) + ", applied " + std::to_string(status.applied.value) +
-                " of " + std::to_string(status.last.value) + ", " + names_of(status.members.voters) +
-                "vote " + (status.members.is_joint() ? "after " + names_of(status.members.old_voters) : "") +
-                "and " + names_of(status.members.learners) + "learn";
+                " of " + std::to_string(status.last.value) + ", voters: " + names_of(status.members.voters) +
+                (status.members.is_joint() ? "old voters: " + names_of(status.members.old_voters) : "") +
+                "learners: " + names_of(status.members.learners);
         for (const raft::group_status::follower& other : status.followers) {
             text += ", node " + std::to_string(other.id.node) + " is " + std::string(to_text(other.state)) +
                     " after entry " + std::to_string(other.matched.value);
