@@ -18,6 +18,7 @@
 #include <utility>
 #include <vector>
 
+#include <fcntl.h>
 #include <sys/resource.h>
 #include <sys/socket.h>
 #include <unistd.h>
@@ -232,14 +233,14 @@ task<> serve_with(serve_options options) {
     co_await serve(door, echo, options);
 }
 
+/// Lowers the limit so that exactly `more` descriptors can be opened, whichever ones the process has inherited.
 void allow_descriptors(int more) {
-    const int next = ::dup(STDERR_FILENO);
-    ::close(next);
     rlimit limit{};
     ::getrlimit(RLIMIT_NOFILE, &limit);
-    limit.rlim_cur = static_cast<rlim_t>(next + more);
-    expect(next > 0 && ::setrlimit(RLIMIT_NOFILE, &limit) == 0,
-           "expected the limit of file descriptors to be lowered");
+    for (limit.rlim_cur = 0; more > 0; ++limit.rlim_cur) {
+        more -= ::fcntl(static_cast<int>(limit.rlim_cur), F_GETFD) < 0 ? 1 : 0;
+    }
+    expect(::setrlimit(RLIMIT_NOFILE, &limit) == 0, "expected the limit of file descriptors to be lowered");
 }
 
 int dial_plainly(const endpoint& where) {

@@ -160,7 +160,7 @@ task<> run_out_of_buffers(scope& readers, std::size_t count) {
 
 task<> read_slowly(stream& from) {
     for (;;) {
-        co_await from.read_some();
+        [[maybe_unused]] const auto data = co_await from.read_some();
         co_await next_turn();
     }
 }
