@@ -23,7 +23,7 @@ VIOLATIONS = {
     "violates_frame_limit": ("a frame stays within its size limit", "phoenix_tests_codec"),
     "violates_lane": ("a frame uses the lane assigned to its kind, unless the kind is optional", "phoenix_tests_codec"),
     "violates_merge": ("a merge fills every place", "phoenix_tests_replication --run_test=delta_machine_test"),
-    "violates_output_count": ("an empty output queue counts no bytes", "phoenix-sim --scenario streams --seeds 1..20"),
+    "violates_output_count": ("the byte count of an empty output queue is 0", "phoenix-sim --scenario streams --seeds 1..20"),
     "violates_payload_alignment": ("a payload is aligned to 8 bytes", "phoenix_tests_codec"),
     "violates_pending_list": ("an object is pending at most once", "phoenix_tests_replication --run_test=object_store_test"),
     "violates_phase_order": ("a node loads before it opens", "phoenix_tests_replication --run_test=life_cycle_test"),
