@@ -1,17 +1,16 @@
-// The metadata of 15 slots of a place_index: one byte of each slot's hash. All 15 bytes are compared at once.
+// The metadata of 12 slots of a place_index: one byte of each slot's hash. All 12 bytes are compared at once.
 #pragma once
 
 #include <array>
 #include <bit>
 #include <cstddef>
 #include <cstdint>
-#include <limits>
 
 namespace phoenix::crdt::detail {
 
 class alignas(16) hash_group {
 public:
-    static constexpr std::size_t slots = 15;
+    static constexpr std::size_t slots = 12;
 
     /// One byte of a hash. An enum, because the compiler must assume that writing a plain byte may alias any object.
     enum class fingerprint : std::uint8_t { none };
@@ -59,21 +58,12 @@ public:
     /// True if a search must go on to the next group, because an insertion found this group full.
     [[nodiscard]] bool has_overflow() const noexcept { return overflow_ != 0; }
 
-    void add_overflow() noexcept {
-        if (overflow_ != saturated) {
-            ++overflow_;
-        }
-    }
+    void add_overflow() noexcept { ++overflow_; }
 
-    void remove_overflow() noexcept {
-        if (overflow_ != saturated) {
-            --overflow_;
-        }
-    }
+    void remove_overflow() noexcept { --overflow_; }
 
 private:
     static constexpr slot_mask all_slots = (1U << slots) - 1;
-    static constexpr std::uint8_t saturated = std::numeric_limits<std::uint8_t>::max();
 
     /// Returns a mask in which bit i is set if byte i of `word`, in the order of memory, is zero.
     [[nodiscard]] static slot_mask zero_bytes(std::uint64_t word) noexcept {
@@ -86,8 +76,8 @@ private:
     }
 
     std::array<fingerprint, slots> fingerprints_{};
-    /// Number of entries that overflowed from this group into a later one. A saturated count never decreases.
-    std::uint8_t overflow_ = 0;
+    /// Number of entries that overflowed from this group into a later one.
+    std::uint32_t overflow_ = 0;
 };
 
 } // namespace phoenix::crdt::detail

@@ -8,9 +8,9 @@
 namespace phoenix::crdt::detail {
 namespace {
 
-/// A group holds at most 12.8 places on average.
+/// A group holds at most 10 places on average.
 std::size_t room_in(std::size_t groups) noexcept {
-    return groups * 64 / 5;
+    return groups * 10;
 }
 
 std::size_t groups_for(std::size_t places) noexcept {
@@ -25,8 +25,7 @@ std::size_t groups_for(std::size_t places) noexcept {
 
 place_index::place_index(std::size_t places)
     : mask_(groups_for(places) - 1), shift_(32 - std::countr_one(mask_)), room_(room_in(mask_ + 1)),
-      groups_(std::make_unique<hash_group[]>(mask_ + 1)),
-      places_(std::make_unique_for_overwrite<std::uint32_t[]>((mask_ + 1) * hash_group::slots)),
+      groups_(std::make_unique_for_overwrite<group_line[]>(mask_ + 1)),
       tags_(std::make_unique_for_overwrite<std::uint32_t[]>(room_)) {}
 
 void place_index::erase(std::uint64_t hash, std::uint32_t place) noexcept {

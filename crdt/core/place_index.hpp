@@ -5,9 +5,9 @@
 //   by_key.find(hash, [&](std::uint32_t each) { return entries[each].key == key; });   // the place, or no_position
 //
 // Unlike hash_index, this table needs places that are small numbers, and it is built for fast insertions. Slots form
-// groups of 15, and a separate array holds one byte of each slot's hash (hash_group.hpp). The search for an absent key
-// usually reads only that array, and has no unpredictable branch. A third array holds the upper half of the hash of
-// each place, so the table can grow without reading any keys. That half of each hash must be well distributed.
+// groups of 12. A group fills one cache line, which holds the places and one byte of each slot's hash (hash_group.hpp).
+// Most searches read only that line, and have no unpredictable branch. A second array holds the upper half of the hash
+// of each place, so the table can grow without reading any keys. That half of each hash must be well distributed.
 //
 // The table uses quadratic probing over groups, and overflow counts instead of tombstones. Source: N. Bronson, X. Shi,
 // Open-sourcing F14 for faster, more memory-efficient hash tables (2019).
@@ -16,6 +16,7 @@
 #include <phoenix/crdt/core/hash_group.hpp>
 #include <phoenix/crdt/core/prefetch.hpp>
 
+#include <array>
 #include <cstddef>
 #include <cstdint>
 #include <memory>
@@ -35,7 +36,6 @@ public:
     [[nodiscard, gnu::always_inline]] std::uint32_t find(std::uint64_t hash, IsSought is_sought) const {
         const std::uint32_t tag = tag_of(hash);
         const std::size_t home = home_of(tag);
-        prefetch_places(home);
         // Only the two common outcomes are inline. Shorter code lets the CPU overlap the cache misses of more lookups.
         const hash_group::slot_mask candidates = groups_[home].matching(hash_group::fingerprint_of(tag));
         if (candidates != 0) {
@@ -49,12 +49,8 @@ public:
         return search(tag, is_sought);
     }
 
-    /// Prefetches the cache lines that find() will most likely read.
-    void prefetch(std::uint64_t hash) const noexcept {
-        const std::size_t home = home_of(tag_of(hash));
-        detail::prefetch(&groups_[home]);
-        prefetch_places(home);
-    }
+    /// Prefetches the cache line that find() will read first.
+    void prefetch(std::uint64_t hash) const noexcept { detail::prefetch(&groups_[home_of(tag_of(hash))]); }
 
     /// Reserves memory for all places below `places`.
     void make_room(std::size_t places) {
@@ -81,6 +77,13 @@ public:
     void erase(std::uint64_t hash, std::uint32_t place) noexcept;
 
 private:
+    struct alignas(64) group_line : hash_group {
+        /// The place in each slot; uninitialized for a free slot.
+        std::array<std::uint32_t, slots> places;
+    };
+
+    static_assert(sizeof(group_line) == 64);
+
     /// A position in a probe sequence. The steps 0 to `mask_` visit each group once.
     struct probe {
         std::size_t group;
@@ -98,14 +101,8 @@ private:
 
     void advance(probe& at) const noexcept { at.group = (at.group + ++at.step) & mask_; }
 
-    [[nodiscard]] const std::uint32_t& place_at(std::size_t group, std::size_t slot) const noexcept {
-        return places_[group * hash_group::slots + slot];
-    }
-
-    /// A group's places may span two cache lines. The last three slots are seldom used.
-    void prefetch_places(std::size_t group) const noexcept {
-        detail::prefetch(&place_at(group, 0));
-        detail::prefetch(&place_at(group, hash_group::slots - 4));
+    [[nodiscard]] std::uint32_t place_at(std::size_t group, std::size_t slot) const noexcept {
+        return groups_[group].places[slot];
     }
 
     /// The general case of find(). All groups may have overflowed, so the search also stops after visiting them all.
@@ -127,7 +124,7 @@ private:
 
     void fill(std::size_t group, std::size_t slot, std::uint32_t tag, std::uint32_t place) noexcept {
         groups_[group].set(slot, hash_group::fingerprint_of(tag));
-        places_[group * hash_group::slots + slot] = place;
+        groups_[group].places[slot] = place;
     }
 
     void prefetch_tags(std::size_t group) const noexcept;
@@ -136,11 +133,9 @@ private:
     /// The number of groups, which is a power of two, minus 1.
     std::size_t mask_;
     int shift_;
-    /// All places are below this limit, so the load factor is at most 0.853.
+    /// All places are below this limit, so the load factor is at most 5/6.
     std::size_t room_;
-    std::unique_ptr<hash_group[]> groups_;
-    /// The place in each slot; uninitialized for a free slot.
-    std::unique_ptr<std::uint32_t[]> places_;
+    std::unique_ptr<group_line[]> groups_;
     /// The upper half of the hash of each place; uninitialized for an absent place.
     std::unique_ptr<std::uint32_t[]> tags_;
 };

@@ -30,8 +30,8 @@ void finds_exactly_the_inserted_places(Hash&& hash) {
     detail::place_index index(0);
     std::vector<bool> expected;
     for (int step = 0; step < 10'000; ++step) {
-        // 409 places fill 32 groups to the highest load.
-        if (step % 10 == 0 && expected.size() < 409) {
+        // 320 places fill 32 groups to the highest load.
+        if (step % 10 == 0 && expected.size() < 320) {
             expected.push_back(false);
             index.make_room(expected.size());
         }
@@ -60,30 +60,30 @@ BOOST_AUTO_TEST_CASE(distinguishes_places_with_equal_hashes) {
 }
 
 BOOST_AUTO_TEST_CASE(probing_wraps_around_at_the_end) {
-    // Every hash maps to the last group, whose overflow count saturates.
+    // Every hash maps to the last group.
     finds_exactly_the_inserted_places([](std::uint64_t place) { return ~std::uint64_t(0) - (place << 32); });
 }
 
 BOOST_AUTO_TEST_CASE(a_search_ends_although_every_group_has_overflow) {
-    // Places 0 to 15 hash to the first of two groups. A group has 15 slots, so place 15 overflows.
+    // Places 0 to 12 hash to the first of two groups. A group has 12 slots, so place 12 overflows.
     const auto first_group = [](std::uint64_t place) {
         return place << 32;
     };
     const auto second_group = [](std::uint64_t place) {
         return ~(place << 32);
     };
-    detail::place_index index(24);
-    for (std::uint32_t place = 0; place <= 15; ++place) {
+    detail::place_index index(20);
+    for (std::uint32_t place = 0; place <= 12; ++place) {
         index.insert(first_group(place), place);
     }
-    // Places 0 to 14 move to the second group, and the last of them overflows.
-    for (std::uint32_t place = 0; place < 15; ++place) {
+    // Places 0 to 11 move to the second group, and the last of them overflows.
+    for (std::uint32_t place = 0; place < 12; ++place) {
         index.erase(first_group(place), place);
         index.insert(second_group(place), place);
     }
-    BOOST_TEST(finds(index, first_group, 15));
-    BOOST_TEST(finds(index, second_group, 14));
-    BOOST_TEST(!finds(index, first_group, 20));
+    BOOST_TEST(finds(index, first_group, 12));
+    BOOST_TEST(finds(index, second_group, 11));
+    BOOST_TEST(!finds(index, first_group, 19));
 }
 
 BOOST_AUTO_TEST_CASE(a_group_finds_the_same_slots_with_and_without_simd) {
