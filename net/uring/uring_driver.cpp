@@ -29,6 +29,9 @@ using detail::ring;
 constexpr std::uint64_t ignored_tag = 0;
 constexpr std::uint64_t wake_tag = 1;
 
+/// For a timer that is due within this time, punctuality is worth one more system call.
+constexpr nanoseconds near_deadline = std::chrono::milliseconds(2);
+
 class uring_handle final : public handle, public detail::pooled {
 public:
     explicit uring_handle(int descriptor) noexcept : descriptor(descriptor) {}
@@ -420,10 +423,15 @@ void uring_driver::enter(monotonic_time deadline) noexcept {
         check_entered(::io_uring_submit_and_wait(&native, 1));
         return;
     }
-    const nanoseconds left = time_left(deadline);
-    if (left == nanoseconds(0)) {
+    nanoseconds left = time_left(deadline);
+    // The kernel starts a timeout only after it has performed the submissions, and each send takes microseconds. So
+    // if the deadline is near, submit first, and compute the timeout afterwards.
+    if (left == nanoseconds(0) || (left < near_deadline && ::io_uring_sq_ready(&native) > 0)) {
         check_entered(::io_uring_submit_and_get_events(&native));
-        return;
+        if (left == nanoseconds(0) || ::io_uring_cq_ready(&native) > 0) {
+            return;
+        }
+        left = time_left(deadline);
     }
     const auto seconds = std::chrono::floor<std::chrono::seconds>(left);
     __kernel_timespec timeout{.tv_sec = seconds.count(), .tv_nsec = (left - seconds).count()};
