@@ -52,19 +52,20 @@ public:
 
         explicit iterator(const entry_table& of) noexcept : of_(&of) {
             if (of.tables_ == nullptr) {
-                run_ = of.few_;
-                places_seen_ = run_.size();
+                enter(of.few_);
             }
             skip_holes();
         }
 
-        [[nodiscard]] const entry& operator*() const noexcept { return run_.front(); }
+        [[nodiscard]] const entry& operator*() const noexcept { return *at_; }
 
-        [[nodiscard]] const entry* operator->() const noexcept { return run_.data(); }
+        [[nodiscard]] const entry* operator->() const noexcept { return at_; }
 
         iterator& operator++() noexcept {
-            run_ = run_.subspan(1);
-            skip_holes();
+            ++at_;
+            if (at_ == run_end_ || at_->store.empty()) [[unlikely]] {
+                skip_holes();
+            }
             return *this;
         }
 
@@ -74,31 +75,35 @@ public:
             return before;
         }
 
-        friend bool operator==(const iterator& a, const iterator& b) noexcept {
-            return a.run_.data() == b.run_.data();
-        }
+        friend bool operator==(const iterator& a, const iterator& b) noexcept { return a.at_ == b.at_; }
 
     private:
+        void enter(std::span<const entry> run) noexcept {
+            at_ = run.data();
+            run_end_ = at_ + run.size();
+            places_seen_ += run.size();
+        }
+
         void skip_holes() noexcept {
             while (true) {
-                while (!run_.empty() && run_.front().store.empty()) {
-                    run_ = run_.subspan(1);
+                while (at_ != run_end_ && at_->store.empty()) {
+                    ++at_;
                 }
-                if (!run_.empty()) {
+                if (at_ != run_end_) {
                     return;
                 }
                 if (places_seen_ == of_->places()) {
-                    run_ = {};
+                    at_ = nullptr;
                     return;
                 }
-                run_ = of_->tables_->entries.run_from(places_seen_);
-                places_seen_ += run_.size();
+                enter(of_->tables_->entries.run_from(places_seen_));
             }
         }
 
         const entry_table* of_ = nullptr;
-        /// The rest of the current contiguous range, starting with the current entry; empty at the end.
-        std::span<const entry> run_;
+        /// The current entry, or null at the end; and the end of the contiguous range that contains this entry.
+        const entry* at_ = nullptr;
+        const entry* run_end_ = nullptr;
         std::size_t places_seen_ = 0;
     };
 

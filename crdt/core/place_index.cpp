@@ -1,6 +1,5 @@
 #include <phoenix/crdt/core/place_index.hpp>
 
-#include <bit>
 #include <cstring>
 #include <utility>
 #include <vector>
@@ -13,10 +12,11 @@ std::size_t room_in(std::size_t groups) noexcept {
     return groups * 10;
 }
 
+/// The capacities are 10, 20, 50, 100, 200, 400 and so on: close to those of boost::unordered_flat_set.
 std::size_t groups_for(std::size_t places) noexcept {
     std::size_t groups = 1;
     while (room_in(groups) < places) {
-        groups *= 2;
+        groups = groups == 2 ? 5 : 2 * groups;
     }
     return groups;
 }
@@ -24,8 +24,8 @@ std::size_t groups_for(std::size_t places) noexcept {
 } // namespace
 
 place_index::place_index(std::size_t places)
-    : mask_(groups_for(places) - 1), shift_(32 - std::countr_one(mask_)), room_(room_in(mask_ + 1)),
-      groups_(std::make_unique_for_overwrite<group_line[]>(mask_ + 1)),
+    : count_(groups_for(places)), room_(room_in(count_)),
+      groups_(std::make_unique_for_overwrite<group_line[]>(count_)),
       tags_(std::make_unique_for_overwrite<std::uint32_t[]>(room_)) {}
 
 void place_index::erase(std::uint64_t hash, std::uint32_t place) noexcept {
@@ -56,10 +56,10 @@ void place_index::grow(std::size_t places) {
     place_index made(places);
     std::memcpy(made.tags_.get(), tags_.get(), room_ * sizeof tags_[0]);
     // Count the used slots separately: reading a group right after a write to one of its bytes stalls the CPU.
-    std::vector<std::uint8_t> filled(made.mask_ + 1);
-    for (std::size_t group = 0; group <= mask_; ++group) {
-        if (room_ >= least_prefetched) {
-            prefetch_tags((group + groups_ahead) & mask_);
+    std::vector<std::uint8_t> filled(made.count_);
+    for (std::size_t group = 0; group < count_; ++group) {
+        if (room_ >= least_prefetched && group + groups_ahead < count_) {
+            prefetch_tags(group + groups_ahead);
         }
         for (auto left = groups_[group].used(); left != 0; left &= left - 1) {
             const std::uint32_t place = place_at(group, hash_group::first_of(left));

@@ -9,7 +9,7 @@
 // Most searches read only that line, and have no unpredictable branch. A second array holds the upper half of the hash
 // of each place, so the table can grow without reading any keys. That half of each hash must be well distributed.
 //
-// The table uses quadratic probing over groups, and overflow counts instead of tombstones. Source: N. Bronson, X. Shi,
+// The table uses linear probing over groups, and overflow counts instead of tombstones. Source: N. Bronson, X. Shi,
 // Open-sourcing F14 for faster, more memory-efficient hash tables (2019).
 #pragma once
 
@@ -84,7 +84,7 @@ private:
 
     static_assert(sizeof(group_line) == 64);
 
-    /// A position in a probe sequence. The steps 0 to `mask_` visit each group once.
+    /// A position in a probe sequence. The first `count_` steps visit each group once.
     struct probe {
         std::size_t group;
         std::size_t step = 0;
@@ -96,10 +96,13 @@ private:
 
     /// The first group to search for a tag. Its index increases with the tag, so grow() writes memory in order.
     [[nodiscard]] std::size_t home_of(std::uint32_t tag) const noexcept {
-        return static_cast<std::size_t>(std::uint64_t{tag} >> shift_);
+        return static_cast<std::size_t>(std::uint64_t{tag} * count_ >> 32);
     }
 
-    void advance(probe& at) const noexcept { at.group = (at.group + ++at.step) & mask_; }
+    void advance(probe& at) const noexcept {
+        at.group = at.group + 1 < count_ ? at.group + 1 : 0;
+        ++at.step;
+    }
 
     [[nodiscard]] std::uint32_t place_at(std::size_t group, std::size_t slot) const noexcept {
         return groups_[group].places[slot];
@@ -116,7 +119,7 @@ private:
                     return place;
                 }
             }
-            if (!group.has_overflow() || at.step == mask_) {
+            if (!group.has_overflow() || at.step + 1 == count_) {
                 return no_position;
             }
         }
@@ -130,9 +133,8 @@ private:
     void prefetch_tags(std::size_t group) const noexcept;
     void grow(std::size_t places);
 
-    /// The number of groups, which is a power of two, minus 1.
-    std::size_t mask_;
-    int shift_;
+    /// The number of groups.
+    std::size_t count_;
     /// All places are below this limit, so the load factor is at most 5/6.
     std::size_t room_;
     std::unique_ptr<group_line[]> groups_;

@@ -30,8 +30,8 @@ void finds_exactly_the_inserted_places(Hash&& hash) {
     detail::place_index index(0);
     std::vector<bool> expected;
     for (int step = 0; step < 10'000; ++step) {
-        // 320 places fill 32 groups to the highest load.
-        if (step % 10 == 0 && expected.size() < 320) {
+        // 400 places fill 40 groups to the highest load.
+        if (step % 10 == 0 && expected.size() < 400) {
             expected.push_back(false);
             index.make_room(expected.size());
         }
