@@ -11,6 +11,7 @@
 #include <phoenix/net/turn_budget.hpp>
 #include <phoenix/net/when_any.hpp>
 #include <phoenix/net/with_scope.hpp>
+#include <phoenix/replication/core/scope_exit.hpp>
 #include <phoenix/replication/telemetry/registry.hpp>
 
 #include "reply_backlog.hpp"
@@ -147,6 +148,12 @@ net::task<bool> discard_input(net::stream& peer, linger how, const std::uint64_t
     co_return false;
 }
 
+/// Fails, so that its scope cancels the other tasks of a connection.
+net::task<> abort_connection() {
+    throw std::system_error(std::make_error_code(std::errc::connection_aborted), "too many unread replies");
+    co_return;
+}
+
 class connection final : private reply_backlog {
 public:
     connection(service& all, net::loop& here, net::stream& peer)
@@ -164,6 +171,9 @@ public:
     ~connection() {
         all_.request_bytes -= request_bytes_;
         all_.run.remove(state_);
+        if (!is_in_pool()) {
+            peer_.reset();
+        }
     }
 
     /// Serves the client until it leaves or is disconnected. The tasks that send its replies run in `senders`.
@@ -195,7 +205,10 @@ private:
     bool let_replies_wait();
 
     /// True if the client's next request should wait, so that replies are not made faster than they are sent.
-    [[nodiscard]] bool is_ahead() const noexcept { return bytes() > all_.options.backlog_bytes_max / 16; }
+    [[nodiscard]] bool is_ahead() const noexcept {
+        return bytes() > all_.options.backlog_bytes_max / 16 ||
+               (!empty() && all_.backlogs.bytes() > all_.options.total_backlog_bytes_max / 2);
+    }
 
     /// Waits while is_ahead() is true, unless the client stops reading.
     net::task<> wait_for_reader();
@@ -203,14 +216,15 @@ private:
     net::task<> send_backlog();
     /// Closes the connection after giving the client time to read everything.
     net::task<> close();
-    /// Closes the connection immediately, and drops unread replies.
+    /// Ends the connection's tasks, and drops unread replies. The destructor then resets the connection. Resetting it
+    /// here would free the receive buffer, to which the suspended tasks still refer.
     void drop();
     void warn(std::string_view key, const std::string& text) const;
 
     service& all_;
     net::loop& loop_;
     net::stream& peer_;
-    net::scope* senders_ = nullptr;
+    net::scope* senders_ = nullptr; ///< null unless talk() is running
     client_state state_;
     request_parser requests_;
     reply_writer reply_;
@@ -226,6 +240,7 @@ private:
 
 net::task<> connection::talk(net::scope& senders) {
     senders_ = &senders;
+    const replication::scope_exit at_end([this] { senders_ = nullptr; });
     net::turn_budget budget(loop_, bytes_a_turn);
     for (;;) {
         std::span<const std::byte> data;
@@ -384,7 +399,6 @@ net::task<bool> connection::has_left() {
 
 bool connection::has_hung_up() const {
     pollfd socket{.fd = peer_.native_descriptor(), .events = POLLRDHUP, .revents = 0};
-    // There is no descriptor if this peer has dropped the connection.
     return socket.fd < 0 || ::poll(&socket, 1, 0) != 0;
 }
 
@@ -536,7 +550,9 @@ void connection::drop() {
              std::to_string(all_.backlogs.bytes()) +
              " bytes of unread replies, and this client has the most: " + std::to_string(bytes()));
     leave_pool();
-    peer_.reset();
+    if (senders_ != nullptr) {
+        senders_->spawn(abort_connection());
+    }
 }
 
 void connection::start_sending() {

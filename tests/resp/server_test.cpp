@@ -315,6 +315,28 @@ net::task<> reads_a_long_pipeline_at_once(bench& here) {
     BOOST_TEST(said.size() == 5 + count * (60'000 + std::string_view("$60000\r\n\r\n").size()) + 9);
 }
 
+net::task<> read_all_replies(net::stream peer, std::size_t count) {
+    co_await peer.write(repeated("GET a\r\n", count) + "ECHO end\r\n");
+    const std::string said = co_await read_to(peer, "$3\r\nend\r\n");
+    BOOST_TEST(said.size() == count * (1'000'000 + std::string_view("$1000000\r\n\r\n").size()) + 9);
+}
+
+net::task<> start_readers(net::scope& readers, bench* here) {
+    for (int each = 0; each < 6; ++each) {
+        net::stream peer = co_await net::connect(here->door.local_endpoint());
+        readers.spawn(read_all_replies(std::move(peer), 20));
+    }
+    co_await readers.join();
+}
+
+net::task<> many_read_long_pipelines(bench& here) {
+    net::stream writer = co_await net::connect(here.door.local_endpoint());
+    co_await writer.write("*3\r\n$3\r\nSET\r\n$1\r\na\r\n$1000000\r\n" + std::string(1'000'000, 'v') +
+                          "\r\n");
+    const std::string said = co_await read_to(writer, "+OK\r\n");
+    co_await net::with_scope(start_readers, &here);
+}
+
 net::task<> send_pipeline(net::stream& peer, const std::string& requests, bool& is_answered) {
     co_await peer.write(requests);
     const std::string said = co_await read_to(peer, "$3\r\nend\r\n");
@@ -537,6 +559,12 @@ BOOST_AUTO_TEST_CASE(a_client_that_keeps_reading_may_ask_for_more_than_the_limit
     options.backlog_bytes_max = 2UL * 1024 * 1024;
     options.reading_pause_max = 20s;
     on_a_port(reads_a_long_pipeline_at_once, options);
+}
+
+BOOST_AUTO_TEST_CASE(clients_that_keep_reading_stay_below_the_total_limit_on_unread_replies) {
+    server_options options;
+    options.total_backlog_bytes_max = 32UL * 1024 * 1024;
+    on_a_port(many_read_long_pipelines, options);
 }
 
 BOOST_AUTO_TEST_CASE(the_total_size_of_incomplete_requests_is_limited) {
