@@ -43,7 +43,8 @@ struct lag_status {
     lag_reason reason = lag_reason::idle;
     std::uint64_t batches = 0;
     /// The size of the backlog, and the time since its oldest batch was made or arrived here. The size leaves out
-    /// batches that were evicted from the log. If there are any, the age may be too low by a second or so.
+    /// batches that were evicted from the log. If there are any, the age may be too low: by a second or so at first,
+    /// and by more in an outage of hours.
     std::uint64_t bytes = 0;
     net::nanoseconds age{0};
 };

@@ -75,6 +75,18 @@ void batch_log::remember(const evicted_sample& latest) {
     }
     samples_.push_back(latest);
     if (samples_.size() > samples_max) {
+        thin_samples();
+    }
+}
+
+void batch_log::thin_samples() {
+    std::map<crdt::replica_id, std::size_t> later;
+    for (const evicted_sample& each : samples_) {
+        ++later[each.origin];
+    }
+    std::erase_if(samples_, [&](const evicted_sample& each) { return --later[each.origin] % 2 == 1; });
+    // With thousands of origins, too many samples remain.
+    while (samples_.size() > samples_max * 3 / 4) {
         samples_.pop_front();
     }
 }

@@ -173,6 +173,19 @@ BOOST_AUTO_TEST_CASE(the_log_evicts_the_oldest_batch_and_keeps_the_newest) {
     BOOST_TEST(log.evicted() == 2U);
 }
 
+BOOST_AUTO_TEST_CASE(the_log_remembers_the_age_of_evicted_batches_through_a_long_outage) {
+    const auto at = [](std::uint64_t second) {
+        return net::monotonic_time(std::chrono::seconds(second));
+    };
+    batch_log log(1000, 10);
+    log.append({1, 1}, {1, 1, {}, 1, at(0), 1});
+    for (std::uint64_t second = 1; second <= 3 * batch_log::samples_max; ++second) {
+        log.append({2, 1}, {second, second, {}, 1, at(second), 2});
+    }
+    BOOST_TEST((log.evicted_after({1, 1}, 0) == at(0)));
+    BOOST_TEST((log.evicted_after({2, 1}, 100).value() <= at(200)));
+}
+
 BOOST_AUTO_TEST_CASE(the_log_finds_a_group_by_the_number_of_any_of_its_batches) {
     batch_log log(1000, 10);
     log.append({1, 1}, {1, 3, {}, 1, {}, 1});
