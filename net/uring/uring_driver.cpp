@@ -29,9 +29,6 @@ using detail::ring;
 constexpr std::uint64_t ignored_tag = 0;
 constexpr std::uint64_t wake_tag = 1;
 
-/// For a timer that is due within this time, punctuality is worth one more system call.
-constexpr nanoseconds near_deadline = std::chrono::milliseconds(2);
-
 class uring_handle final : public handle, public detail::pooled {
 public:
     explicit uring_handle(int descriptor) noexcept : descriptor(descriptor) {}
@@ -174,6 +171,8 @@ private:
     // True if completions were reaped since the last turn, to make room for submissions. The next turn must then not
     // wait: these completions woke coroutines that have not run yet.
     bool has_reaped_ = false;
+    // True if the last wait with a timeout ended without a completion.
+    bool has_timed_out_ = false;
     std::size_t files_in_kernel_ = 0;
 };
 
@@ -424,11 +423,12 @@ void uring_driver::enter(monotonic_time deadline) noexcept {
         return;
     }
     nanoseconds left = time_left(deadline);
-    // The kernel starts a timeout only after it has performed the submissions, and each send takes microseconds. So
-    // if the deadline is near, submit first, and compute the timeout afterwards.
-    if (left == nanoseconds(0) || (left < near_deadline && ::io_uring_sq_ready(&native) > 0)) {
+    // The kernel starts a timeout only after it has performed the submissions, and each send takes microseconds. So a
+    // loop that is driven by its timers submits first, and computes the timeout afterwards. A loop that is driven by
+    // completions seldom reaches its timeout, and saves the second system call.
+    if (left == nanoseconds(0) || (has_timed_out_ && ::io_uring_sq_ready(&native) > 0)) {
         check_entered(::io_uring_submit_and_get_events(&native));
-        if (left == nanoseconds(0) || ::io_uring_cq_ready(&native) > 0) {
+        if (left == nanoseconds(0)) {
             return;
         }
         left = time_left(deadline);
@@ -437,6 +437,7 @@ void uring_driver::enter(monotonic_time deadline) noexcept {
     __kernel_timespec timeout{.tv_sec = seconds.count(), .tv_nsec = (left - seconds).count()};
     io_uring_cqe* first = nullptr;
     check_entered(::io_uring_submit_and_wait_timeout(&native, &first, 1, &timeout, nullptr));
+    has_timed_out_ = ::io_uring_cq_ready(&native) == 0;
 }
 
 void uring_driver::submit_rest() noexcept {
