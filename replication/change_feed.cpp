@@ -73,7 +73,7 @@ void change_feed::sweep() {
 }
 
 void change_feed::changed_here(const stored_object& object) noexcept {
-    if (!to_all_.empty() || object.is_watched()) {
+    if (reports_local(object)) {
         note(object, true);
     }
 }

@@ -61,6 +61,11 @@ public:
 
     [[nodiscard]] bool empty() const noexcept { return seen_.empty() && due_.empty(); }
 
+    /// True if a subscriber is told of local changes to this object.
+    [[nodiscard]] bool reports_local(const stored_object& object) const noexcept {
+        return !to_all_.empty() || object.is_watched();
+    }
+
     /// True if the last call of deliver() left some changed objects for the next call.
     [[nodiscard]] bool is_delivering() const noexcept { return !due_.empty(); }
 

@@ -286,6 +286,8 @@ void node_impl::tick() {
         disk_->tick();
     }
     const bool has_sent = protocols_.tick(loop_.now(), close);
+    is_collecting_ = !disk_ && delta_.has_open_batch() &&
+                     delta_.next_tick() <= net::later(loop_.now(), delta_.options().batch_interval_min);
     tracing_.notify();
     subscribers_.notify(has_sent);
     advance_reload();

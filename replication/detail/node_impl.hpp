@@ -157,8 +157,11 @@ private:
     void check_overtaken();
 
     // --- change_observer
-    void changed_here(const stored_object& /*object*/) noexcept override {
-        work_.set();
+    void changed_here(const stored_object& object) noexcept override {
+        if (!is_collecting_ || changes().reports_local(object) ||
+            objects_.pending_changes() >= delta_.options().batch_changes_max) {
+            work_.set();
+        }
         if (is_batch_full()) [[unlikely]] {
             batch_filled_.set_urgently();
         }
@@ -208,6 +211,9 @@ private:
     std::uint64_t reloads_ = 0;
     /// True while this node is stale and is waiting for a peer to receive all of this node's changes.
     bool is_handing_over_ = false;
+    /// True while the open batch waits for more changes, and its timer will soon call tick(). These changes need no
+    /// tick of their own.
+    bool is_collecting_ = false;
     bool is_overtaken_ = false;
     bool is_running_ = false;
 };
