@@ -90,6 +90,14 @@ std::string_view to_text(frame_kind kind) noexcept {
         return "report_request";
     case frame_kind::batch_trace:
         return "batch_trace";
+    case frame_kind::causal_report:
+        return "causal_report";
+    case frame_kind::causal_operations:
+        return "causal_operations";
+    case frame_kind::causal_fetch:
+        return "causal_fetch";
+    case frame_kind::causal_state:
+        return "causal_state";
     case frame_kind::barrier:
         return "barrier";
     case frame_kind::watermark:

@@ -67,6 +67,10 @@ enum class frame_kind : std::uint8_t {
     short_batch = 146,
     short_report = 147,
     batch_trace = 148,
+    causal_report = 150,
+    causal_operations = 151,
+    causal_fetch = 152,
+    causal_state = 153,
 };
 
 inline constexpr frame_kind first_optional_kind{128};
@@ -101,6 +105,8 @@ enum class compression : std::uint8_t { none = 0, zlib = 1, lz4 = 2, snappy = 3,
     case frame_kind::object_copies:
     case frame_kind::object_offer:
     case frame_kind::batch_trace:
+    case frame_kind::causal_operations:
+    case frame_kind::causal_state:
     case frame_kind::raft_snapshot:
     case frame_kind::packed:
     case frame_kind::packed_batch:

@@ -64,6 +64,10 @@ BOOST_AUTO_TEST_CASE(every_message_survives_encoding_and_decoding) {
     expect_same_after_decoding<watermark>(from);
     expect_same_after_decoding<batch_trace>(from);
     expect_same_after_decoding<members>(from);
+    expect_same_after_decoding<causal_report>(from);
+    expect_same_after_decoding<causal_operations>(from);
+    expect_same_after_decoding<causal_fetch>(from);
+    expect_same_after_decoding<causal_state>(from);
     expect_same_after_decoding<state_digest>(from);
     expect_same_after_decoding<range_sketches>(from);
     expect_same_after_decoding<range_differences>(from);
@@ -253,7 +257,9 @@ BOOST_AUTO_TEST_CASE(kinds_have_the_numbers_of_the_specification) {
     BOOST_TEST(static_cast<int>(frame_kind::barrier) == 144);
     BOOST_TEST(static_cast<int>(frame_kind::watermark) == 145);
     BOOST_TEST(static_cast<int>(frame_kind::batch_trace) == 148);
-    BOOST_TEST(named == 39);
+    BOOST_TEST(static_cast<int>(frame_kind::causal_report) == 150);
+    BOOST_TEST(static_cast<int>(frame_kind::causal_state) == 153);
+    BOOST_TEST(named == 43);
 }
 
 BOOST_AUTO_TEST_CASE(an_error_names_the_invalid_limit) {

@@ -232,6 +232,34 @@ inline batch_trace some(random_frames& from) {
 }
 
 template <>
+inline causal_report some(random_frames& from) {
+    return {from.some_identity(), from.number(),      from.number(),
+            from.coin(),          from.some_vector(), from.some_types()};
+}
+
+template <>
+inline causal_operations some(random_frames& from) {
+    causal_operations made{.is_reply = from.coin()};
+    for (std::size_t left = from.below(4); left > 0; --left) {
+        made.operations.push_back({from.some_identity(), from.some_vector(), from.bytes(from.below(40))});
+    }
+    return made;
+}
+
+template <>
+inline causal_fetch some(random_frames& from) {
+    return {from.some_vector(), from.number()};
+}
+
+template <>
+inline causal_state some(random_frames& from) {
+    causal_state made{from.some_vector(), 0, from.below(1000), from.bytes(1 + from.below(40)),
+                      from.text(from.below(3))};
+    made.total_bytes = made.offset + made.data.size() + from.below(3);
+    return made;
+}
+
+template <>
 inline transfer_request some(random_frames& from) {
     return {from.number(), from.some_identity(), from.number()};
 }
@@ -427,7 +455,7 @@ inline raft_snapshot_ack some(random_frames& from) {
 }
 
 [[nodiscard]] inline frame some_frame(random_frames& from) {
-    switch (from.below(32)) {
+    switch (from.below(36)) {
     case 0:
         return encode(some<hello>(from));
     case 1:
@@ -490,6 +518,14 @@ inline raft_snapshot_ack some(random_frames& from) {
         return encode(some<watermark>(from));
     case 30:
         return encode(some<batch_trace>(from));
+    case 31:
+        return encode(some<causal_report>(from));
+    case 32:
+        return encode(some<causal_operations>(from));
+    case 33:
+        return encode(some<causal_fetch>(from));
+    case 34:
+        return encode(some<causal_state>(from));
     default:
         return some_batch(from, 20);
     }
