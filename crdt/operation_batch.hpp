@@ -115,6 +115,29 @@ public:
         std::apply([&](auto&... each) { (apply_all(each), ...); }, all_);
     }
 
+    /// Empties the batch, and calls `take.template operator()<Type>(target, operation)` for each operation, in the
+    /// order of apply(). If `take` throws std::system_error, the operation is appended to `refused`. After any other
+    /// exception, the rest of the current group is lost, and the remaining groups stay in the batch.
+    template <class Take>
+    void drain(Take&& take, std::vector<refusal>& refused) {
+        std::size_t type = 0;
+        const auto drain_all = [&]<class Type>(groups<Type>& of) {
+            while (!of.by_target.empty()) {
+                const auto taken = of.by_target.extract(of.by_target.begin());
+                size_ -= taken.mapped().size();
+                for (std::size_t index = 0; index < taken.mapped().size(); ++index) {
+                    try {
+                        take.template operator()<Type>(taken.key(), taken.mapped()[index]);
+                    } catch (const std::system_error& e) {
+                        refused.push_back({taken.key(), type, index, e.code(), e.what()});
+                    }
+                }
+            }
+            ++type;
+        };
+        std::apply([&](auto&... each) { (drain_all(each), ...); }, all_);
+    }
+
     /// True if both batches contain the same operations on each target, in the same order.
     friend bool operator==(const operation_batch& a, const operation_batch& b) {
         return a.size_ == b.size_ && encode(a) == encode(b);

@@ -35,6 +35,10 @@
 // uncompacted replicas can be joined. If an operation is compacted before it is stable, replicas still converge, but
 // happened_before() may wrongly return false.
 //
+// Causal delivery. If a transport delivers each operation after all that its writer had seen (replication/causal), no
+// deltas are needed: the writer calls prepare(), and every replica calls effect(). The transport then provides dots and
+// timestamps. Do not mix this with apply() on the same object.
+//
 // Timestamps are exact sets of dots, because a version vector cannot describe operations that arrived out of order.
 //
 // apply() takes O(operations in the log); join() takes logarithmic time for each operation that arrives. Each operation
@@ -135,6 +139,15 @@ public:
     /// check() throws, or if `here` has already written 2^47 - 1 operations (errc::limit_exceeded).
     operation_log apply(const replica_id& here, const operation& what);
 
+    /// Checks an operation that replica `here` is about to publish, and returns the argument `is_kept` for effect().
+    /// Propagates the exceptions of the policy's check().
+    [[nodiscard]] bool prepare(const replica_id& here, const operation& what) const;
+
+    /// Applies the operation `id`, whose writer had seen the dots in `past`. Dots are numbered across all objects of
+    /// the transport. Does nothing if the log has seen `id`. Precondition: the log has seen all operations in `past`
+    /// that concern this object.
+    void effect(const dot& id, const causal_context& past, const operation& what, bool is_kept);
+
     void compact(const operation_log& stable) { compact(stable.seen_); }
 
     void compact(const causal_context& stable);
@@ -188,6 +201,9 @@ public:
     void write(byte_writer& out) const;
     [[nodiscard]] static operation_log read(byte_reader& in);
 
+    /// Like read(), for a log that was built by effect(). Such a log has also seen the dots of other objects.
+    [[nodiscard]] static operation_log read_with_gaps(byte_reader& in);
+
     void explain(explanation& facts) const;
 
     [[nodiscard]] const causal_context& context() const noexcept { return seen_; }
@@ -217,9 +233,7 @@ void operation_log<Policy>::keep_folded(const replica_id& replica, folded prefix
 
 template <class Policy>
 operation_log<Policy> operation_log<Policy>::apply(const replica_id& here, const operation& what) {
-    if constexpr (requires { Policy::check(*this, here, what); }) {
-        Policy::check(*this, here, what);
-    }
+    const bool kept = prepare(here, what);
     const dot mine{here, seen_.max(here) + 1};
     if (mine.counter > detail::max_counter) {
         throw_error(errc::limit_exceeded,
@@ -228,9 +242,7 @@ operation_log<Policy> operation_log<Policy>::apply(const replica_id& here, const
     // Copy first, because `what` may refer to an operation in this log.
     const logged entry{what, seen_};
     operation_log delta;
-    bool kept = true;
     if constexpr (!folds) {
-        kept = !Policy::new_is_obsolete(entry.what, *this);
         std::erase_if(entries_, [&](const auto& old) {
             const bool obsolete = Policy::old_is_obsolete(old.second.what, entry.what);
             if (obsolete) {
@@ -246,6 +258,40 @@ operation_log<Policy> operation_log<Policy>::apply(const replica_id& here, const
         delta.entries_.emplace(mine, entry);
     }
     return delta;
+}
+
+template <class Policy>
+bool operation_log<Policy>::prepare([[maybe_unused]] const replica_id& here,
+                                    [[maybe_unused]] const operation& what) const {
+    if constexpr (requires { Policy::check(*this, here, what); }) {
+        Policy::check(*this, here, what);
+    }
+    if constexpr (folds) {
+        return true;
+    } else {
+        return !Policy::new_is_obsolete(what, *this);
+    }
+}
+
+template <class Policy>
+void operation_log<Policy>::effect(const dot& id, const causal_context& past, const operation& what,
+                                   bool is_kept) {
+    if (seen_.contains(id)) {
+        return;
+    }
+    // The writer's earlier operations have either been applied, or concern other objects.
+    seen_.insert(id.replica, 1, id.counter);
+    if constexpr (!folds) {
+        std::erase_if(entries_, [&](const auto& old) {
+            return past.contains(old.first) && Policy::old_is_obsolete(old.second.what, what);
+        });
+    }
+    if constexpr (requires { Policy::is_kept(what); }) {
+        is_kept = is_kept && Policy::is_kept(what);
+    }
+    if (is_kept) {
+        entries_.emplace(id, logged{what, past});
+    }
 }
 
 template <class Policy>
@@ -391,6 +437,15 @@ void operation_log<Policy>::write(byte_writer& out) const {
 
 template <class Policy>
 operation_log<Policy> operation_log<Policy>::read(byte_reader& in) {
+    operation_log made = read_with_gaps(in);
+    if (folds && !detail::gone_from(made.digest()).empty()) {
+        in.fail("an operation for every dot that was seen");
+    }
+    return made;
+}
+
+template <class Policy>
+operation_log<Policy> operation_log<Policy>::read_with_gaps(byte_reader& in) {
     operation_log made;
     made.seen_ = causal_context::read(in);
     const std::vector<replica_id> replicas = detail::replicas_of(made.seen_);
@@ -433,9 +488,6 @@ operation_log<Policy> operation_log<Policy>::read(byte_reader& in) {
             byte_reader::fail_at(timestamp_at, "an operation with a timestamp");
         }
         made.entries_.emplace_hint(made.entries_.end(), d, std::move(entry));
-    }
-    if (folds && !detail::gone_from(made.digest()).empty()) {
-        in.fail("an operation for every dot that was seen");
     }
     return made;
 }
