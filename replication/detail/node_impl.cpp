@@ -11,6 +11,7 @@
 #include <phoenix/replication/detail/memory_shares.hpp>
 #include <phoenix/replication/detail/node_metrics.hpp>
 #include <phoenix/replication/detail/status_rows.hpp>
+#include <phoenix/replication/membership/membership_client.hpp>
 #include <phoenix/replication/session/mac.hpp>
 
 #include <algorithm>
@@ -129,6 +130,9 @@ void node_impl::add(protocol& added) {
     PHOENIX_ASSERT(!is_running_, "protocols are added before run()");
     protocols_.add(added);
     added.set_host([this] { work_.set(); });
+    if (auto* const client = dynamic_cast<membership_client*>(&added)) {
+        client->attach(objects_.self(), others());
+    }
     if (const auto* const source = dynamic_cast<const telemetry::metric_source*>(&added)) {
         collectors_.push_back(
             metrics_.add_collector([source](telemetry::metric_writer& out) { source->write_metrics(out); }));

@@ -1,0 +1,290 @@
+#include <phoenix/replication/causal/causal_service.hpp>
+
+#include <phoenix/config.hpp>
+#include <phoenix/replication/causal/detail/delivery_order.hpp>
+#include <phoenix/replication/causal/detail/operation_fetcher.hpp>
+#include <phoenix/replication/causal/detail/operation_sender.hpp>
+#include <phoenix/replication/causal/detail/progress_exchange.hpp>
+#include <phoenix/replication/causal/detail/publish_queue.hpp>
+#include <phoenix/replication/causal/detail/stability_tracker.hpp>
+#include <phoenix/replication/core/scope_exit.hpp>
+#include <phoenix/replication/membership/membership.hpp>
+
+#include <algorithm>
+#include <array>
+#include <exception>
+#include <optional>
+#include <tuple>
+#include <utility>
+
+namespace phoenix::replication::causal {
+
+struct causal_service::parts {
+    parts(handler& receiver, const causal_options& how) : shared(receiver, how) {}
+
+    detail::shared_state shared;
+    detail::delivery_order order{shared};
+    detail::publish_queue queue{shared};
+    detail::stability_tracker stability{shared};
+    detail::progress_exchange reports{shared, stability};
+    detail::operation_sender sender{shared, order};
+    detail::operation_fetcher fetcher{shared, order};
+    /// The time at which loading stops waiting for a peer that has loaded.
+    net::monotonic_time load_deadline = net::no_deadline;
+    /// Counts all causes of work, other than time and the node itself.
+    std::uint64_t events = 0;
+    /// The events, the changes of the member list and the node's phase that the last complete tick has handled.
+    std::optional<std::tuple<std::uint64_t, std::uint64_t, codec::node_phase>> handled;
+};
+
+causal_service::causal_service(handler& receiver, const causal_options& how)
+    : parts_(std::make_unique<parts>(receiver, how)), frame_bytes_max_(codec::limits{}.frame_bytes_max) {
+    how.validate();
+}
+
+causal_service::~causal_service() = default;
+
+// --- Publishing.
+
+publish_result causal_service::publish(std::vector<std::byte> payload, const crdt::version_vector& after) {
+    expect_writable();
+    expect_fits(payload.size());
+    schedule_tick();
+    if (!has_loaded_ || is_busy_ || !after.leq(delivered()) || parts_->queue.has_ready(delivered())) {
+        parts_->queue.push(std::move(payload), after);
+        return publish_result::queued;
+    }
+    is_busy_ = true;
+    const scope_exit idle([this] { is_busy_ = false; });
+    deliver_own(payload);
+    parts_->order.check();
+    return publish_result::delivered;
+}
+
+void causal_service::schedule_tick() {
+    ++parts_->events;
+    request_tick();
+}
+
+void causal_service::expect_writable() const {
+    if (is_stopping_) {
+        throw_error(errc::stopping, "publishing an operation: the node is stopping");
+    }
+    if (has_loaded_ && is_overtaken_) {
+        throw_error(errc::overtaken, "publishing an operation: a later process runs with this node's id");
+    }
+    if (!has_loaded_ && !parts_->fetcher.failure().empty()) {
+        throw_error(errc::compacted, "publishing an operation: " + parts_->fetcher.failure());
+    }
+}
+
+void causal_service::expect_fits(std::size_t payload_bytes) const {
+    // One more entry, since the first operation of this incarnation extends the vector of all later messages.
+    const std::size_t entries = delivered().size() + 1;
+    const std::size_t bytes =
+        codec::causal_overhead_bytes + codec::causal_operation::bytes(entries, payload_bytes);
+    if (bytes > frame_bytes_max_) {
+        throw_error(errc::limit_exceeded, "publishing an operation: expected a message of at most " +
+                                              std::to_string(frame_bytes_max_) + " bytes, found " +
+                                              std::to_string(bytes));
+    }
+    if (constexpr std::size_t entries_max = codec::limits{}.vector_entries_max; entries > entries_max) {
+        throw_error(errc::limit_exceeded, "publishing an operation: expected at most " +
+                                              std::to_string(entries_max) + " origins, found " +
+                                              std::to_string(entries));
+    }
+}
+
+void causal_service::deliver_own(std::vector<std::byte>& payload) {
+    parts_->shared.receiver.prepare(parts_->shared.self, payload);
+    expect_fits(payload.size());
+    parts_->order.publish(std::move(payload));
+}
+
+void causal_service::advance_queue(net::monotonic_time now) {
+    detail::shared_state& shared = parts_->shared;
+    const auto is_ready = [&](const detail::queued_operation& each) {
+        return has_loaded_ && each.after.leq(delivered());
+    };
+    const auto is_due = [&](const detail::queued_operation& each) {
+        return is_stopping_ || is_ready(each);
+    };
+    const auto drop = [&](const detail::queued_operation& each, const std::system_error& why) {
+        ++shared.counters.dropped;
+        shared.log(net::log_level::warning, "causal_operation_dropped",
+                   std::string("a queued operation was dropped: ") + why.what());
+        shared.call_handler("dropped()", [&] { shared.receiver.dropped(each.payload, why); });
+    };
+    for (detail::queued_operation& each : parts_->queue.take(now, is_due)) {
+        // The delivery may make other operations ready.
+        schedule_tick();
+        try {
+            expect_writable();
+            if (!is_ready(each)) {
+                throw std::system_error(std::make_error_code(std::errc::timed_out),
+                                        has_loaded_ ? "waiting for the dependencies of an operation"
+                                                    : "waiting until the node has loaded");
+            }
+            deliver_own(each.payload);
+        } catch (const std::system_error& e) {
+            drop(each, e);
+        } catch (const std::exception& e) {
+            drop(each, std::system_error(std::make_error_code(std::errc::invalid_argument), e.what()));
+        }
+    }
+}
+
+// --- The protocol.
+
+std::span<const codec::frame_kind> causal_service::kinds() const noexcept {
+    using enum codec::frame_kind;
+    static constexpr std::array all{causal_report, causal_operations, causal_fetch, causal_state};
+    return all;
+}
+
+void causal_service::attach(const crdt::replica_id& self, const membership& others) {
+    PHOENIX_ASSERT(others_ == nullptr, "a causal_service is added to only one node");
+    node_self_ = &self;
+    others_ = &others;
+}
+
+void causal_service::observe_node() {
+    const member_list& listed = others_->members();
+    parts_->shared.self = *node_self_;
+    parts_->stability.observe(listed);
+    frame_bytes_max_ = listed.lowest_limits({}).frame_bytes_max;
+    const auto own = listed.rows().find(node_self_->node);
+    is_overtaken_ = own != listed.rows().end() && own->second.incarnation > node_self_->incarnation;
+    is_stopping_ = others_->phase() == codec::node_phase::stopping;
+}
+
+void causal_service::link_up(net::monotonic_time /*now*/, link_id link, const link_peer& peer) {
+    ++parts_->events;
+    parts_->shared.links.emplace(
+        link, detail::causal_link{peer.replica, lowered({}, peer.abilities).frame_bytes_max, peer.backlog});
+}
+
+void causal_service::link_down(net::monotonic_time /*now*/, link_id link) noexcept {
+    ++parts_->events;
+    parts_->order.link_down(link);
+    parts_->reports.link_down(link);
+    parts_->sender.link_down(link);
+    parts_->fetcher.link_down(link);
+    parts_->shared.links.erase(link);
+}
+
+void causal_service::receive(net::monotonic_time now, link_id link, const codec::received_frame& frame) {
+    ++parts_->events;
+    is_busy_ = true;
+    const scope_exit idle([this] { is_busy_ = false; });
+    if (frame.kind() == codec::frame_kind::causal_report) {
+        parts_->reports.receive(link, codec::decode<codec::causal_report>(frame.payload(), {}));
+    } else if (!parts_->shared.links.at(link).report) {
+        throw_error(errc::protocol_violation,
+                    "expected a causal_report first, found " + std::string(codec::to_text(frame.kind())));
+    } else if (frame.kind() == codec::frame_kind::causal_operations) {
+        parts_->fetcher.receive(now, link, codec::decode<codec::causal_operations>(frame.payload(), {}));
+    } else if (frame.kind() == codec::frame_kind::causal_state) {
+        parts_->fetcher.receive(now, link, codec::decode<codec::causal_state>(frame.payload(), {}));
+    } else {
+        parts_->sender.receive(link, codec::decode<codec::causal_fetch>(frame.payload(), {}));
+    }
+    parts_->order.check();
+}
+
+void causal_service::tick(net::monotonic_time now, protocol_output& out) {
+    PHOENIX_ASSERT(others_ != nullptr, "a causal_service is attached before it runs");
+    // Most ticks of a busy node are caused by its other protocols.
+    const std::tuple inputs(parts_->events, others_->members().changes().count(), others_->phase());
+    if (parts_->handled == inputs && now < next_tick()) {
+        return;
+    }
+    parts_->handled.reset();
+    is_busy_ = true;
+    const scope_exit idle([this] { is_busy_ = false; });
+    parts_->shared.next_tick = net::no_deadline;
+    observe_node();
+    advance_loading(now, out);
+    advance_queue(now);
+    if (parts_->order.stable() != delivered()) {
+        if (const auto stable = parts_->stability.find_stable(delivered())) {
+            parts_->order.stabilize(*stable);
+        }
+    }
+    // Reports go first, because a peer accepts no other message before the first one.
+    parts_->reports.tick(now, delivered(), has_loaded_ && !is_overtaken_, out);
+    parts_->sender.tick(now, out);
+    parts_->fetcher.tick(now, out);
+    for (auto& [key, record] : std::exchange(parts_->shared.records, {})) {
+        out.records.push_back(std::move(record));
+    }
+    parts_->handled = inputs;
+    parts_->order.check();
+}
+
+void causal_service::advance_loading(net::monotonic_time now, protocol_output& out) {
+    if (has_loaded_ || is_overtaken_ || others_->phase() != codec::node_phase::open) {
+        return;
+    }
+    bool has_source = false;
+    for (const auto& [id, link] : parts_->shared.links) {
+        has_source = has_source || link.load_target;
+        has_loaded_ = has_loaded_ || (link.load_target && link.load_target->leq(delivered()));
+    }
+    // When a whole cluster starts, no node has loaded. Each one then waits for the reports of all members.
+    has_loaded_ = has_loaded_ || parts_->stability.find_stable(delivered());
+    if (has_loaded_ || has_source) {
+        parts_->load_deadline = net::no_deadline;
+        return;
+    }
+    parts_->load_deadline = std::min(parts_->load_deadline, net::later(now, parts_->shared.how.load_timeout));
+    has_loaded_ = now >= parts_->load_deadline;
+    if (has_loaded_) {
+        out.log(net::log_level::warning, "causal_opened_alone",
+                "causal delivery starts without a peer that has loaded: operations of this node may be "
+                "concurrent with stable ones");
+    } else {
+        parts_->shared.wake_at(parts_->load_deadline);
+    }
+}
+
+net::monotonic_time causal_service::next_tick() const noexcept {
+    return parts_->shared.next_tick;
+}
+
+bool causal_service::delays_stop() const noexcept {
+    bool has_peer = false;
+    for (const auto& [id, link] : parts_->shared.links) {
+        if (link.report && delivered().leq(link.report->delivered)) {
+            return false;
+        }
+        has_peer = has_peer || link.report;
+    }
+    return has_peer;
+}
+
+// --- Status.
+
+const crdt::version_vector& causal_service::delivered() const noexcept {
+    return parts_->order.delivered();
+}
+
+const crdt::version_vector& causal_service::stable() const noexcept {
+    return parts_->order.stable();
+}
+
+causal_status causal_service::status() const {
+    return {.is_loading = is_loading(),
+            .stability_blocker = stable() != delivered() ? parts_->stability.find_blocker(delivered()) : 0,
+            .failure = parts_->fetcher.failure(),
+            .queue = parts_->queue.usage(),
+            .pending = parts_->order.pending(),
+            .log = parts_->order.log().usage(),
+            .counters = parts_->shared.counters};
+}
+
+void causal_service::write_metrics(telemetry::metric_writer& out) const {
+    write_causal_metrics(out, status());
+}
+
+} // namespace phoenix::replication::causal

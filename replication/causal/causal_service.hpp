@@ -1,0 +1,103 @@
+// Causal broadcast: every node delivers each operation once, and only after all operations that it depends on.
+//
+//   timeline posts;                                 // a causal::handler
+//   causal::causal_service ordered(posts);
+//   replication::node self(loop, types, how);
+//   self.add(ordered);                              // on every member, before run()
+//   ordered.publish(question);
+//   const crdt::version_vector token = ordered.delivered();
+//   elsewhere.publish(answer, token);               // queued until that node has the question
+//
+// README.md describes restarts, stability and the bounds. For sets, registers and counters, see pure_store.hpp. Use the
+// service only on the loop's thread. Source: K. Birman, A. Schiper, P. Stephenson, Lightweight Causal and Atomic Group
+// Multicast (1991).
+#pragma once
+
+#include <phoenix/replication/causal/causal_options.hpp>
+#include <phoenix/replication/causal/causal_status.hpp>
+#include <phoenix/replication/causal/handler.hpp>
+#include <phoenix/replication/core/protocol.hpp>
+#include <phoenix/replication/membership/membership_client.hpp>
+#include <phoenix/replication/telemetry/metric_writer.hpp>
+
+#include <cstddef>
+#include <cstdint>
+#include <memory>
+#include <span>
+#include <vector>
+
+namespace phoenix::replication::causal {
+
+enum class publish_result : std::uint8_t {
+    /// This node has delivered the operation. Other nodes get it asynchronously.
+    delivered,
+    /// No node has the operation yet. It will be passed to either handler::deliver() or handler::dropped().
+    queued,
+};
+
+class causal_service final : public protocol, public membership_client, public telemetry::metric_source {
+public:
+    /// `receiver` must outlive the service, and the service its node. Throws errc::invalid_options.
+    explicit causal_service(handler& receiver, const causal_options& how = {});
+    ~causal_service() override;
+
+    /// Broadcasts an operation. It depends on all operations in `after`, and on all that this node delivers before it.
+    ///
+    /// The operation is queued while this node is loading or lacks an operation in `after`, or if the caller is the
+    /// handler. Operations keep the order of the calls, except that one that waits for `after` holds up no others.
+    ///
+    /// Throws errc::limit_exceeded if the queue is full, or if the operation does not fit into a frame that all members
+    /// accept. Throws errc::compacted while this node cannot load (causal_status::failure), errc::overtaken and
+    /// errc::stopping. Propagates the exceptions of handler::prepare(). After an exception, nothing was published.
+    publish_result publish(std::vector<std::byte> payload, const crdt::version_vector& after = {});
+
+    /// The operations that this node has delivered, or whose effects it has merged.
+    [[nodiscard]] const crdt::version_vector& delivered() const noexcept;
+
+    /// The operations that are causally stable (handler::stabilize).
+    [[nodiscard]] const crdt::version_vector& stable() const noexcept;
+
+    /// True until this node has the operations of its peers.
+    [[nodiscard]] bool is_loading() const noexcept { return !has_loaded_; }
+
+    [[nodiscard]] causal_status status() const;
+
+private:
+    struct parts;
+
+    [[nodiscard]] std::string_view name() const noexcept override { return "causal"; }
+
+    [[nodiscard]] std::span<const codec::frame_kind> kinds() const noexcept override;
+    void attach(const crdt::replica_id& self, const membership& others) override;
+    void link_up(net::monotonic_time now, link_id link, const link_peer& peer) override;
+    void link_down(net::monotonic_time now, link_id link) noexcept override;
+    void receive(net::monotonic_time now, link_id link, const codec::received_frame& frame) override;
+    void tick(net::monotonic_time now, protocol_output& out) override;
+    [[nodiscard]] net::monotonic_time next_tick() const noexcept override;
+    [[nodiscard]] bool delays_stop() const noexcept override;
+    void write_metrics(telemetry::metric_writer& out) const override;
+
+    /// Copies the node's identity, phase and members, so that publish() never needs the node.
+    void observe_node();
+    void advance_loading(net::monotonic_time now, protocol_output& out);
+    /// Delivers the queued operations that are ready, and drops those that cannot wait any longer.
+    void advance_queue(net::monotonic_time now);
+    void schedule_tick();
+    void expect_writable() const;
+    void expect_fits(std::size_t payload_bytes) const;
+    void deliver_own(std::vector<std::byte>& payload);
+
+    const std::unique_ptr<parts> parts_;
+    /// Both are null before attach().
+    const crdt::replica_id* node_self_ = nullptr;
+    const membership* others_ = nullptr;
+    /// The largest frame that all members accept.
+    std::size_t frame_bytes_max_;
+    bool has_loaded_ = false;
+    bool is_overtaken_ = false;
+    bool is_stopping_ = false;
+    /// True during each call that can reach the handler.
+    bool is_busy_ = false;
+};
+
+} // namespace phoenix::replication::causal

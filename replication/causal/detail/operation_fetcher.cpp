@@ -1,0 +1,172 @@
+#include <phoenix/replication/causal/detail/operation_fetcher.hpp>
+
+#include <algorithm>
+#include <exception>
+#include <utility>
+
+namespace phoenix::replication::causal::detail {
+
+void operation_fetcher::take_answer(link_id from) {
+    if (!std::exchange(links_[from].is_asked, false)) {
+        throw_error(errc::protocol_violation,
+                    "expected an answer only after a causal_fetch, found one without");
+    }
+    if (asked_ == from) {
+        asked_.reset();
+    }
+}
+
+void operation_fetcher::receive(net::monotonic_time now, link_id from, codec::causal_operations message) {
+    const crdt::replica_id& peer = shared_.links.at(from).peer;
+    if (message.is_reply) {
+        take_answer(from);
+        if (state_ && state_->from == from) {
+            state_.reset();
+        }
+    }
+    const std::uint64_t before = shared_.counters.delivered;
+    for (codec::causal_operation& each : message.operations) {
+        if (!message.is_reply && from_wire(each.origin) != peer) {
+            throw_error(errc::protocol_violation, "expected " + to_text(peer) +
+                                                      " to push only its own operations, found one of " +
+                                                      to_text(from_wire(each.origin)));
+        }
+        order_.receive(from, {from_wire(each.origin), checked_vector(each.past), std::move(each.payload)});
+    }
+    if (message.is_reply && shared_.counters.delivered == before) {
+        // Without a pause, a peer that keeps giving useless answers would be asked in a tight loop.
+        links_[from].due = net::later(now, shared_.how.fetch_delay);
+    }
+}
+
+void operation_fetcher::receive(net::monotonic_time now, link_id from, const codec::causal_state& part) {
+    take_answer(from);
+    if (state_ && state_->from != from) {
+        return; // a late answer: another peer is sending its state
+    }
+    std::optional<incoming_state> state = std::exchange(state_, std::nullopt);
+    if (!part.error.empty()) {
+        fail(now, from, part.error);
+        return;
+    }
+    if (part.total_bytes > shared_.how.state_bytes_max) {
+        fail(now, from,
+             "the state has " + std::to_string(part.total_bytes) + " bytes, expected at most " +
+                 std::to_string(shared_.how.state_bytes_max) + ": raise causal_options::state_bytes_max");
+        return;
+    }
+    if (part.offset == 0) {
+        state = {from, checked_vector(part.covered), part.total_bytes};
+        state->bytes.reserve(part.total_bytes);
+    } else if (!state) {
+        return; // a late answer: this node has abandoned the transfer
+    } else if (part.offset != state->bytes.size() || part.total_bytes != state->total_bytes) {
+        throw_error(errc::protocol_violation, "expected the part at " + std::to_string(state->bytes.size()) +
+                                                  " of " + std::to_string(state->total_bytes) +
+                                                  " bytes, found the one at " + std::to_string(part.offset) +
+                                                  " of " + std::to_string(part.total_bytes));
+    }
+    state->bytes.insert(state->bytes.end(), part.data.begin(), part.data.end());
+    if (state->bytes.size() == state->total_bytes) {
+        merge(now, *state);
+    } else {
+        state->deadline = net::later(now, shared_.how.state_timeout);
+        state_ = std::move(state);
+    }
+}
+
+void operation_fetcher::merge(net::monotonic_time now, const incoming_state& complete) {
+    try {
+        order_.merge_state(complete.bytes, complete.covered);
+        failure_.clear();
+        links_[complete.from].due = net::later(now, shared_.how.fetch_delay);
+    } catch (const std::exception& e) {
+        fail(now, complete.from, std::string("the handler's merge_state() failed: ") + e.what());
+    }
+}
+
+void operation_fetcher::fail(net::monotonic_time now, link_id from, const std::string& reason) {
+    failure_ = "this node lacks operations that node " + std::to_string(shared_.links.at(from).peer.node) +
+               " no longer keeps, and cannot use that node's state: " + reason;
+    ++shared_.counters.states_failed;
+    shared_.log(net::log_level::error, "causal_state_failed", failure_);
+    links_[from].due = net::later(now, shared_.how.state_timeout);
+}
+
+void operation_fetcher::link_down(link_id link) noexcept {
+    links_.erase(link);
+    if (asked_ == link) {
+        asked_.reset();
+    }
+    if (state_ && state_->from == link) {
+        state_.reset();
+    }
+}
+
+void operation_fetcher::update_wanted(net::monotonic_time now, source& peer,
+                                      const crdt::version_vector& reported) const {
+    const crdt::version_vector& delivered = order_.delivered();
+    if (peer.wanted && !peer.wanted->leq(delivered)) {
+        return;
+    }
+    peer.wanted.reset();
+    for (const crdt::version_vector::entry each : reported) {
+        if (each.counter <= delivered.at(each.replica)) {
+            continue;
+        }
+        if (!peer.wanted) {
+            peer.wanted = reported;
+            peer.due = net::later(now, shared_.how.fetch_delay);
+        }
+        // A linked origin pushes its operations. Those of any other origin arrive only if they are fetched.
+        if (std::ranges::none_of(shared_.links,
+                                 [&](const auto& link) { return link.second.peer == each.replica; })) {
+            peer.due = now;
+        }
+    }
+}
+
+void operation_fetcher::tick(net::monotonic_time now, protocol_output& out) {
+    std::optional<link_id> first;
+    bool lacks_any = false;
+    for (const auto& [id, link] : shared_.links) {
+        if (!link.report) {
+            continue;
+        }
+        source& peer = links_[id];
+        update_wanted(now, peer, link.report->delivered);
+        lacks_any = lacks_any || peer.wanted;
+        if (peer.wanted && !peer.is_asked && (!first || peer.due < links_[*first].due)) {
+            first = id;
+        }
+    }
+    if (!lacks_any) {
+        failure_.clear();
+    }
+    if (state_ && now >= state_->deadline) {
+        state_.reset();
+    }
+    if (state_) {
+        if (!links_[state_->from].is_asked) {
+            ask(now, state_->from, state_->bytes.size(), out);
+        }
+        shared_.wake_at(state_->deadline);
+    } else if (first) {
+        const net::monotonic_time due = std::max(links_[*first].due, asked_ ? answer_deadline_ : now);
+        if (due <= now) {
+            ask(now, *first, 0, out);
+        }
+        shared_.wake_at(due <= now ? answer_deadline_ : due);
+    }
+}
+
+void operation_fetcher::ask(net::monotonic_time now, link_id link, std::uint64_t state_offset,
+                            protocol_output& out) {
+    out.send(link, codec::encode(codec::causal_fetch{to_wire(order_.delivered()), state_offset}));
+    links_[link].is_asked = true;
+    asked_ = link;
+    answer_deadline_ = net::later(now, shared_.how.fetch_timeout);
+    ++shared_.counters.fetches;
+}
+
+} // namespace phoenix::replication::causal::detail

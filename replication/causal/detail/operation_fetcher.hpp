@@ -1,0 +1,69 @@
+// Receives operations and states, and fetches the operations that a peer has reported and this node lacks.
+//
+// A node reports only operations that it has delivered. So it has all of their dependencies too, and any peer whose
+// report is ahead can fill the gap, whatever became of the origin. One peer is asked at a time.
+#pragma once
+
+#include <phoenix/replication/causal/detail/delivery_order.hpp>
+#include <phoenix/replication/causal/detail/shared_state.hpp>
+
+#include <cstddef>
+#include <cstdint>
+#include <map>
+#include <optional>
+#include <string>
+#include <vector>
+
+namespace phoenix::replication::causal::detail {
+
+class operation_fetcher {
+public:
+    operation_fetcher(shared_state& shared, delivery_order& order) noexcept
+        : shared_(shared), order_(order) {}
+
+    /// Both throw errc::protocol_violation.
+    void receive(net::monotonic_time now, link_id from, codec::causal_operations message);
+    void receive(net::monotonic_time now, link_id from, const codec::causal_state& part);
+
+    void link_down(link_id link) noexcept;
+
+    void tick(net::monotonic_time now, protocol_output& out);
+
+    /// See causal_status::failure.
+    [[nodiscard]] const std::string& failure() const noexcept { return failure_; }
+
+private:
+    struct source {
+        /// A report of the peer that this node has not caught up with, and the time to start fetching.
+        std::optional<crdt::version_vector> wanted;
+        net::monotonic_time due = {};
+        /// True while a fetch is unanswered.
+        bool is_asked = false;
+    };
+
+    struct incoming_state {
+        link_id from;
+        crdt::version_vector covered;
+        /// At most causal_options::state_bytes_max.
+        std::uint64_t total_bytes = 0;
+        std::vector<std::byte> bytes = {};
+        net::monotonic_time deadline = {};
+    };
+
+    void take_answer(link_id from);
+    void update_wanted(net::monotonic_time now, source& peer, const crdt::version_vector& reported) const;
+    void ask(net::monotonic_time now, link_id link, std::uint64_t state_offset, protocol_output& out);
+    void merge(net::monotonic_time now, const incoming_state& complete);
+    void fail(net::monotonic_time now, link_id from, const std::string& reason);
+
+    shared_state& shared_;
+    delivery_order& order_;
+    std::map<link_id, source> links_;
+    /// The link of the latest fetch while it is unanswered, and the time at which another peer may be asked.
+    std::optional<link_id> asked_;
+    net::monotonic_time answer_deadline_ = {};
+    std::optional<incoming_state> state_;
+    std::string failure_;
+};
+
+} // namespace phoenix::replication::causal::detail

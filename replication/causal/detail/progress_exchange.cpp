@@ -1,0 +1,107 @@
+#include <phoenix/replication/causal/detail/progress_exchange.hpp>
+
+#include <algorithm>
+#include <tuple>
+
+namespace phoenix::replication::causal::detail {
+
+namespace {
+
+/// No reports are sent while this much waits in a link's control lane. Later reports replace the omitted ones.
+constexpr std::size_t backlog_bytes_max = 64UL * 1024;
+
+} // namespace
+
+void progress_exchange::receive(link_id from, const codec::causal_report& message) {
+    causal_link& link = shared_.links.at(from);
+    progress report{from_wire(message.about),          message.serial,    message.view, message.is_open,
+                    checked_vector(message.delivered), message.neighbours};
+    const bool is_direct = report.replica == link.peer;
+    if (!is_direct && !link.report) {
+        throw_error(errc::protocol_violation, "expected a first report about " + to_text(link.peer) +
+                                                  ", found one about " + to_text(report.replica));
+    }
+    if (is_direct && link.report && !link.report->delivered.leq(report.delivered)) {
+        throw_error(errc::protocol_violation,
+                    "expected a report that contains all operations of the previous one, found fewer");
+    }
+    stability_.record(report);
+    ++changes_;
+    if (!is_direct) {
+        return;
+    }
+    if (link.report && link.report->view != report.view) {
+        // The peer has ignored reports about nodes that it did not list.
+        links_[from].latest.clear();
+    }
+    if (report.is_open && !link.load_target) {
+        link.load_target = report.delivered;
+    }
+    link.report = std::move(report);
+}
+
+void progress_exchange::update_own(const crdt::version_vector& delivered, bool is_open) {
+    std::vector<std::uint64_t> neighbours;
+    for (const auto& [id, link] : shared_.links) {
+        if (link.report) {
+            neighbours.push_back(link.peer.node);
+        }
+    }
+    std::ranges::sort(neighbours);
+    neighbours.erase(std::unique(neighbours.begin(), neighbours.end()), neighbours.end());
+    const std::uint64_t view = stability_.view();
+    if (std::tie(shared_.self, view, is_open, delivered, neighbours) !=
+        std::tie(own_.replica, own_.view, own_.is_open, own_.delivered, own_.neighbours)) {
+        own_ = {shared_.self, own_.serial + 1, view, is_open, delivered, std::move(neighbours)};
+        ++changes_;
+    }
+}
+
+void progress_exchange::tick(net::monotonic_time now, const crdt::version_vector& delivered, bool is_open,
+                             protocol_output& out) {
+    update_own(delivered, is_open);
+    for (const auto& [id, link] : shared_.links) {
+        sent_reports& sent = links_[id];
+        // The first report announces that this node takes part. A peer that does not answer gets no further ones.
+        const bool is_first = sent.changes == 0;
+        if (!is_first && (!link.report || sent.changes == changes_)) {
+            continue;
+        }
+        if (now < sent.earliest) {
+            shared_.wake_at(sent.earliest);
+            continue;
+        }
+        sent.earliest = net::later(now, shared_.how.report_interval);
+        if (!is_first && link.backlog && link.backlog() > backlog_bytes_max) {
+            shared_.wake_at(sent.earliest);
+            continue;
+        }
+        send_news(id, link, out);
+        sent.changes = changes_;
+    }
+}
+
+void progress_exchange::send_news(link_id id, const causal_link& link, protocol_output& out) {
+    sent_reports& sent = links_[id];
+    const auto send = [&](const progress& report) {
+        const std::pair version(report.replica, report.serial);
+        if (auto& latest = sent.latest[report.replica.node]; latest != version) {
+            out.send(id, codec::encode(codec::causal_report{to_wire(report.replica), report.serial,
+                                                            report.view, report.is_open,
+                                                            to_wire(report.delivered), report.neighbours}));
+            latest = version;
+        }
+    };
+    send(own_);
+    if (!link.report) {
+        return;
+    }
+    for (const auto& [node, member] : stability_.members()) {
+        if (member.latest && node != link.peer.node &&
+            !std::ranges::binary_search(link.report->neighbours, node)) {
+            send(*member.latest);
+        }
+    }
+}
+
+} // namespace phoenix::replication::causal::detail

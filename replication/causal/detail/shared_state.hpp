@@ -1,0 +1,108 @@
+// The data that all parts of a causal_service share: options, links, counters and the time of the next tick.
+#pragma once
+
+#include <phoenix/codec/causal_messages.hpp>
+#include <phoenix/replication/causal/causal_options.hpp>
+#include <phoenix/replication/causal/causal_status.hpp>
+#include <phoenix/replication/causal/handler.hpp>
+#include <phoenix/replication/core/error.hpp>
+#include <phoenix/replication/core/identity.hpp>
+#include <phoenix/replication/core/number_max.hpp>
+#include <phoenix/replication/core/protocol.hpp>
+
+#include <algorithm>
+#include <cstddef>
+#include <cstdint>
+#include <functional>
+#include <map>
+#include <optional>
+#include <string>
+#include <utility>
+#include <vector>
+
+namespace phoenix::replication::causal::detail {
+
+/// A codec::causal_report in memory.
+struct progress {
+    crdt::replica_id replica;
+    std::uint64_t serial = 0;
+    std::uint64_t view = 0;
+    bool is_open = false;
+    crdt::version_vector delivered;
+    std::vector<std::uint64_t> neighbours;
+};
+
+struct causal_link {
+    crdt::replica_id peer;
+    std::size_t frame_bytes_max = 0;
+    /// See link_peer::backlog.
+    std::function<std::size_t()> backlog;
+    /// The peer's latest report. Without one, the peer does not take part in causal delivery.
+    std::optional<progress> report = {};
+    /// The operations that the peer had in its first report after loading.
+    std::optional<crdt::version_vector> load_target = {};
+};
+
+struct shared_state {
+    shared_state(handler& receiver, const causal_options& how) : receiver(receiver), how(how) {}
+
+    void wake_at(net::monotonic_time time) noexcept { next_tick = std::min(next_tick, time); }
+
+    /// Keeps a record for the next tick. Of several records with the same key, only the first is kept.
+    void log(net::log_level level, std::string_view key, std::string text) {
+        records.try_emplace(key, protocol_output::log_record{level, key, std::move(text)});
+    }
+
+    /// Calls a function of the handler whose failure must not stop delivery.
+    template <class Call>
+    void call_handler(const char* function, Call&& call) {
+        try {
+            std::forward<Call>(call)();
+        } catch (const std::exception& e) {
+            ++counters.handler_failures;
+            log(net::log_level::error, "causal_handler_failed",
+                std::string("the handler's ") + function + " failed: " + e.what());
+        }
+    }
+
+    handler& receiver;
+    const causal_options how;
+    crdt::replica_id self;
+    std::map<link_id, causal_link> links;
+    causal_counters counters;
+    std::map<std::string_view, protocol_output::log_record> records;
+    net::monotonic_time next_tick = net::no_deadline;
+};
+
+/// Returns the size that an operation adds to a message.
+[[nodiscard]] inline std::size_t wire_bytes(const operation& of) noexcept {
+    return codec::causal_operation::bytes(of.past.size(), of.payload.size());
+}
+
+/// Estimates the memory that an operation takes in a buffer.
+[[nodiscard]] inline std::size_t memory_bytes(const crdt::version_vector& dependencies,
+                                              std::size_t payload_bytes) noexcept {
+    constexpr std::size_t bookkeeping_bytes = 256;
+    return bookkeeping_bytes + dependencies.size() * sizeof(codec::vector_entry) + payload_bytes;
+}
+
+[[nodiscard]] inline std::size_t memory_bytes(const operation& of) noexcept {
+    return memory_bytes(of.past, of.payload.size());
+}
+
+[[nodiscard]] inline bool contains(const crdt::version_vector& operations, const crdt::dot& id) noexcept {
+    return id.counter <= operations.at(id.replica);
+}
+
+/// Converts a received vector. Throws errc::protocol_violation for a number that could overflow.
+[[nodiscard]] inline crdt::version_vector checked_vector(const std::vector<codec::vector_entry>& entries) {
+    for (const codec::vector_entry& each : entries) {
+        if (each.number > number_max) {
+            throw_error(errc::protocol_violation,
+                        "expected operation numbers up to 2^62, found " + std::to_string(each.number));
+        }
+    }
+    return from_wire(entries);
+}
+
+} // namespace phoenix::replication::causal::detail

@@ -1,0 +1,69 @@
+// Finds the causally stable operations, from the progress reports of all members.
+//
+// An operation is stable here once every member has sent a report that contains it, and this node has delivered
+// everything in these reports. All later operations of a member then depend on it.
+//
+// Restarts add two dangers: a former incarnation can have operations on their way, and a new one starts empty. So a
+// report counts only if it carries the same view as this node: a hash of the members and their incarnations. A node
+// has no view while it is linked with a former incarnation. Hence an incarnation that is not in the view can have
+// reached a member only after that member's report, and then it loads the operation before it publishes.
+//
+// Source: C. Baquero, P. S. Almeida, A. Shoker, Pure Operation-Based Replicated Data Types (2017), section 5.
+#pragma once
+
+#include <phoenix/replication/causal/detail/shared_state.hpp>
+#include <phoenix/replication/membership/member_list.hpp>
+
+#include <cstdint>
+#include <map>
+#include <optional>
+
+namespace phoenix::replication::causal::detail {
+
+struct member_progress {
+    /// According to the member list; 0 if unknown.
+    std::uint64_t incarnation = 0;
+    std::optional<progress> latest;
+    /// The vector of the latest report in the current view whose operations this node has delivered.
+    std::optional<crdt::version_vector> covered;
+    /// The next candidate for `covered`. Under steady load, this node would never catch up with `latest`.
+    std::optional<crdt::version_vector> awaited;
+};
+
+class stability_tracker {
+public:
+    explicit stability_tracker(const shared_state& shared) noexcept : shared_(shared) {}
+
+    /// Adopts the member list, and examines the links.
+    void observe(const member_list& listed);
+
+    /// Keeps a report if it is about a member, and newer than the previous one.
+    void record(const progress& report);
+
+    /// Returns the operations that are stable according to the current reports; empty if a member's report is missing.
+    [[nodiscard]] std::optional<crdt::version_vector> find_stable(const crdt::version_vector& delivered);
+
+    /// Returns a member whose progress is needed for all of `delivered` to become stable; 0 if there is none.
+    [[nodiscard]] std::uint64_t find_blocker(const crdt::version_vector& delivered) const noexcept;
+
+    /// 0 while this node is a former incarnation, or is linked with one.
+    [[nodiscard]] std::uint64_t view() const noexcept { return former_ != 0 ? 0 : view_; }
+
+    /// All members except this node.
+    [[nodiscard]] const std::map<std::uint64_t, member_progress>& members() const noexcept {
+        return members_;
+    }
+
+private:
+    void adopt(const member_list& listed);
+
+    const shared_state& shared_;
+    std::map<std::uint64_t, member_progress> members_;
+    /// The value of member_list::arrivals() that `members_` and `view_` reflect.
+    std::optional<std::uint64_t> arrivals_;
+    std::uint64_t view_ = 0;
+    /// A node whose former incarnation is this process or a linked one; 0 if there is none.
+    std::uint64_t former_ = 0;
+};
+
+} // namespace phoenix::replication::causal::detail

@@ -1,0 +1,24 @@
+// A protocol that needs the identity of its node, and the list of members.
+//
+//   class census final : public protocol, public membership_client {
+//       void attach(const crdt::replica_id& self, const membership& others) override { ... }
+//   };
+//   here.add(own_census);                           // calls attach()
+#pragma once
+
+#include <phoenix/crdt/replica.hpp>
+
+namespace phoenix::replication {
+
+class membership;
+
+class membership_client {
+public:
+    virtual ~membership_client() = default;
+
+    /// Called once, by node::add(). Both objects belong to the node, and change while it runs: `self` gets a later
+    /// incarnation if the node reloads. A protocol outlives its node, so read them only during calls from the node.
+    virtual void attach(const crdt::replica_id& self, const membership& others) = 0;
+};
+
+} // namespace phoenix::replication

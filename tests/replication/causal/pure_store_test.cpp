@@ -1,0 +1,138 @@
+// Pure operation-based types on causal delivery.
+#include <phoenix/crdt/pure_types.hpp>
+#include <phoenix/replication/causal/pure_store.hpp>
+
+#include "causal_lab.hpp"
+
+#include <boost/test/unit_test.hpp>
+
+#include <chrono>
+#include <cstdint>
+#include <limits>
+#include <set>
+#include <string>
+#include <vector>
+
+namespace phoenix::replication::testing {
+
+BOOST_AUTO_TEST_SUITE(pure_store_test)
+
+using namespace std::chrono_literals;
+
+namespace {
+
+using names = crdt::pure_set<std::string>;
+using shop = causal::pure_store<names, crdt::pure_counter>;
+using stock = crdt::set_operations<std::string>;
+using till = crdt::counter_operations;
+
+/// Two linked members, and a store for a later process.
+struct two_shops {
+    two_shops() { here.link(ann, bob); }
+
+    std::string events;
+    shop anns{{},
+              {[this](std::string_view key) { events += "changed " + std::string(key) + ", "; },
+               [this](std::string_view key, const std::system_error&) {
+                   events += "dropped " + std::string(key) + ", ";
+               }}};
+    shop bobs;
+    shop later;
+    causal_lab here{{1, 2}};
+    lab_process& ann = here.start(1, &anns.service());
+    lab_process& bob = here.start(2, &bobs.service());
+};
+
+} // namespace
+
+BOOST_FIXTURE_TEST_CASE(a_removal_takes_what_it_has_seen_and_stability_drops_the_timestamps, two_shops) {
+    auto mine = anns.open<names>("shelf");
+    auto theirs = bobs.open<names>("shelf");
+    mine.publish(stock::add{"tea"});
+    mine.publish(stock::add{"milk"});
+    here.run_for(1s);
+    theirs.publish(stock::clear{});
+    mine.publish(stock::add{"tea"});
+    BOOST_TEST(mine.log().operations().rbegin()->second.timestamp.has_value());
+
+    here.run_for(1s);
+    BOOST_TEST((theirs.value() == std::set<std::string>{"tea"}));
+    BOOST_TEST((mine.log() == theirs.log()));
+    BOOST_TEST(!mine.log().operations().begin()->second.timestamp.has_value());
+}
+
+BOOST_FIXTURE_TEST_CASE(a_restarted_node_gets_folded_counters_with_the_state, two_shops) {
+    for (int round = 0; round < 3; ++round) {
+        anns.open<crdt::pure_counter>("sales").publish(till::increment{2});
+        anns.open<names>("sales").publish(stock::add{"tea"});
+        bobs.open<crdt::pure_counter>("sales").publish(till::decrement{1});
+    }
+    here.run_for(1s);
+    BOOST_TEST(anns.open<crdt::pure_counter>("sales").log().operations().empty());
+
+    here.isolate(bob);
+    auto sales = later.open<crdt::pure_counter>("sales");
+    BOOST_TEST((sales.publish(till::increment{10}) == causal::publish_result::queued));
+    here.link(ann, here.start(2, &later.service()));
+    BOOST_TEST(sales.value() == 13);
+    BOOST_TEST(anns.open<crdt::pure_counter>("sales").value() == 13);
+    BOOST_TEST(later.open<names>("sales").value().contains("tea"));
+}
+
+BOOST_FIXTURE_TEST_CASE(a_batch_is_published_except_for_the_refused_operations, two_shops) {
+    shop::batch order;
+    order.add<names>("shelf", stock::add{"tea"});
+    order.add<crdt::pure_counter>("sales", till::increment{-1});
+    order.add<crdt::pure_counter>("sales", till::increment{5});
+    std::vector<shop::batch::refusal> refused;
+    BOOST_TEST((bobs.publish(order, refused) == causal::publish_result::delivered));
+    BOOST_TEST(order.empty());
+    BOOST_TEST_REQUIRE(refused.size() == 1U);
+    BOOST_TEST((refused[0].code == crdt::errc::negative_amount));
+
+    here.run_for(1s);
+    BOOST_TEST(events == "changed shelf, changed sales, ");
+    BOOST_TEST(anns.open<crdt::pure_counter>("sales").value() == 5);
+}
+
+BOOST_FIXTURE_TEST_CASE(a_queued_operation_is_checked_when_its_turn_comes, two_shops) {
+    auto sales = anns.open<crdt::pure_counter>("sales");
+    bobs.open<names>("shelf").publish(stock::add{"tea"});
+    sales.publish(till::increment{1}, bobs.service().delivered());
+    sales.publish(till::increment{std::numeric_limits<std::int64_t>::max()});
+    here.run_for(1s);
+    BOOST_TEST(events == "changed sales, changed shelf, dropped sales, ");
+}
+
+BOOST_FIXTURE_TEST_CASE(operations_and_states_of_other_types_are_errors, two_shops) {
+    here.isolate(bob);
+    lab_process& talker = here.start(2);
+    anns.open<names>("shelf").publish(stock::add{"tea"});
+    here.link(ann, talker);
+    talker.say("no operation");
+    here.run_for(1s);
+    BOOST_TEST(ann.said.find("the position of a type") != std::string::npos);
+
+    here.isolate(ann);
+    lab_process& new_ann = here.start(1, &later.service());
+    here.link(talker, new_ann);
+    BOOST_TEST(later.service().status().failure.find("a state with 2 types") != std::string::npos);
+}
+
+BOOST_FIXTURE_TEST_CASE(the_metrics_show_the_counters_and_the_buffers, two_shops) {
+    here.isolate(bob);
+    anns.open<names>("shelf").publish(stock::add{"tea"});
+    here.run_for(1s);
+    telemetry::metric_writer out;
+    static_cast<const telemetry::metric_source&>(anns.service()).write_metrics(out);
+    const std::string text = telemetry::to_text(out.finish());
+    for (const char* const line : {"phoenix_causal_operations_total{event=\"published\"} 1\n",
+                                   "phoenix_causal_buffered_operations{buffer=\"log\"} 1\n",
+                                   "phoenix_causal_stability_blocker_id 2\n"}) {
+        BOOST_TEST(text.find(line) != std::string::npos, line);
+    }
+}
+
+BOOST_AUTO_TEST_SUITE_END()
+
+} // namespace phoenix::replication::testing
