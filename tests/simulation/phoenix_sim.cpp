@@ -33,6 +33,8 @@ int main(int count, char** arguments) {
           &run_forgetting},
          {"raft", "a Raft group under all kinds of faults, with clients on every node, and changing members",
           &run_raft},
+         {"causal", "operations are delivered once and after their dependencies, under all kinds of faults",
+          &run_causal},
          {"streams", "echo servers, and clients that check the answers", &run_streams},
          {"files", "a log that must keep all acknowledged records, on disks that fail", &run_files},
          {"steady",

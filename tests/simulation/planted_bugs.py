@@ -62,6 +62,7 @@ BUGS = {
     "torn_record_trusted/raft": ("a member accepts the torn end of its log", "raft"),
     "settled_without_fence": ("an operation counts as rejected, but a late copy is still applied", "raft"),
     "lost_disk_votes": ("a member whose disk was emptied votes as before", "raft"),
+    "delivered_past_gap": ("an operation is delivered although a dependency from another node is missing", "causal"),
 }
 
 FOUND = {

@@ -1,0 +1,267 @@
+// 3 to 9 nodes in a random topology publish operations, some of which depend on operations of other nodes. Meanwhile,
+// networks, processes and clocks fail, a node joins late, and a node leaves for good.
+#include <phoenix/net/sim/random.hpp>
+#include <phoenix/net/sim/world.hpp>
+#include <phoenix/replication/causal/causal_service.hpp>
+#include <phoenix/replication/core/error.hpp>
+#include <phoenix/replication/core/scope_exit.hpp>
+#include <phoenix/replication/node.hpp>
+
+#include "causal_judge.hpp"
+#include "scenarios.hpp"
+
+#include <chrono>
+#include <deque>
+#include <string>
+#include <system_error>
+
+namespace phoenix::simulation {
+
+using namespace std::chrono_literals;
+namespace causal = replication::causal;
+
+namespace {
+
+constexpr net::nanoseconds causal_faulty = 8s;
+/// Longer than any recovery: nodes need up to 10 s to load, and 10 s to abandon a state transfer.
+constexpr net::nanoseconds causal_healing_max = 45s;
+
+struct causal_process {
+    causal_process(causal_history& history, net::loop& here, const replication::node_options& how,
+                   const causal::causal_options& delivery)
+        : witness(history, how.id), service(witness, delivery), peer(here, {}, how) {
+        peer.add(service);
+    }
+
+    causal_witness witness;
+    causal::causal_service service;
+    replication::node peer;
+};
+
+struct causal_machine {
+    replication::node_options how;
+    net::sim::node* node = nullptr;
+    causal_process* running = nullptr;
+};
+
+[[nodiscard]] causal::causal_options draw_delivery(net::sim::random_source& random) {
+    causal::causal_options how;
+    how.queue_timeout = std::chrono::milliseconds(random.between(100, 5'000));
+    how.fetch_delay = std::chrono::milliseconds(random.between(1, 200));
+    // Each buffer is tiny in a third of the runs.
+    for (std::size_t* const bytes :
+         {&how.queue_bytes_max, &how.pending_bytes_max, &how.log_bytes_max, &how.window_bytes}) {
+        *bytes = random.below(3) == 0 ? random.between(100, 10'000) : *bytes;
+    }
+    return how;
+}
+
+[[nodiscard]] net::sim::plan draw_causal_plan(std::uint64_t seed, std::size_t nodes) {
+    net::sim::plan plan = net::sim::plan::drawn_from(seed, causal_faulty);
+    plan.faults.down_max = static_cast<std::uint32_t>(nodes);
+    return plan;
+}
+
+class causal_cluster {
+public:
+    explicit causal_cluster(const net::sim::run_options& how)
+        : random_(how.seed, "causal scenario"), size_(random_.between(3, 9)),
+          is_configured_(random_.below(2) == 0), is_full_mesh_(random_.below(3) == 0),
+          frame_bytes_(random_.below(2) == 0 ? 8192 : codec::limits{}.frame_bytes_max),
+          delivery_(draw_delivery(random_)), world_(how.make_world(draw_causal_plan(how.seed, size_))) {
+        if (is_configured_) {
+            delivery_.load_timeout = 1h;
+            history_.is_stability_exact = true;
+        }
+        while (machines_.size() < (is_configured_ ? size_ : size_ - 1)) {
+            add_machine();
+        }
+    }
+
+    [[nodiscard]] net::sim::outcome run() {
+        publish_under_faults();
+        world_.calm();
+        std::string wrong = history_.violation.empty() ? recover() : history_.violation;
+        net::sim::outcome found = net::sim::conclude(world_, std::move(wrong));
+        found.about = std::to_string(size_) + (is_configured_ ? " configured" : " changing") +
+                      " members in a " + (is_full_mesh_ ? "full" : "partial") + " mesh";
+        found.operations = history_.operations.size();
+        return found;
+    }
+
+private:
+    /// Each node dials an earlier one, so the others stay connected when the last node leaves.
+    void add_machine() {
+        causal_machine& made = machines_.emplace_back();
+        made.how.id = machines_.size();
+        made.how.cluster = "causal";
+        made.how.secret = "a secret of some length";
+        made.how.listen = net::endpoint::any_v4(7000);
+        made.how.clock_skew_max = 24h;
+        made.how.life.handover_max = 100ms;
+        made.how.delta.frames.frame_bytes_max = frame_bytes_;
+        made.how.store.key_bytes_max = made.how.delta.frames.key_bytes_max = 64;
+        const std::uint64_t parent = 1 + random_.below(std::max<std::uint64_t>(made.how.id - 1, 1));
+        for (std::uint64_t other = 1; other <= size_; ++other) {
+            if (other < made.how.id && (is_full_mesh_ || other == parent || random_.below(4) == 0)) {
+                made.how.peers.push_back("10.0.0." + std::to_string(other) + ":7000");
+            }
+            if (is_configured_) {
+                made.how.members.push_back(other);
+            }
+        }
+        made.node = &world_.add_node([this, &made](net::sim::node& on) { return serve(&on, &made); });
+    }
+
+    [[nodiscard]] net::task<> serve(net::sim::node* on, causal_machine* self) {
+        causal_process own(history_, on->here(), self->how, delivery_);
+        self->running = &own;
+        const replication::scope_exit guard([self] { self->running = nullptr; });
+        co_await own.peer.run();
+    }
+
+    [[nodiscard]] causal_machine& any_machine() { return machines_[random_.below(machines_.size())]; }
+
+    void publish_under_faults() {
+        const std::uint64_t pause_max_us = random_.between(5'000, 60'000);
+        const net::nanoseconds joins_at = std::chrono::milliseconds(random_.below(causal_faulty / 1ms));
+        const bool has_orderly_stops = random_.below(4) == 0;
+        while (world_.elapsed() < causal_faulty && history_.violation.empty()) {
+            world_.run_for(std::chrono::microseconds(random_.between(1, pause_max_us)));
+            publish(any_machine());
+            if (machines_.size() < size_ && world_.elapsed() >= joins_at) {
+                add_machine();
+            }
+            if (has_orderly_stops && random_.below(50) == 0) {
+                world_.stop(*any_machine().node);
+            } else if (has_orderly_stops) {
+                world_.start(*any_machine().node);
+            }
+        }
+    }
+
+    /// Returns false if the operation was refused.
+    bool publish(const causal_machine& on) {
+        if (on.running == nullptr) {
+            return false;
+        }
+        causal_request request{static_cast<causal_request::action>(random_.below(3)),
+                               static_cast<std::int64_t>(random_.below(12)),
+                               {}};
+        // A client that has just visited another node.
+        if (const causal_process* const visited = any_machine().running; visited && random_.below(4) == 0) {
+            request.after = visited->witness.seen();
+        }
+        causal_witness& witness = on.running->witness;
+        try {
+            const auto result = on.running->service.publish(witness.record(request), request.after);
+            ++witness.unsettled;
+            if ((result == causal::publish_result::delivered) != history_.requests.back().is_settled) {
+                history_.blame(on.how.id, "answered publish() with the opposite of what it did");
+            }
+            return true;
+        } catch (const std::system_error& e) {
+            using enum replication::errc;
+            if (e.code() != limit_exceeded && e.code() != stopping && e.code() != overtaken) {
+                history_.blame(on.how.id, std::string("refused an operation: ") + e.what());
+            }
+            return false;
+        }
+    }
+
+    /// Checks that the nodes converge, and that each of them can still publish. Returns an error, or an empty string.
+    [[nodiscard]] std::string recover() {
+        if (!is_configured_ && random_.below(2) == 0) {
+            leaver_ = &machines_.back();
+            world_.kill(*leaver_->node);
+        }
+        std::string wrong = converge();
+        for (const causal_machine& each : machines_) {
+            if (wrong.empty() && &each != leaver_ && !publish(each) && delivery_.queue_bytes_max > 10'000) {
+                wrong =
+                    "node " + std::to_string(each.how.id) + " refuses operations after all faults have ended";
+            }
+        }
+        wrong = wrong.empty() ? converge() : wrong;
+        for (const causal_machine& each : machines_) {
+            if (wrong.empty() && each.running != nullptr && !each.running->witness.judge_values().empty()) {
+                wrong = "node " + std::to_string(each.how.id) + " " + each.running->witness.judge_values();
+            }
+        }
+        return wrong;
+    }
+
+    [[nodiscard]] std::string converge() {
+        const net::nanoseconds deadline = world_.elapsed() + causal_healing_max;
+        std::string wrong;
+        do {
+            for (const causal_machine& each : machines_) {
+                maintain(each);
+            }
+            world_.run_for(100ms);
+            wrong = find_unfinished();
+        } while (!wrong.empty() && history_.violation.empty() && world_.elapsed() < deadline);
+        return history_.violation.empty() ? wrong : history_.violation;
+    }
+
+    /// Does an operator's work.
+    void maintain(const causal_machine& each) {
+        if (&each == leaver_) {
+            return;
+        }
+        if (each.running != nullptr && each.running->peer.is_overtaken()) {
+            world_.kill(*each.node); // it started with a clock that was behind
+        } else if (each.running != nullptr && leaver_ != nullptr) {
+            each.running->peer.forget(leaver_->how.id);
+        }
+        world_.start(*each.node);
+    }
+
+    [[nodiscard]] std::string find_unfinished() const {
+        for (const causal_machine& each : machines_) {
+            if (&each == leaver_) {
+                continue;
+            }
+            const std::string node = "node " + std::to_string(each.how.id);
+            if (each.running == nullptr || each.running->service.is_loading() ||
+                each.running->peer.is_overtaken()) {
+                return node + " has not opened";
+            }
+            const causal_witness& witness = each.running->witness;
+            const causal::causal_status status = each.running->service.status();
+            if (witness.seen() != machines_.front().running->witness.seen()) {
+                return node + " and node 1 have delivered different operations";
+            }
+            if (witness.unsettled != 0 || status.queue.operations + status.pending.operations > 0) {
+                return node + " still has operations that wait";
+            }
+            if (status.log.operations > 0 || !witness.is_compacted()) {
+                return node + " has operations that do not become stable";
+            }
+            if (status.counters.handler_failures + status.counters.states_failed > 0) {
+                return node + " could not apply an operation or a state";
+            }
+        }
+        return {};
+    }
+
+    net::sim::random_source random_;
+    const std::size_t size_;
+    /// If the members are configured, no node starts without its peers. Otherwise the last one joins late.
+    const bool is_configured_;
+    const bool is_full_mesh_;
+    const std::uint32_t frame_bytes_;
+    causal::causal_options delivery_;
+    causal_history history_;
+    std::deque<causal_machine> machines_;
+    const causal_machine* leaver_ = nullptr;
+    net::sim::world world_;
+};
+
+} // namespace
+
+net::sim::outcome run_causal(const net::sim::run_options& how) {
+    return causal_cluster(how).run();
+}
+
+} // namespace phoenix::simulation
