@@ -237,6 +237,16 @@ durable_batches decode<durable_batches>(std::span<const std::byte> payload, cons
     return {.has = owned(has)};
 }
 
+frame encode(const sync_request& message, const limits& bounds) {
+    message_builder out(sync_request::kind, bounds, 0);
+    return out.finish(wire::CreateSyncRequest(out.flat(), message.last));
+}
+
+template <>
+sync_request decode<sync_request>(std::span<const std::byte> payload, const limits& bounds) {
+    return {.last = verified<wire::SyncRequest>(sync_request::kind, payload, bounds).last()};
+}
+
 frame encode(const barrier& message, const limits& bounds) {
     check_has("barrier.answers", message.answers, bounds);
     message_builder out(barrier::kind, bounds, 24 * message.answers.size());

@@ -96,6 +96,16 @@ struct durable_batches {
     friend bool operator==(const durable_batches&, const durable_batches&) = default;
 };
 
+/// Asks the receiver to make the sender's own batches durable without delay, because a caller is waiting for them.
+struct sync_request {
+    static constexpr frame_kind kind = frame_kind::sync_request;
+
+    /// The number of the last of these batches.
+    std::uint64_t last = 0;
+
+    friend bool operator==(const sync_request&, const sync_request&) = default;
+};
+
 /// A special value of transfer_request::since. It requests all objects, even those that the requester's version vector
 /// covers.
 inline constexpr std::uint64_t since_ever = ~std::uint64_t{0};
@@ -203,6 +213,7 @@ struct watermark {
 [[nodiscard]] frame encode(const report_request& message, const limits& bounds = {});
 [[nodiscard]] frame encode(const behind& message, const limits& bounds = {});
 [[nodiscard]] frame encode(const durable_batches& message, const limits& bounds = {});
+[[nodiscard]] frame encode(const sync_request& message, const limits& bounds = {});
 [[nodiscard]] frame encode(const transfer_request& message, const limits& bounds = {});
 [[nodiscard]] frame encode(const transfer_begin& message, const limits& bounds = {});
 [[nodiscard]] frame encode(const transfer_ack& message, const limits& bounds = {});
@@ -223,6 +234,8 @@ template <>
 behind decode<behind>(std::span<const std::byte> payload, const limits& bounds);
 template <>
 durable_batches decode<durable_batches>(std::span<const std::byte> payload, const limits& bounds);
+template <>
+sync_request decode<sync_request>(std::span<const std::byte> payload, const limits& bounds);
 template <>
 transfer_request decode<transfer_request>(std::span<const std::byte> payload, const limits& bounds);
 template <>

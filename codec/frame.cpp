@@ -74,6 +74,8 @@ std::string_view to_text(frame_kind kind) noexcept {
         return "packed";
     case frame_kind::durable_batches:
         return "durable_batches";
+    case frame_kind::sync_request:
+        return "sync_request";
     case frame_kind::raft_hello:
         return "raft_hello";
     case frame_kind::raft_steps:

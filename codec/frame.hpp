@@ -71,6 +71,7 @@ enum class frame_kind : std::uint8_t {
     causal_operations = 151,
     causal_fetch = 152,
     causal_state = 153,
+    sync_request = 156,
 };
 
 inline constexpr frame_kind first_optional_kind{128};

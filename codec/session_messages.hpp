@@ -71,6 +71,8 @@ inline constexpr std::uint64_t forgetting = 32;
 inline constexpr std::uint64_t short_frames = 64;
 /// Frames of kind `batch_trace`.
 inline constexpr std::uint64_t tracing = 128;
+/// Frames of kind `sync_request`.
+inline constexpr std::uint64_t sync_requests = 512;
 
 } // namespace feature
 

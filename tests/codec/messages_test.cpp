@@ -53,6 +53,7 @@ BOOST_AUTO_TEST_CASE(every_message_survives_encoding_and_decoding) {
     expect_same_after_decoding<report>(from);
     expect_same_after_decoding<behind>(from);
     expect_same_after_decoding<durable_batches>(from);
+    expect_same_after_decoding<sync_request>(from);
     expect_same_after_decoding<transfer_request>(from);
     expect_same_after_decoding<transfer_begin>(from);
     expect_same_after_decoding<transfer_ack>(from);
@@ -259,7 +260,8 @@ BOOST_AUTO_TEST_CASE(kinds_have_the_numbers_of_the_specification) {
     BOOST_TEST(static_cast<int>(frame_kind::batch_trace) == 148);
     BOOST_TEST(static_cast<int>(frame_kind::causal_report) == 150);
     BOOST_TEST(static_cast<int>(frame_kind::causal_state) == 153);
-    BOOST_TEST(named == 43);
+    BOOST_TEST(static_cast<int>(frame_kind::sync_request) == 156);
+    BOOST_TEST(named == 44);
 }
 
 BOOST_AUTO_TEST_CASE(an_error_names_the_invalid_limit) {

@@ -212,6 +212,11 @@ inline durable_batches some(random_frames& from) {
 }
 
 template <>
+inline sync_request some(random_frames& from) {
+    return {from.number()};
+}
+
+template <>
 inline barrier some(random_frames& from) {
     return {from.some_identity(), from.number(), from.number(), from.some_vector(), from.number()};
 }
@@ -455,7 +460,7 @@ inline raft_snapshot_ack some(random_frames& from) {
 }
 
 [[nodiscard]] inline frame some_frame(random_frames& from) {
-    switch (from.below(36)) {
+    switch (from.below(37)) {
     case 0:
         return encode(some<hello>(from));
     case 1:
@@ -526,6 +531,8 @@ inline raft_snapshot_ack some(random_frames& from) {
         return encode(some<causal_fetch>(from));
     case 34:
         return encode(some<causal_state>(from));
+    case 35:
+        return encode(some<sync_request>(from));
     default:
         return some_batch(from, 20);
     }
