@@ -3,6 +3,7 @@
 #include <phoenix/crdt/bytes.hpp>
 #include <phoenix/crdt/laws.hpp>
 #include <phoenix/net/when_any.hpp>
+#include <phoenix/replication/level.hpp>
 #include <phoenix/replication/node.hpp>
 
 #include <chrono>
@@ -54,9 +55,13 @@ replication::node_options options(std::uint64_t id) {
 }
 
 net::task<> race(replication::node& pit, replication::node& track) {
-    track.open<lap_times>("spa").change([](auto& laps, auto&) { return laps.drive("ann", 107'300); });
     pit.open<lap_times>("spa").change([](auto& laps, auto&) { return laps.drive("bob", 108'100); });
-    co_await track.wait_for_holders(track.mark(), 1, std::chrono::seconds(5));
+    const auto drive = [](auto& laps, auto&) {
+        return laps.drive("ann", 107'300);
+    };
+    auto spa = track.open<lap_times>("spa");
+    const auto sent = co_await spa.change(drive, replication::level::others(1), std::chrono::seconds(5));
+    std::cout << (sent ? "" : "the pit has not answered\n");
     std::cout << "drivers with a time: " << pit.open<lap_times>("spa")->best_ms.size() << '\n';
 }
 

@@ -1,5 +1,6 @@
 #include <phoenix/replication/node.hpp>
 
+#include <phoenix/config.hpp>
 #include <phoenix/replication/core/options_check.hpp>
 #include <phoenix/replication/core/type_id.hpp>
 #include <phoenix/replication/detail/memory_shares.hpp>
@@ -36,6 +37,11 @@ handshake_options handshake_of(const node_options& how, const type_registry& typ
     made.software = how.software;
     made.accepts_traces = how.tracing.writes_max > 0;
     return made;
+}
+
+net::task<acknowledgements> acknowledge_writes(node* owner, const level& wanted, net::nanoseconds timeout) {
+    PHOENIX_ASSERT(owner != nullptr, "a write with a level needs a handle from node::open()");
+    return owner->until_acknowledged(owner->mark(), wanted, timeout);
 }
 
 } // namespace detail
@@ -121,13 +127,29 @@ write_mark node::mark() {
     return impl_->mark();
 }
 
-std::size_t node::holders(const write_mark& mark, copy_kind kind) const {
-    return impl_->writes().holders(mark, kind);
+acknowledgements node::acknowledged(const write_mark& mark, const level& wanted) const {
+    return impl_->writes().acknowledged(mark, wanted);
 }
 
-net::task<std::size_t> node::wait_for_holders(write_mark mark, std::size_t nodes, net::nanoseconds at_most,
-                                              copy_kind kind) {
-    return impl_->writes().wait_for_holders(mark, nodes, at_most, kind);
+net::task<acknowledgements> node::until_acknowledged(write_mark mark, const level& wanted,
+                                                     net::nanoseconds timeout) {
+    return impl_->writes().until_acknowledged(mark, wanted, timeout);
+}
+
+net::task<acknowledgements> node::read_barrier(const level& wanted, net::nanoseconds timeout) {
+    return impl_->reads().read_barrier(wanted, timeout);
+}
+
+causal_token node::token() {
+    return impl_->token();
+}
+
+bool node::has_reached(const causal_token& token) const {
+    return impl_->tokens().has_reached(token);
+}
+
+net::task<> node::reach(const causal_token& token, net::nanoseconds timeout) {
+    return impl_->tokens().reach(token, timeout);
 }
 
 net::task<> node::until_durable() {

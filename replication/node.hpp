@@ -20,6 +20,8 @@
 // copy of its data. With node_options::directory, a node also keeps its data on disk. Without a directory, a crash
 // loses changes that have not reached another node. List all other nodes in `peers` on every node.
 //
+// A write or a read can also wait for other nodes, and a client can take its view to another node: CONSISTENCY.md.
+//
 // If untrusted clients can choose keys, seed the hash function first (crdt/hash_seed.hpp).
 //
 // Use a node only on its loop's thread. Destroy it before the loop, but only after node::run() has ended. In the
@@ -64,6 +66,7 @@ class loop;
 
 namespace phoenix::replication {
 
+class causal_token;
 class protocol;
 class trace_context;
 struct node_status;
@@ -140,12 +143,6 @@ struct write_mark {
     std::uint64_t number = 0;
 };
 
-/// The kind of copy that a node must have for node::holders() to count it.
-enum class copy_kind : std::uint8_t {
-    joined, ///< the node has joined the changes
-    durable ///< the node is linked, and would still have the changes after a crash
-};
-
 /// Tells node::forget() whether the removed node may return. BEHAVIOUR.md explains the folding of counters.
 enum class departure : std::uint8_t {
     /// If the node returns, none of its changes are lost. Counters are not folded while it is away.
@@ -202,7 +199,7 @@ public:
     /// Opens an object. Throws errc::unknown_type if T is not registered.
     template <crdt::delta_crdt T>
     [[nodiscard]] object<T> open(std::string key) {
-        return object<T>(objects_, changes_, std::move(key));
+        return object<T>(objects_, changes_, std::move(key), this);
     }
 
     [[nodiscard]] object_store& objects() noexcept { return objects_; }
@@ -266,19 +263,33 @@ public:
     [[nodiscard]] std::optional<net::endpoint> local_endpoint() const;
 
     /// Sends all local changes without further delay, and returns a mark that identifies them. If one of the changes is
-    /// larger than a member accepts, an error is logged, and no node ever counts as a holder of the mark.
+    /// larger than a member accepts, an error is logged, and no other node ever acknowledges the mark.
     [[nodiscard]] write_mark mark();
 
-    /// Returns how many other nodes are known to have all writes up to `mark`. Copies lost in a restart do not count. A
-    /// node counts even if a state transfer left out an object that exceeds the node's limits, or if the node's version
-    /// of a type lacks some of the written fields.
-    [[nodiscard]] std::size_t holders(const write_mark& mark, copy_kind kind = copy_kind::joined) const;
+    /// Returns the members that are known to have all writes up to `mark`. Include level.hpp. Copies lost in a restart
+    /// do not count, and durable copies count only while their node is linked to this one.
+    [[nodiscard]] acknowledgements acknowledged(const write_mark& mark, const level& wanted) const;
 
-    /// Waits until `nodes` other nodes have received all writes up to `mark`, or until `at_most` has passed. Returns
-    /// the number of nodes that have received the writes.
-    [[nodiscard]] net::task<std::size_t> wait_for_holders(write_mark mark, std::size_t nodes,
-                                                          net::nanoseconds at_most,
-                                                          copy_kind kind = copy_kind::joined);
+    /// Waits until the writes up to `mark` meet a level, or until `timeout` has passed. The writes stay in either case.
+    /// For a durable level, the nodes sync their disks at once. object::edit() does this for a single write.
+    [[nodiscard]] net::task<acknowledgements> until_acknowledged(write_mark mark, const level& wanted,
+                                                                 net::nanoseconds timeout);
+
+    /// Waits until this node has everything that enough members had when the wait began, or until `timeout` has passed.
+    /// Once level::majority is met, local reads see every write that a majority had acknowledged before the wait. Nodes
+    /// that are loading do not count. Include level.hpp. Throws errc::invalid_options for a durable level.
+    [[nodiscard]] net::task<acknowledgements> read_barrier(const level& wanted, net::nanoseconds timeout);
+
+    /// Returns a token for everything that was written or could be read on this node so far. Include causal_token.hpp.
+    /// Never call it within change_together(). Throws errc::limit_exceeded while a change is too large to be sent.
+    [[nodiscard]] causal_token token();
+
+    /// True if this node has everything that `token` names. Throws errc::invalid_token if it is from another cluster.
+    [[nodiscard]] bool has_reached(const causal_token& token) const;
+
+    /// Waits until has_reached() is true, and throws like it. Throws net::errc::timed_out after `timeout`, with the name
+    /// of a node whose writes are missing. These writes may be on their way, or lost for good.
+    [[nodiscard]] net::task<> reach(const causal_token& token, net::nanoseconds timeout);
 
     /// Waits until all changes made here so far would survive a crash of this process and a loss of power. Concurrent
     /// callers share one disk sync. Throws errc::not_durable if the disk is full or fails, and errc::invalid_options if

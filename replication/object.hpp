@@ -7,6 +7,8 @@
 //   names.edit([](auto set) { set.add("ann"); });
 //   const subscription watching = names.on_change([](const auto& all, const auto& added) { ... });
 //   names.remove();
+//   const auto add_bob = [](auto set) { set.add("bob"); };
+//   const acknowledgements written = co_await names.edit(add_bob, level::majority, 50ms);      // level.hpp
 //   auto visits = self.open<crdt::expiring<crdt::folding_counter>>("visits");
 //   visits.edit([](auto counter) { counter.increment(); });
 //   visits.expire_after(std::chrono::minutes(1));
@@ -16,6 +18,8 @@
 // cheap to copy, and valid as long as the node exists. Use them only on the thread of the node's loop.
 #pragma once
 
+#include <phoenix/net/task.hpp>
+#include <phoenix/net/time.hpp>
 #include <phoenix/replication/change_feed.hpp>
 #include <phoenix/replication/store/object_store.hpp>
 
@@ -30,12 +34,25 @@
 
 namespace phoenix::replication {
 
+class level;
+class node;
+struct acknowledgements;
+
+namespace detail {
+
+/// Marks the writes that `owner` has made so far, and returns a task that waits for their acknowledgements.
+[[nodiscard]] net::task<acknowledgements> acknowledge_writes(node* owner, const level& wanted,
+                                                             net::nanoseconds timeout);
+
+} // namespace detail
+
 template <crdt::delta_crdt T>
 class object {
 public:
-    /// Throws errc::unknown_type if T is not registered. `store` and `changes` must outlive the handle.
-    object(object_store& store, change_feed& changes, std::string key)
-        : store_(&store), changes_(&changes), type_(&store.types().at<T>()), key_(std::move(key)) {}
+    /// Throws errc::unknown_type if T is not registered. `store`, `changes` and `owner` must outlive the handle.
+    object(object_store& store, change_feed& changes, std::string key, node* owner = nullptr)
+        : store_(&store), changes_(&changes), owner_(owner), type_(&store.types().at<T>()),
+          key_(std::move(key)) {}
 
     [[nodiscard]] const std::string& key() const noexcept { return key_; }
 
@@ -69,6 +86,25 @@ public:
         } else {
             store().template change<T>(key_, std::forward<Change>(change));
         }
+    }
+
+    /// Like edit() and change(), but returns a task that waits until this write and all earlier ones of the node meet a
+    /// level, or until `timeout` has passed. Include level.hpp. The write is made, or refused, by the call itself. It
+    /// stays even if the level is not met, or if the task is cancelled. Never call these within node::change_together().
+    template <class Edit>
+    [[nodiscard]] net::task<acknowledgements> edit(Edit&& edit, const level& wanted,
+                                                   net::nanoseconds timeout) {
+        check_awaitable<Edit>();
+        this->edit(std::forward<Edit>(edit));
+        return detail::acknowledge_writes(owner_, wanted, timeout);
+    }
+
+    template <class Change>
+    [[nodiscard]] net::task<acknowledgements> change(Change&& change, const level& wanted,
+                                                     net::nanoseconds timeout) {
+        check_awaitable<Change>();
+        this->change(std::forward<Change>(change));
+        return detail::acknowledge_writes(owner_, wanted, timeout);
     }
 
     /// Removes the object's content, as far as this node has received it. Concurrent changes on other nodes survive.
@@ -140,6 +176,14 @@ public:
     }
 
 private:
+    template <class Function>
+    static constexpr void check_awaitable() noexcept {
+        static_assert(
+            std::is_lvalue_reference_v<Function> || std::is_trivially_destructible_v<Function>,
+            "g++ 12.2 destroys a lambda's captures twice if the lambda is in the same expression as "
+            "co_await: capture by reference, or give the lambda a name first");
+    }
+
     /// Returns the store, prepared for a quick lookup of this object.
     [[nodiscard]] object_store& store() const {
         store_->table().locate(*type_, key_, place_);
@@ -173,6 +217,7 @@ private:
 
     object_store* store_;
     change_feed* changes_;
+    node* owner_;
     const object_type* type_;
     std::string key_;
     /// The object's index in the store at the last lookup; a hint for the next one.

@@ -9,6 +9,7 @@
 #include "workloads.hpp"
 
 #include <cstdint>
+#include <stdexcept>
 #include <string>
 #include <utility>
 
@@ -17,6 +18,9 @@ namespace bench {
 namespace {
 
 using namespace std::chrono_literals;
+
+constexpr replication::level both_disks = replication::level::nodes(2).durable();
+constexpr net::nanoseconds patience = 1min;
 
 [[nodiscard]] replication::type_registry durable_types() {
     replication::type_registry made;
@@ -31,6 +35,7 @@ using namespace std::chrono_literals;
 
 net::task<> write_durably(client_run* run, replication::node* self, std::uint64_t number) {
     const std::string value(run->wanted.bytes, 'x');
+    auto object = self->open<text_register>(std::to_string(number));
     const bool is_open_loop = run->wanted.rate > 0;
     const schedule times(run->wanted, number, run->now());
     for (std::uint64_t written = 0;; ++written) {
@@ -38,13 +43,13 @@ net::task<> write_durably(client_run* run, replication::node* self, std::uint64_
         if (run->now() < due) {
             co_await net::sleep_until(due);
         }
-        self->open<text_register>(std::to_string(number)).change([&](auto& state, auto& me) {
+        const auto set = [&](auto& state, auto& me) {
             return state.set(me, value, self->stamp());
-        });
-        const replication::write_mark mark = self->mark();
-        co_await self->until_durable();
-        [[maybe_unused]] const std::size_t holders =
-            co_await self->wait_for_holders(mark, 1, 1h, replication::copy_kind::durable);
+        };
+        const replication::acknowledgements on_disk = co_await object.change(set, both_disks, patience);
+        if (!on_disk) {
+            throw std::runtime_error("a write did not reach both disks: " + to_text(on_disk));
+        }
         run->seen.took(run->now() - due);
         run->seen.completed(1);
     }

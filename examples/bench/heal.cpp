@@ -72,7 +72,8 @@ net::task<> serve_requests(net::scope& children, server_run* run, replication::n
             change_objects(*run, *self, round++);
         } else {
             const replication::write_mark all = self->mark();
-            [[maybe_unused]] const std::size_t holders = co_await self->wait_for_holders(all, 1, 1h);
+            [[maybe_unused]] const auto sent =
+                co_await self->until_acknowledged(all, replication::level::others(1), 1h);
         }
         co_await client->write(bytes);
     }

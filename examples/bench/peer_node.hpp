@@ -2,6 +2,7 @@
 #pragma once
 
 #include <phoenix/crdt/lww_register.hpp>
+#include <phoenix/replication/level.hpp>
 #include <phoenix/replication/node.hpp>
 
 #include "workload.hpp"

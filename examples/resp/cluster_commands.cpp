@@ -415,17 +415,24 @@ void run_phoenix_link(call& c) {
 
 namespace {
 
-/// Delays the reply until the client's last write has reached enough nodes, or until the timeout. `nodes` and `timeout`
-/// are arguments of the command.
-void wait_for_copies(call& c, outcome::kind what, std::string_view nodes, std::string_view timeout) {
-    const std::int64_t wanted = integer_argument(nodes);
-    const auto at_most = parse_integer(timeout);
+[[nodiscard]] net::nanoseconds timeout_argument(std::string_view milliseconds) {
+    const auto at_most = parse_integer(milliseconds);
     if (!at_most) {
         refuse("ERR timeout is not an integer or out of range");
     }
     if (*at_most < 0) {
         refuse("ERR timeout is negative");
     }
+    constexpr std::int64_t longest_ms = std::numeric_limits<std::int32_t>::max();
+    // In Redis, 0 means forever. Here, every wait ends after 25 days at the latest.
+    return std::chrono::milliseconds(*at_most == 0 || *at_most > longest_ms ? longest_ms : *at_most);
+}
+
+/// Delays the reply until the client's last write has reached enough nodes, or until the timeout. `nodes` and `timeout`
+/// are arguments of the command.
+void wait_for_copies(call& c, outcome::kind what, std::string_view nodes, std::string_view timeout) {
+    const std::int64_t wanted = integer_argument(nodes);
+    c.then.at_most = timeout_argument(timeout);
     if (c.client.has_written) {
         c.client.mark = c.owner.peers().mark();
         c.client.has_written = false;
@@ -433,10 +440,6 @@ void wait_for_copies(call& c, outcome::kind what, std::string_view nodes, std::s
     c.then.what = what;
     c.then.mark = c.client.mark;
     c.then.nodes = wanted > 0 ? static_cast<std::size_t>(wanted) : 0;
-    constexpr std::int64_t longest_ms = std::numeric_limits<std::int32_t>::max();
-    // In Redis, 0 means forever. Here, every wait ends after 25 days at the latest.
-    c.then.at_most =
-        std::chrono::milliseconds(*at_most == 0 || *at_most > longest_ms ? longest_ms : *at_most);
 }
 
 } // namespace
@@ -466,6 +469,23 @@ void run_waitaof(call& c) {
     }
     wait_for_copies(c, outcome::kind::wait_durable, c[2], c[3]);
     c.then.needs_local = local == 1;
+}
+
+void run_phoenix_token(call& c) {
+    if (c.client.runs_block) {
+        // token() would send the block's changes so far, but peers must receive all its changes together.
+        refuse("ERR PHOENIX.TOKEN is not allowed in a block: send it after EXEC");
+    }
+    c.reply.bulk(c.owner.peers().token().to_text());
+}
+
+void run_phoenix_reach(call& c) {
+    if (c.client.runs_block) {
+        refuse("ERR PHOENIX.REACH is not allowed in a block: send it before MULTI");
+    }
+    c.then.at_most = timeout_argument(c[2]);
+    c.client.awaited = replication::causal_token::parse(c[1]);
+    c.then.what = outcome::kind::reach;
 }
 
 } // namespace resp

@@ -10,6 +10,7 @@
 #include <phoenix/net/metrics.hpp>
 #include <phoenix/net/semaphore.hpp>
 #include <phoenix/net/time.hpp>
+#include <phoenix/replication/causal_token.hpp>
 #include <phoenix/replication/node.hpp>
 #include <phoenix/replication/node_status.hpp>
 #include <phoenix/replication/store/object_store.hpp>
@@ -54,6 +55,7 @@ public:
     virtual bool dial(const std::string& address) = 0;
     virtual bool stop_dialling(std::string_view address) = 0;
     [[nodiscard]] virtual replication::write_mark mark() = 0;
+    [[nodiscard]] virtual replication::causal_token token() = 0;
     [[nodiscard]] virtual net::nanoseconds uptime() const = 0;
 
     /// True as long as this peer lacks keys that other peers have. A loading peer refuses PING, WAIT and all commands
@@ -103,6 +105,8 @@ struct client_state {
     std::size_t reply_begin = 0;
     /// The buffers of the current request's large arguments. If null, commands copy such arguments.
     const large_arguments* large = nullptr;
+    /// The argument of the PHOENIX.REACH that is being answered.
+    replication::causal_token awaited;
 };
 
 struct outcome {
@@ -117,6 +121,8 @@ struct outcome {
         /// Like `wait`, but for copies on disk, including this node's copy if `needs_local` is set. The reply has two
         /// numbers: whether this node has the writes on disk (1 or 0), and how many other nodes do.
         wait_durable,
+        /// The caller waits until this node has reached client_state::awaited, or until `at_most` has passed.
+        reach,
         agree, ///< the caller passes the request to agreement::answer()
     };
 

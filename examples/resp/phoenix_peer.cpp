@@ -67,6 +67,8 @@ public:
 
     [[nodiscard]] replication::write_mark mark() override { return self_.mark(); }
 
+    [[nodiscard]] replication::causal_token token() override { return self_.token(); }
+
     [[nodiscard]] net::nanoseconds uptime() const override { return loop_.now() - started_; }
 
     [[nodiscard]] bool is_loading() const noexcept override { return self_.is_loading(); }

@@ -12,11 +12,13 @@
 #include <phoenix/net/when_any.hpp>
 #include <phoenix/net/with_scope.hpp>
 #include <phoenix/replication/core/scope_exit.hpp>
+#include <phoenix/replication/level.hpp>
 #include <phoenix/replication/telemetry/registry.hpp>
 
 #include "reply_backlog.hpp"
 
 #include <algorithm>
+#include <functional>
 #include <optional>
 #include <string>
 #include <system_error>
@@ -154,6 +156,28 @@ net::task<> abort_connection() {
     co_return;
 }
 
+/// Waits for a condition, at most for the given time. The task returns whether the condition holds.
+using timed_wait = std::function<net::task<bool>(net::nanoseconds)>;
+
+net::task<bool> is_acknowledged_within(replication::node& self, replication::write_mark mark,
+                                       replication::level wanted, net::nanoseconds timeout) {
+    const replication::acknowledgements found = co_await self.until_acknowledged(mark, wanted, timeout);
+    co_return found.is_met;
+}
+
+net::task<bool> is_reached_within(replication::node& self, const replication::causal_token& token,
+                                  net::nanoseconds timeout) {
+    try {
+        co_await self.reach(token, timeout);
+        co_return true;
+    } catch (const std::system_error& e) {
+        if (e.code() != net::errc::timed_out) {
+            throw;
+        }
+    }
+    co_return false;
+}
+
 class connection final : private reply_backlog {
 public:
     connection(service& all, net::loop& here, net::stream& peer)
@@ -190,8 +214,12 @@ private:
     bool count_request();
     /// Answers a request on keys that begin with "raft:". Returns false if the connection must be closed.
     net::task<bool> agree();
-    /// Answers a WAIT or WAITAOF. Returns false if the connection must be closed.
+    /// Answers a WAIT, WAITAOF or PHOENIX.REACH. Returns false if the connection must be closed.
     net::task<bool> wait_for(const outcome& asked);
+    net::task<bool> wait_for_copies(const outcome& asked);
+    net::task<bool> reach(net::nanoseconds at_most);
+    /// Waits for a condition until it holds, but not beyond `due`. Returns false if the client leaves first.
+    net::task<bool> wait_while_connected(const timed_wait& wait, net::monotonic_time due);
     /// Waits until the client's writes are durable. Returns false if they may be lost.
     net::task<bool> commit();
     /// Returns 1 if the client's writes become durable on this node within `at_most`, else 0.
@@ -349,7 +377,8 @@ net::task<bool> connection::execute() {
                 co_return false;
             }
         }
-        if (done.what == outcome::kind::wait || done.what == outcome::kind::wait_durable) {
+        if (done.what == outcome::kind::wait || done.what == outcome::kind::wait_durable ||
+            done.what == outcome::kind::reach) {
             const bool is_there = co_await wait_for(done);
             if (!is_there) {
                 co_return false;
@@ -407,45 +436,81 @@ net::task<bool> connection::wait_for(const outcome& asked) {
     if (!has_room) {
         co_return false;
     }
+    if (asked.what == outcome::kind::reach) {
+        co_return co_await reach(asked.at_most);
+    }
+    co_return co_await wait_for_copies(asked);
+}
+
+net::task<bool> connection::wait_for_copies(const outcome& asked) {
     replication::node& self = all_.self;
     const bool is_durable = asked.what == outcome::kind::wait_durable;
-    const replication::copy_kind kind =
-        is_durable ? replication::copy_kind::durable : replication::copy_kind::joined;
-    const net::monotonic_time asked_at = loop_.now();
+    const replication::level joined = replication::level::others(asked.nodes);
+    const replication::level wanted = is_durable ? joined.durable() : joined;
+    const timed_wait wait = [&](net::nanoseconds timeout) {
+        return is_acknowledged_within(self, asked.mark, wanted, timeout);
+    };
+    const net::monotonic_time due = net::later(loop_.now(), asked.at_most);
+    // This first attempt also asks the peers to sync their disks, which then work at the same time as this peer's.
+    const bool is_met = co_await wait(0ns);
     std::int64_t here = 0;
     if (is_durable && self.brief_status().durability) {
         here = co_await commit_within(asked.needs_local ? asked.at_most : net::nanoseconds(0));
     }
-    const net::nanoseconds at_most =
-        std::max<net::nanoseconds>(asked.at_most - (loop_.now() - asked_at), 0ns);
-    std::size_t held = self.holders(asked.mark, kind);
-    if (held < asked.nodes) {
-        requests_.hold();
-        const net::monotonic_time began = loop_.now();
-        const auto first =
-            co_await net::when_any(self.wait_for_holders(asked.mark, asked.nodes, at_most, kind), has_left());
-        if (first.index() == 1) {
-            if (std::get<1>(first)) {
-                co_return false;
-            }
-            // The read-ahead limit is reached, so only polling the socket can show whether the client has left.
-            const net::monotonic_time due = net::later(began, at_most);
-            do {
-                if (has_hung_up()) {
-                    co_return false;
-                }
-                const net::nanoseconds left = std::min<net::nanoseconds>(due - loop_.now(), 1s);
-                held = co_await self.wait_for_holders(asked.mark, asked.nodes, left, kind);
-            } while (held < asked.nodes && loop_.now() < due);
-        } else {
-            held = std::get<0>(first);
+    if (!is_met) {
+        const bool is_there = co_await wait_while_connected(wait, due);
+        if (!is_there) {
+            co_return false;
         }
     }
     if (is_durable) {
         reply_.array(2);
         reply_.integer(here);
     }
-    reply_.integer(static_cast<std::int64_t>(held));
+    reply_.integer(static_cast<std::int64_t>(self.acknowledged(asked.mark, wanted).others));
+    co_return true;
+}
+
+net::task<bool> connection::reach(net::nanoseconds at_most) {
+    const replication::causal_token token = std::exchange(state_.awaited, {});
+    const timed_wait wait = [&](net::nanoseconds timeout) {
+        return is_reached_within(all_.self, token, timeout);
+    };
+    try {
+        if (!all_.self.has_reached(token)) {
+            const bool is_there = co_await wait_while_connected(wait, net::later(loop_.now(), at_most));
+            if (!is_there) {
+                co_return false;
+            }
+            // After a timeout, this throws an error that names the missing writes.
+            co_await all_.self.reach(token, 0ns);
+        }
+        reply_.ok();
+    } catch (const std::system_error& e) {
+        if (e.code() != net::errc::timed_out && e.code() != replication::errc::invalid_token) {
+            throw;
+        }
+        reply_.error((e.code() == net::errc::timed_out ? "TIMEOUT " : "ERR ") + std::string(e.what()));
+    }
+    co_return true;
+}
+
+net::task<bool> connection::wait_while_connected(const timed_wait& wait, net::monotonic_time due) {
+    requests_.hold();
+    const auto first = co_await net::when_any(wait(due - loop_.now()), has_left());
+    if (first.index() == 0) {
+        co_return true;
+    }
+    if (std::get<1>(first)) {
+        co_return false;
+    }
+    // The read-ahead limit is reached, so only polling the socket can show whether the client has left.
+    for (bool is_met = false; !is_met && loop_.now() < due;) {
+        if (has_hung_up()) {
+            co_return false;
+        }
+        is_met = co_await wait(std::min<net::nanoseconds>(due - loop_.now(), 1s));
+    }
     co_return true;
 }
 

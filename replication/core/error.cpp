@@ -48,6 +48,8 @@ public:
             return "the entries are no longer in the log";
         case errc::reloading:
             return "the node is about to load again";
+        case errc::invalid_token:
+            return "invalid token";
         }
         return "unknown error " + std::to_string(value);
     }
@@ -55,6 +57,7 @@ public:
     [[nodiscard]] bool equivalent(int value, const std::error_condition& condition) const noexcept override {
         switch (static_cast<errc>(value)) {
         case errc::invalid_options:
+        case errc::invalid_token:
             return condition == std::errc::invalid_argument;
         case errc::unknown_type:
         case errc::protocol_violation:

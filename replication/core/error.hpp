@@ -29,6 +29,7 @@ enum class errc : int {
     invalid_request, ///< the present state of a Raft group forbids the request, e.g. to remove the last voter
     compacted,       ///< the entries of a Raft group were replaced by a snapshot
     reloading, ///< the node must reload its data, and refuses new writes until its earlier ones have reached a peer
+    invalid_token, ///< a causal token is malformed, or is from another cluster
 };
 
 [[nodiscard]] const std::error_category& category() noexcept;

@@ -363,6 +363,11 @@ bool delta_machine::is_transferring() const noexcept {
            std::ranges::any_of(links_, [](const auto& each) { return each.second.transfer.is_active(); });
 }
 
+bool delta_machine::has_skipped_changes() const {
+    return std::ranges::any_of(objects_.skipped_types(),
+                               [this](std::uint64_t id) { return objects_.types().find(id) != nullptr; });
+}
+
 void delta_machine::check() const noexcept {
     PHOENIX_ASSERT(links_.size() == reports_.links().size(),
                    "the machine and the reports have the same links", links_.size(), reports_.links().size());

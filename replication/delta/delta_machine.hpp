@@ -198,6 +198,10 @@ public:
     /// True while this node sends or receives a state transfer.
     [[nodiscard]] bool is_transferring() const noexcept;
 
+    /// True if this node has skipped changes of a type that it knows. Some batches may then count as joined although
+    /// their changes were not applied.
+    [[nodiscard]] bool has_skipped_changes() const;
+
     /// True if the joined batches and the pending changes contain all changes of this node's objects.
     [[nodiscard]] bool is_covered() const noexcept {
         return !incoming_.is_active() && uncovered_.is_empty() && !uncovered_.has_refused() &&

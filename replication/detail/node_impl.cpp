@@ -76,7 +76,9 @@ node_impl::node_impl(net::loop& owner, type_registry types, const node_options& 
       delta_(objects_, delta_options_of(how), how.members),
       repair_(objects_, delta_.reports(), how.repair, how.delta.frames,
               hmac_sha256(how.secret, "state index", std::as_bytes(std::span(how.cluster)))),
-      timed_repair_(owner, repair_), durable_(how.delta.frames), writes_(owner, delta_, durable_),
+      timed_repair_(owner, repair_), durable_(objects_.self(), how.delta.frames),
+      quorum_(delta_.reports(), [this] { return expects_peers(); }),
+      writes_(owner, delta_, durable_, quorum_), tokens_(owner, delta_, how.cluster),
       life_(delta_.reports(), how.life, owner.now(), wall_us(owner)),
       mesh_(owner, handshake_of(how, types_, objects_.self()), how.session, *this),
       members_(delta_.reports().members(), how.delta.frames, how.delta.reports.nodes_max,
@@ -88,7 +90,8 @@ node_impl::node_impl(net::loop& owner, type_registry types, const node_options& 
                       return loop_.backend().now();
                   }}),
       tracing_(owner, objects_, delta_, how.tracing), protocols_(owner, how.id),
-      subscribers_(owner, objects_, protocols_), next_tick_(owner, work_), memory_(memory_shares_of(how)) {
+      subscribers_(owner, objects_, protocols_), next_tick_(owner, work_),
+      reads_(owner, delta_, barriers_, quorum_, work_), memory_(memory_shares_of(how)) {
     objects_.set_wall_clock([this] { return cluster_time(); });
     delta_.set_corruption_check(
         [this](const stored_object& object) { return repair_.is_corrupt(object.place()); });
@@ -288,6 +291,9 @@ void node_impl::tick() {
     };
     if (disk_) {
         disk_->tick();
+        if (durable_.is_sync_wanted()) {
+            disk_->sync();
+        }
     }
     const bool has_sent = protocols_.tick(loop_.now(), close);
     is_collecting_ = !disk_ && delta_.has_open_batch() &&
@@ -298,6 +304,8 @@ void node_impl::tick() {
     advance_life();
     next_tick_.set(std::min(protocols_.next_tick(), life_.next()));
     writes_.update();
+    reads_.update();
+    tokens_.update();
 }
 
 void node_impl::advance_life() {

@@ -11,8 +11,11 @@
 #include <phoenix/replication/detail/node_tracing.hpp>
 #include <phoenix/replication/detail/notifier.hpp>
 #include <phoenix/replication/detail/protocol_host.hpp>
+#include <phoenix/replication/detail/quorum.hpp>
+#include <phoenix/replication/detail/read_tracker.hpp>
 #include <phoenix/replication/detail/status_rows.hpp>
 #include <phoenix/replication/detail/timed_protocol.hpp>
+#include <phoenix/replication/detail/token_tracker.hpp>
 #include <phoenix/replication/detail/write_tracker.hpp>
 #include <phoenix/replication/durability/persistence.hpp>
 #include <phoenix/replication/forgetting/forgetter.hpp>
@@ -85,7 +88,19 @@ public:
         return writes_.mark();
     }
 
+    [[nodiscard]] causal_token token() {
+        if (delta_.has_open_batch()) {
+            // The batch would otherwise wait for its pacing timer, although issue() closes it.
+            work_.set();
+        }
+        return tokens_.issue();
+    }
+
     [[nodiscard]] write_tracker& writes() noexcept { return writes_; }
+
+    [[nodiscard]] read_tracker& reads() noexcept { return reads_; }
+
+    [[nodiscard]] token_tracker& tokens() noexcept { return tokens_; }
 
     [[nodiscard]] node_status status(status_scope scope) const;
 
@@ -153,6 +168,9 @@ private:
     /// Returns true if this process has never heard of another node.
     [[nodiscard]] bool is_alone() const noexcept { return delta_.reports().peers().all().empty(); }
 
+    /// Returns true if this node dials an address that is not its own.
+    [[nodiscard]] bool expects_peers() const;
+
     /// Calls overtaken() if a peer reported another process with this node's id and the same or a higher incarnation.
     void check_overtaken();
 
@@ -179,7 +197,9 @@ private:
     anti_entropy repair_;
     timed_protocol timed_repair_;
     durable_vectors durable_;
+    quorum quorum_;
     write_tracker writes_;
+    token_tracker tokens_;
     life_cycle life_;
     mesh mesh_;
     member_exchange members_;
@@ -200,6 +220,7 @@ private:
     net::event work_;
     net::event_timer next_tick_;
     net::event batch_filled_;
+    read_tracker reads_;
     /// Set when the node has finished loading, or when it begins to stop while still loading.
     net::event has_loaded_;
     net::event stop_requested_;

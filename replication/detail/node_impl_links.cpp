@@ -50,6 +50,11 @@ void node_impl::received(session& from, const codec::received_frame& frame) {
     check_overtaken();
 }
 
+bool node_impl::expects_peers() const {
+    return !std::ranges::all_of(mesh_.targets(),
+                                [](const target_status& each) { return each.is_self || each.is_spare; });
+}
+
 void node_impl::check_overtaken() {
     if (const std::uint64_t later = delta_.reports().guard().overtaken_by()) {
         overtaken(later);
@@ -183,6 +188,7 @@ void node_impl::stop_writing(std::uint64_t later) {
         return;
     }
     is_overtaken_ = true;
+    quorum_.exclude_self();
     objects_.freeze(errc::overtaken);
     loop_.log(net::log_level::error, node_component, "overtaken",
               "another process runs as node " + std::to_string(objects_.self().node) + " in incarnation " +

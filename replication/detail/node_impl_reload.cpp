@@ -47,6 +47,7 @@ void node_impl::reload() {
     // Restart the loading timeouts first, so that the node waits for the peers whose links are about to close.
     life_.load_again(loop_.now());
     begin_incarnation(std::max(objects_.self().incarnation + 1, wall_us(loop_)));
+    tokens_.remember_state();
     delta_.drop_state();
     is_handing_over_ = false;
     objects_.set_reloading(false);

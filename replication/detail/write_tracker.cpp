@@ -1,23 +1,24 @@
 #include <phoenix/replication/detail/write_tracker.hpp>
 
-#include <phoenix/net/deadline.hpp>
-#include <phoenix/net/error.hpp>
-
 #include <limits>
-#include <system_error>
 
 namespace phoenix::replication::detail {
+
+namespace {
+
+/// The number in a mark whose changes cannot all be sent. No node ever reports this batch.
+constexpr std::uint64_t unsendable_batch = std::numeric_limits<std::uint64_t>::max();
+
+} // namespace
 
 write_mark write_tracker::mark() {
     const std::uint64_t number = delta_.close_batch(loop_.now());
     delta_.request_reports();
     written_.advance(delta_.self(), number);
-    // If some changes cannot be sent, the mark gets the highest possible number, so that no node counts as a holder.
-    return {delta_.self(),
-            delta_.has_unsendable_changes() ? std::numeric_limits<std::uint64_t>::max() : number};
+    return {delta_.self(), delta_.has_unsendable_changes() ? unsendable_batch : number};
 }
 
-std::size_t write_tracker::holders(const write_mark& mark, copy_kind kind) const {
+acknowledgements write_tracker::acknowledged(const write_mark& mark, level wanted) const {
     crdt::version_vector batches;
     for (const auto& [origin, number] : written_) {
         if (origin < mark.origin) {
@@ -25,35 +26,40 @@ std::size_t write_tracker::holders(const write_mark& mark, copy_kind kind) const
         }
     }
     batches.advance(mark.origin, mark.number);
-    return kind == copy_kind::durable ? on_disk_.holders(batches) : delta_.reports().holders(batches);
+    const bool has_self = wanted.is_durable()
+                              ? on_disk_.is_durable_here(batches)
+                              : mark.number == unsendable_batch || batches.leq(delta_.joined());
+    return members_.count(wanted, has_self, [&](const known_peer& peer) {
+        return (wanted.is_durable() ? on_disk_.is_durable_at(peer.replica, batches)
+                                    : batches.leq(peer.has.entries())) &&
+               delta_.reports().has_applied_all(peer.replica.node);
+    });
 }
 
-net::task<> write_tracker::until_held(write_mark mark, std::size_t nodes, copy_kind kind) {
-    while (holders(mark, kind) < nodes) {
-        co_await reported_.wait();
+net::task<acknowledgements> write_tracker::until_acknowledged(write_mark mark, level wanted,
+                                                              net::nanoseconds timeout) {
+    const net::monotonic_time deadline = net::later(loop_.now(), timeout);
+    if (wanted.is_durable() && mark.origin == delta_.self() && mark.number != unsendable_batch) {
+        const bool needs_peers = wanted.depends_on_members() || !wanted.is_met_by(on_disk_.has_disk(), 0, 1);
+        on_disk_.request_sync(mark.number, needs_peers);
     }
-}
-
-net::task<std::size_t> write_tracker::wait_for_holders(write_mark mark, std::size_t nodes,
-                                                       net::nanoseconds at_most, copy_kind kind) {
-    if (holders(mark, kind) < nodes) {
-        try {
-            co_await net::with_deadline(until_held(mark, nodes, kind), at_most);
-        } catch (const std::system_error& e) {
-            if (e.code() != net::errc::timed_out) {
-                throw;
-            }
+    for (bool has_time = true;;) {
+        acknowledgements found = acknowledged(mark, wanted);
+        if (found.is_met || !has_time || deadline <= loop_.now()) {
+            co_return found;
         }
+        has_time = co_await reported_.wait_until(deadline);
     }
-    co_return holders(mark, kind);
 }
 
 void write_tracker::update() {
-    if (const std::uint64_t reports = delta_.reports().peers().changes().count() + on_disk_.changes();
-        reports != reports_seen_) {
-        reports_seen_ = reports;
-        reported_.set();
-        reported_.reset();
+    const report_exchange& reports = delta_.reports();
+    const std::uint64_t changes =
+        reports.peers().changes().count() + reports.members().changes().count() + on_disk_.changes();
+    if (changes != changes_seen_ || reports.phase() != phase_seen_) {
+        changes_seen_ = changes;
+        phase_seen_ = reports.phase();
+        reported_.notify();
     }
 }
 

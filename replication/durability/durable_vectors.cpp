@@ -17,13 +17,14 @@ constexpr net::nanoseconds between_messages = std::chrono::microseconds(200);
 } // namespace
 
 std::span<const codec::frame_kind> durable_vectors::kinds() const noexcept {
-    static constexpr std::array all{codec::frame_kind::durable_batches};
+    static constexpr std::array all{codec::frame_kind::durable_batches, codec::frame_kind::sync_request};
     return all;
 }
 
 void durable_vectors::link_up(net::monotonic_time /*now*/, link_id link, const link_peer& peer) {
     if ((peer.features & codec::feature::durability) != 0) {
-        links_.try_emplace(link);
+        links_.try_emplace(link,
+                           link_state{peer.replica, (peer.features & codec::feature::sync_requests) != 0});
     }
 }
 
@@ -33,14 +34,48 @@ void durable_vectors::link_down(net::monotonic_time /*now*/, link_id link) noexc
 }
 
 void durable_vectors::receive(net::monotonic_time /*now*/, link_id link, const codec::received_frame& frame) {
-    if (const auto found = links_.find(link); found != links_.end()) {
+    const auto found = links_.find(link);
+    if (found == links_.end()) {
+        return;
+    }
+    if (frame.kind() == codec::frame_kind::sync_request) {
+        found->second.wanted = codec::decode<codec::sync_request>(frame, frames_).last;
+    } else {
         found->second.has.merge(from_wire(codec::decode<codec::durable_batches>(frame, frames_).has));
         ++changes_;
     }
 }
 
+void durable_vectors::request_sync(std::uint64_t last, bool asks_peers) {
+    wanted_here_.advance(self_, last);
+    if (asks_peers) {
+        wanted_elsewhere_.advance(self_, last);
+    }
+    request_tick();
+}
+
+bool durable_vectors::is_sync_wanted() const noexcept {
+    return own_ != nullptr &&
+           (!is_durable_here(wanted_here_) || std::ranges::any_of(links_, [this](const auto& each) {
+               return each.second.wanted > own_->at(each.second.peer);
+           }));
+}
+
+void durable_vectors::send_requests(protocol_output& out) {
+    const std::uint64_t last = wanted_elsewhere_.at(self_);
+    for (auto& [id, link] : links_) {
+        if (link.takes_sync_requests && link.requested < last) {
+            link.requested = last;
+            out.send(id, codec::encode(codec::sync_request{last}, frames_));
+        }
+    }
+}
+
 void durable_vectors::tick(net::monotonic_time now, protocol_output& out) {
     next_tick_ = net::no_deadline;
+    if (!wanted_elsewhere_.empty()) {
+        send_requests(out);
+    }
     if (own_ == nullptr ||
         std::ranges::all_of(links_, [&](const auto& each) { return each.second.sent == own_->revision(); })) {
         return;
@@ -69,9 +104,10 @@ void durable_vectors::tick(net::monotonic_time now, protocol_output& out) {
     }
 }
 
-std::size_t durable_vectors::holders(const crdt::version_vector& batches) const noexcept {
-    return static_cast<std::size_t>(
-        std::ranges::count_if(links_, [&](const auto& each) { return batches.leq(each.second.has); }));
+bool durable_vectors::is_durable_at(const crdt::replica_id& peer,
+                                    const crdt::version_vector& batches) const noexcept {
+    return std::ranges::any_of(
+        links_, [&](const auto& each) { return each.second.peer == peer && batches.leq(each.second.has); });
 }
 
 } // namespace phoenix::replication

@@ -1,9 +1,11 @@
 // Exchanges durable vectors between linked nodes. A durable vector lists the batches a node would have after a crash.
 //
-//   durable_vectors durable(limits);
+//   durable_vectors durable(replica, limits);
 //   self.add(durable);
 //   durable.set_own(&disk.durable());               // on a node that keeps its objects on disk
-//   if (durable.holders(batches) >= 1) { ... }
+//   durable.request_sync(number, true);             // a caller waits for this node's batches up to `number`
+//   if (durable.is_sync_wanted()) { disk.sync(); }  // in each turn
+//   if (durable.is_durable_at(peer, batches)) { ... }
 //
 // Not thread-safe.
 #pragma once
@@ -14,7 +16,6 @@
 #include <phoenix/replication/core/protocol.hpp>
 #include <phoenix/replication/membership/tracked_vector.hpp>
 
-#include <cstddef>
 #include <cstdint>
 #include <map>
 #include <span>
@@ -23,10 +24,14 @@ namespace phoenix::replication {
 
 class durable_vectors final : public protocol {
 public:
-    explicit durable_vectors(const codec::limits& frames) noexcept : frames_(frames) {}
+    /// `self` is this node's current identity, and must outlive the protocol.
+    durable_vectors(const crdt::replica_id& self, const codec::limits& frames) noexcept
+        : self_(self), frames_(frames) {}
 
     /// `own` must outlive the protocol.
     void set_own(const tracked_vector* own) noexcept { own_ = own; }
+
+    [[nodiscard]] bool has_disk() const noexcept { return own_ != nullptr; }
 
     [[nodiscard]] std::string_view name() const noexcept override { return "durability"; }
 
@@ -38,20 +43,46 @@ public:
 
     [[nodiscard]] net::monotonic_time next_tick() const noexcept override { return next_tick_; }
 
-    /// Returns how many linked nodes would have all of these batches after a crash.
-    [[nodiscard]] std::size_t holders(const crdt::version_vector& batches) const noexcept;
+    /// Asks this node's disk, and those of the linked peers if `asks_peers`, to write this incarnation's batches up to
+    /// `last` without delay.
+    void request_sync(std::uint64_t last, bool asks_peers);
 
-    /// Increases whenever the result of holders() may have changed.
-    [[nodiscard]] std::uint64_t changes() const noexcept { return changes_; }
+    /// True while a caller, here or on a peer, waits for batches that are not on this node's disk yet.
+    [[nodiscard]] bool is_sync_wanted() const noexcept;
+
+    /// True if this node would have all of these batches after a crash.
+    [[nodiscard]] bool is_durable_here(const crdt::version_vector& batches) const noexcept {
+        return own_ != nullptr && batches.leq(own_->entries());
+    }
+
+    /// True if the process `peer` is linked, and would have all of these batches after a crash.
+    [[nodiscard]] bool is_durable_at(const crdt::replica_id& peer,
+                                     const crdt::version_vector& batches) const noexcept;
+
+    /// Increases whenever the result of is_durable_here() or is_durable_at() may have changed.
+    [[nodiscard]] std::uint64_t changes() const noexcept {
+        return changes_ + (own_ != nullptr ? own_->revision() : 0);
+    }
 
 private:
     struct link_state {
-        crdt::version_vector has;
+        crdt::replica_id peer;
+        bool takes_sync_requests = false;
+        crdt::version_vector has = {};
         /// The revision of this node's vector that was last sent to the peer.
         std::uint64_t sent = 0;
+        /// The numbers in the last `sync_request` to the peer, and in the last one from the peer.
+        std::uint64_t requested = 0;
+        std::uint64_t wanted = 0;
     };
 
+    void send_requests(protocol_output& out);
+
+    const crdt::replica_id& self_;
     codec::limits frames_;
+    /// The batches of this process that callers want on this node's disk, and on the disks of its peers.
+    crdt::version_vector wanted_here_;
+    crdt::version_vector wanted_elsewhere_;
     const tracked_vector* own_ = nullptr;
     std::map<link_id, link_state> links_;
     std::uint64_t changes_ = 0;

@@ -72,6 +72,13 @@ public:
     /// during the wait, or was interrupted since the last snapshot.
     [[nodiscard]] net::task<> until_durable();
 
+    /// Makes the batches joined so far durable as soon as possible, instead of within journal_options::sync_interval.
+    void sync() noexcept {
+        if (journal_) {
+            journal_->commit();
+        }
+    }
+
     /// False if the disk is full or has failed. Changes might then not become durable soon.
     [[nodiscard]] bool accepts_changes() const noexcept;
 

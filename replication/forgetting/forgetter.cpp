@@ -26,7 +26,7 @@ void forgetter::tick(net::monotonic_time now, protocol_output& /*out*/) {
 
 void forgetter::answer(net::monotonic_time now) {
     if (!draft_) {
-        if (!with_.delta.is_covered() || has_skipped_changes()) {
+        if (!with_.delta.is_covered() || with_.delta.has_skipped_changes()) {
             return;
         }
         with_.delta.close_batch(now);
@@ -42,12 +42,6 @@ void forgetter::answer(net::monotonic_time now) {
     if (disk_ == nullptr || disk_->has_saved(unsaved_)) {
         with_.barrier.publish(*std::exchange(draft_, std::nullopt));
     }
-}
-
-bool forgetter::has_skipped_changes() const {
-    return std::ranges::any_of(with_.objects.skipped_types(), [this](std::uint64_t id) {
-        return with_.objects.types().find(id) != nullptr;
-    });
 }
 
 void forgetter::members_changed() {

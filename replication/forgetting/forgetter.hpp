@@ -61,9 +61,6 @@ public:
 private:
     /// Seals and publishes this node's barrier row (membership/barriers.hpp).
     void answer(net::monotonic_time now);
-    /// True if this node has skipped changes of a type that it knows. Some batches may then count as joined although
-    /// their removals were not applied.
-    [[nodiscard]] bool has_skipped_changes() const;
 
     forgetting_context with_;
     persistence* disk_ = nullptr;

@@ -60,6 +60,9 @@ public:
     /// Returns 0 if the request has passed.
     [[nodiscard]] std::uint64_t find_blocker(std::uint64_t request) const;
 
+    /// Returns the number of the latest local request that `node` has answered in its current incarnation; 0 if none.
+    [[nodiscard]] std::uint64_t answer_of(std::uint64_t node) const noexcept;
+
     /// Returns the ids of the other nodes that must answer, in ascending order.
     [[nodiscard]] std::vector<std::uint64_t> participants() const;
 
@@ -106,8 +109,6 @@ private:
     void send_rows(net::monotonic_time now, const peer_link& to, link_state& link, protocol_output& out);
     /// True unless a later incarnation of the node is known.
     [[nodiscard]] bool is_current(const codec::identity& replica) const noexcept;
-    /// Returns the number of the latest local request that `node` has answered.
-    [[nodiscard]] std::uint64_t answer_of(std::uint64_t node) const noexcept;
     void update_passed(net::monotonic_time now);
 
     const crdt::replica_id& self_;

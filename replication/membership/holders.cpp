@@ -7,10 +7,7 @@
 
 namespace phoenix::replication {
 
-namespace {
-
-[[nodiscard]] bool knows_types(const member_list& members, std::uint64_t node,
-                               const type_registry& types) noexcept {
+bool knows_types(const member_list& members, std::uint64_t node, const type_registry& types) noexcept {
     const auto found = members.rows().find(node);
     return found == members.rows().end() ||
            std::ranges::none_of(found->second.skipped, [&](std::uint64_t skipped) {
@@ -19,8 +16,6 @@ namespace {
                       !std::ranges::binary_search(found->second.types, type->previous_id());
            });
 }
-
-} // namespace
 
 std::size_t count_holders(const peer_table& peers, const member_list& members, const type_registry& types,
                           const crdt::version_vector& batches) noexcept {

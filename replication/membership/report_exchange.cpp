@@ -2,7 +2,6 @@
 
 #include <phoenix/config.hpp>
 #include <phoenix/replication/core/identity.hpp>
-#include <phoenix/replication/membership/holders.hpp>
 #include <phoenix/replication/membership/report_writer.hpp>
 
 #include <algorithm>

@@ -22,6 +22,7 @@
 #include <phoenix/net/time.hpp>
 #include <phoenix/replication/core/protocol.hpp>
 #include <phoenix/replication/membership/change_history.hpp>
+#include <phoenix/replication/membership/holders.hpp>
 #include <phoenix/replication/membership/member_list.hpp>
 #include <phoenix/replication/membership/membership.hpp>
 #include <phoenix/replication/membership/neighbourhood.hpp>
@@ -115,6 +116,13 @@ public:
     /// True once the node has finished loading (phase `open`). Stays false if the node stops while it is loading.
     [[nodiscard]] bool has_opened() const noexcept { return has_opened_; }
 
+    /// Asks one peer to report everything that it has, and returns the number of the question (question_log.hpp).
+    /// Precondition: the link is up.
+    [[nodiscard]] std::uint64_t ask(link_id id) {
+        link(id).report_due = {};
+        return link(id).questions.ask();
+    }
+
     /// Asks every linked peer to report everything that it has.
     void ask_all() noexcept;
 
@@ -142,6 +150,11 @@ public:
     }
 
     [[nodiscard]] std::size_t holders(const crdt::version_vector& batches) const noexcept override;
+
+    /// False if `node` has skipped changes of a type that is unknown to it but known here.
+    [[nodiscard]] bool has_applied_all(std::uint64_t node) const noexcept {
+        return knows_types(members_, node, objects_.types());
+    }
 
     /// True if this node has links, and all members and linked processes have reported this batch.
     [[nodiscard]] bool is_held_by_all(const crdt::replica_id& origin, std::uint64_t number) const noexcept;

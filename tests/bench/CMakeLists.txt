@@ -32,7 +32,8 @@ phoenix_bench_program(phoenix_bench_crdt "phoenix_bench_crdt.cpp;${crdt_parts}" 
 phoenix_bench_program(phoenix_bench_delta "phoenix_bench_delta.cpp;crdt/measure.cpp" phoenix::replication)
 phoenix_bench_program(phoenix_bench_repair "phoenix_bench_repair.cpp;range_reconciliation.cpp;crdt/measure.cpp" phoenix::replication)
 phoenix_bench_program(phoenix_bench_raft "phoenix_bench_raft.cpp;crdt/measure.cpp" phoenix::replication)
-phoenix_bench_program(phoenix_bench_latency "phoenix_bench_latency.cpp;crdt/measure.cpp" phoenix::replication)
+phoenix_bench_program(phoenix_bench_latency "phoenix_bench_latency.cpp;round_trip.cpp;crdt/measure.cpp" phoenix::replication)
+phoenix_bench_program(phoenix_bench_levels "phoenix_bench_levels.cpp;round_trip.cpp;crdt/measure.cpp" phoenix::replication)
 phoenix_bench_program(phoenix_bench_links "phoenix_bench_links.cpp;crdt/measure.cpp" phoenix::replication)
 
 # `scripts/bench resp` runs phoenix-peer.

@@ -16,6 +16,7 @@
 #include <phoenix/crdt/pn_counter.hpp>
 #include <phoenix/net/loop.hpp>
 #include <phoenix/net/sleep.hpp>
+#include <phoenix/replication/level.hpp>
 #include <phoenix/replication/node.hpp>
 #include <phoenix/replication/telemetry/registry.hpp>
 
@@ -284,8 +285,8 @@ private:
     net::task<> until_held() { co_await until_held(node_.mark()); }
 
     net::task<> until_held(replication::write_mark mark) {
-        const std::size_t holders = co_await node_.wait_for_holders(mark, 1, patience);
-        if (holders == 0) {
+        const auto sent = co_await node_.until_acknowledged(mark, replication::level::others(1), patience);
+        if (!sent) {
             throw std::runtime_error("the far side did not acknowledge all changes in time");
         }
     }

@@ -7,14 +7,14 @@
 // the same two CPUs. That baseline is measured just before each scene, in two ways: back to back, so that the CPUs have
 // no time to enter a deep sleep state, and at the rate of the scene's writes.
 #include <phoenix/crdt/lww_register.hpp>
-#include <phoenix/net/cpu_set.hpp>
 #include <phoenix/net/loop.hpp>
 #include <phoenix/net/sleep.hpp>
+#include <phoenix/replication/level.hpp>
 #include <phoenix/replication/node.hpp>
 
 #include "crdt/measure.hpp"
 #include "far_process.hpp"
-#include "program_options.hpp"
+#include "round_trip.hpp"
 
 #include <algorithm>
 #include <array>
@@ -28,30 +28,20 @@
 #include <stdexcept>
 #include <string>
 #include <string_view>
-#include <thread>
 #include <vector>
-
-#include <netinet/in.h>
-#include <netinet/tcp.h>
-#include <sys/socket.h>
-#include <unistd.h>
 
 namespace {
 
 using namespace phoenix;
 using namespace std::chrono_literals;
+using bench::microseconds_since;
+using bench::percentiles;
+using bench::steady;
 using crdt::bench::processor_time_ns;
-using steady = std::chrono::steady_clock;
+using options = bench::latency_options;
 
 /// The value is the time of the write, in nanoseconds of the steady clock.
 using written_time = crdt::lww_register<std::int64_t>;
-
-struct options {
-    unsigned cpu = 0;
-    unsigned far_cpu = 0;
-    double seconds = 1;
-    std::string only;
-};
 
 struct loop_setting {
     const char* name;
@@ -69,19 +59,6 @@ struct scene {
     std::size_t writes;
 };
 
-struct percentiles {
-    percentiles() = default;
-
-    explicit percentiles(std::vector<double> times_us) {
-        std::ranges::sort(times_us);
-        p50_us = times_us[times_us.size() / 2];
-        p99_us = times_us[times_us.size() * 99 / 100];
-    }
-
-    double p50_us = 0;
-    double p99_us = 0;
-};
-
 /// Memory shared by both processes.
 struct blackboard {
     std::atomic<std::uint16_t> port; ///< port of the near side; 0 until it listens
@@ -89,17 +66,6 @@ struct blackboard {
     percentiles visible;
     double far_cpu_share = 0;
 };
-
-[[nodiscard]] double microseconds_since(steady::time_point begun) {
-    return std::chrono::duration<double, std::micro>(steady::now() - begun).count();
-}
-
-[[nodiscard]] std::uint16_t wait_for_port(const blackboard& board) {
-    while (board.port == 0) {
-        std::this_thread::sleep_for(100us);
-    }
-    return board.port;
-}
 
 /// The share of one CPU that the calling thread has used since this object was made.
 class cpu_meter {
@@ -112,81 +78,6 @@ private:
     steady::time_point begun_ = steady::now();
     double cpu_ns_ = processor_time_ns();
 };
-
-// --- The raw socket.
-
-using message = std::array<char, 64>;
-
-int checked(long result, const char* call) {
-    if (result < 0) {
-        throw std::system_error(errno, std::generic_category(), call);
-    }
-    return static_cast<int>(result);
-}
-
-class owned_fd {
-public:
-    explicit owned_fd(int descriptor) noexcept : descriptor_(descriptor) {}
-
-    owned_fd(const owned_fd&) = delete;
-    owned_fd& operator=(const owned_fd&) = delete;
-
-    ~owned_fd() { ::close(descriptor_); }
-
-    [[nodiscard]] int get() const noexcept { return descriptor_; }
-
-private:
-    int descriptor_;
-};
-
-void set_no_delay(const owned_fd& socket) {
-    const int on = 1;
-    checked(::setsockopt(socket.get(), IPPROTO_TCP, TCP_NODELAY, &on, sizeof on), "setsockopt");
-}
-
-void echo(const blackboard& board) {
-    const net::endpoint near = net::endpoint::loopback_v4(wait_for_port(board));
-    const owned_fd socket(checked(::socket(AF_INET, SOCK_STREAM, 0), "socket"));
-    checked(::connect(socket.get(), near.data(), near.size()), "connect");
-    set_no_delay(socket);
-    message bytes{};
-    while (checked(::recv(socket.get(), bytes.data(), bytes.size(), MSG_WAITALL), "recv") > 0) {
-        checked(::send(socket.get(), bytes.data(), bytes.size(), 0), "send");
-    }
-}
-
-/// Returns the round trips of `count` messages, with a pause of `interval` before each.
-[[nodiscard]] percentiles raw_round_trip(const options& how, net::nanoseconds interval, std::size_t count) {
-    bench::far_process<blackboard> far([&](const blackboard& board) {
-        const net::cpu_pin pinned(how.far_cpu);
-        echo(board);
-    });
-    const net::cpu_pin pinned(how.cpu);
-    const owned_fd door(checked(::socket(AF_INET, SOCK_STREAM, 0), "socket"));
-    const net::endpoint any_port = net::endpoint::loopback_v4(0);
-    checked(::bind(door.get(), any_port.data(), any_port.size()), "bind");
-    checked(::listen(door.get(), 1), "listen");
-    sockaddr_in bound{};
-    socklen_t size = sizeof bound;
-    checked(::getsockname(door.get(), reinterpret_cast<sockaddr*>(&bound), &size), "getsockname");
-    far.board().port = ntohs(bound.sin_port);
-    const owned_fd socket(checked(::accept(door.get(), nullptr, nullptr), "accept"));
-    set_no_delay(socket);
-    message bytes{};
-    std::vector<double> times_us;
-    while (times_us.size() < count) {
-        std::this_thread::sleep_for(interval);
-        const steady::time_point begun = steady::now();
-        checked(::send(socket.get(), bytes.data(), bytes.size(), 0), "send");
-        if (checked(::recv(socket.get(), bytes.data(), bytes.size(), MSG_WAITALL), "recv") == 0) {
-            throw std::runtime_error("the far side closed the raw socket");
-        }
-        times_us.push_back(microseconds_since(begun));
-    }
-    return percentiles(std::move(times_us));
-}
-
-// --- The nodes.
 
 struct side {
     side(const scene& what, unsigned cpu, const replication::node_options& how)
@@ -226,7 +117,7 @@ constexpr std::string_view last_key = "last";
 
 void watch(blackboard& board, const scene& what, const options& how) {
     replication::node_options dialling = node_of(2);
-    dialling.peers = {"127.0.0.1:" + std::to_string(wait_for_port(board))};
+    dialling.peers = {"127.0.0.1:" + std::to_string(bench::wait_for_port(board.port))};
     side far(what, how.far_cpu, dialling);
     std::vector<double> times_us;
     times_us.reserve(what.writes);
@@ -252,8 +143,8 @@ void write(replication::node& node, std::string_view key) {
 }
 
 net::task<> until_held(replication::node* node) {
-    const std::size_t holders = co_await node->wait_for_holders(node->mark(), 1, 20s);
-    if (holders == 0) {
+    const auto sent = co_await node->until_acknowledged(node->mark(), replication::level::others(1), 20s);
+    if (!sent) {
         throw std::runtime_error("the far side did not acknowledge all changes in time");
     }
 }
@@ -280,8 +171,8 @@ net::task<double> write_all(side* near, const scene* what) {
 }
 
 void measure(const std::string& name, const scene& what, const options& how) {
-    const percentiles back_to_back = raw_round_trip(how, 0ns, 5000);
-    const percentiles paced = raw_round_trip(how, what.interval, what.writes / 4 + 1);
+    const percentiles back_to_back = bench::raw_round_trip(how, 0ns, 5000);
+    const percentiles paced = bench::raw_round_trip(how, what.interval, what.writes / 4 + 1);
     bench::far_process<blackboard> far([&](blackboard& board) { watch(board, what, how); });
     replication::node_options listening = node_of(1);
     listening.listen = net::endpoint::loopback_v4(0);
@@ -299,29 +190,11 @@ void measure(const std::string& name, const scene& what, const options& how) {
     to.line("CPU of the other node", "%", 100 * far.board().far_cpu_share);
 }
 
-[[nodiscard]] std::optional<options> read_options(std::span<char*> words) {
-    options made;
-    const auto take = [&](std::string_view name, const std::string& value) {
-        if (name == "--cpu") {
-            made.cpu = static_cast<unsigned>(std::stoul(value));
-        } else if (name == "--far-cpu") {
-            made.far_cpu = static_cast<unsigned>(std::stoul(value));
-        } else if (name == "--seconds") {
-            made.seconds = std::stod(value);
-        } else if (name == "--only") {
-            made.only = value;
-        } else {
-            return false;
-        }
-        return true;
-    };
-    return bench::for_each_option(words, take) ? std::optional(made) : std::nullopt;
-}
-
 } // namespace
 
 int main(int count, char** words) try {
-    const std::optional<options> how = read_options(std::span(words, static_cast<std::size_t>(count)));
+    const std::optional<options> how =
+        bench::read_latency_options(std::span(words, static_cast<std::size_t>(count)));
     if (!how) {
         std::fprintf(stderr,
                      "usage: phoenix_bench_latency --cpu N --far-cpu N [--seconds S] [--only WORDS]\n");

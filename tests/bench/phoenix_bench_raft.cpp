@@ -16,6 +16,7 @@
 #include "crdt/measure.hpp"
 #include "far_process.hpp"
 #include "program_options.hpp"
+#include "scratch_folder.hpp"
 
 #include <algorithm>
 #include <array>
@@ -24,7 +25,6 @@
 #include <cstdlib>
 #include <deque>
 #include <exception>
-#include <filesystem>
 #include <memory>
 #include <optional>
 #include <span>
@@ -154,33 +154,6 @@ class counter final : public raft::state_machine {
 
 struct board {
     std::atomic<bool> unused;
-};
-
-class scratch_folder {
-public:
-    explicit scratch_folder(bool is_needed)
-        : path_(is_needed ? "phoenix-bench-" + std::to_string(getpid()) : "") {
-        for (std::uint64_t id = 1; is_needed && id <= nodes; ++id) {
-            std::filesystem::create_directories(of(id));
-        }
-    }
-
-    scratch_folder(const scratch_folder&) = delete;
-    scratch_folder& operator=(const scratch_folder&) = delete;
-
-    ~scratch_folder() {
-        if (!path_.empty()) {
-            std::error_code ignored;
-            std::filesystem::remove_all(path_, ignored);
-        }
-    }
-
-    [[nodiscard]] std::string of(std::uint64_t id) const {
-        return path_.empty() ? "" : path_ + "/" + std::to_string(id);
-    }
-
-private:
-    const std::string path_;
 };
 
 struct results {
@@ -314,7 +287,7 @@ void measure_idle(const options& how) {
 }
 
 void measure_group(const options& how, bool has_disk, std::size_t clients) {
-    const scratch_folder folder(has_disk);
+    const bench::scratch_folder folder(has_disk, nodes);
     // Each run uses new ports, since those of the previous group may still be in use.
     static auto first_port = static_cast<std::uint16_t>(10'000 + getpid() % 5'000 * 4);
     first_port = static_cast<std::uint16_t>(first_port + nodes);

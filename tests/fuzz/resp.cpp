@@ -68,6 +68,8 @@ struct no_cluster final : cluster {
 
     [[nodiscard]] replication::write_mark mark() override { return {}; }
 
+    [[nodiscard]] replication::causal_token token() override { return {}; }
+
     [[nodiscard]] net::nanoseconds uptime() const override { return net::nanoseconds(0); }
 };
 

@@ -60,6 +60,8 @@ struct fake_cluster final : cluster {
 
     [[nodiscard]] replication::write_mark mark() override { return {{1, 10}, ++marks}; }
 
+    [[nodiscard]] replication::causal_token token() override { return {}; }
+
     [[nodiscard]] net::nanoseconds uptime() const override { return net::nanoseconds(0); }
 
     [[nodiscard]] bool is_loading() const noexcept override { return loads; }

@@ -47,6 +47,8 @@ public:
 
     [[nodiscard]] replication::write_mark mark() override { return self_.mark(); }
 
+    [[nodiscard]] replication::causal_token token() override { return self_.token(); }
+
     [[nodiscard]] net::nanoseconds uptime() const override { return 0ns; }
 
     [[nodiscard]] bool is_loading() const noexcept override { return loads; }
@@ -74,10 +76,11 @@ replication::node_options alone() {
 }
 
 struct bench {
-    explicit bench(net::loop& owner)
-        : self(owner, redis_types(), alone()), around(self), keys(self.objects(), clock), run(keys, around),
-          door(owner, net::endpoint::loopback_v4(0)) {}
+    explicit bench(net::loop& owner, const replication::node_options& how = alone())
+        : loop(owner), self(owner, redis_types(), how), around(self), keys(self.objects(), clock),
+          run(keys, around), door(owner, net::endpoint::loopback_v4(0)) {}
 
+    net::loop& loop;
     replication::node self;
     lonely_cluster around;
     stopped_clock clock;
@@ -405,6 +408,54 @@ net::task<> sends_much_while_it_waits(bench& here) {
     BOOST_TEST((said == expected));
 }
 
+net::task<std::string> ask(net::stream& peer, std::string request, std::string_view end = "\r\n") {
+    co_await peer.write(request);
+    co_return co_await read_to(peer, end);
+}
+
+net::task<std::string> ask_for_token(net::stream& peer) {
+    const std::string said = co_await ask(peer, "SET a 1\r\nPHOENIX.TOKEN\r\nPING\r\n", "+PONG\r\n");
+    const std::size_t begin = said.find('\n', said.find('$')) + 1;
+    co_return said.substr(begin, said.find('\r', begin) - begin);
+}
+
+net::task<> moves_with_its_token(net::scope& children, bench* first, bench* second) {
+    children.spawn(second->self.run());
+    children.spawn(serve_clients(std::span(&second->door, 1), second->run, second->self, second->options));
+    net::stream writer = co_await net::connect(first->door.local_endpoint());
+    const std::string token = co_await ask_for_token(writer);
+
+    net::stream reader = co_await net::connect(second->door.local_endpoint());
+    const std::string early = co_await ask(reader, "PHOENIX.REACH " + token + " 1\r\n");
+    BOOST_TEST(early.starts_with("-TIMEOUT reaching a token: expected 1 batches of node 1/"), early);
+    const std::string cut = co_await ask(reader, "PHOENIX.REACH " + token.substr(1) + " 1\r\n");
+    BOOST_TEST(cut.starts_with("-ERR reading a token: "), cut);
+
+    const std::string request = "PHOENIX.REACH " + token + " 0\r\nGET a\r\nPING\r\n";
+    co_await reader.write(request);
+    co_await reader.flush();
+    first->self.dial(second->self.local_endpoint().value().to_string());
+    const std::string said = co_await read_to(reader, "+PONG\r\n");
+    BOOST_TEST(said == "+OK\r\n$1\r\n1\r\n+PONG\r\n");
+}
+
+net::task<> moves_to_another_peer(bench& here) {
+    replication::node_options how = alone();
+    how.id = 2;
+    how.listen = net::endpoint::loopback_v4(0);
+    bench there(here.loop, how);
+    co_await net::with_scope(&moves_with_its_token, &here, &there);
+}
+
+net::task<> brings_a_foreign_token(bench& here) {
+    replication::node_options how = alone();
+    how.cluster = "another";
+    const std::string token = bench(here.loop, how).self.token().to_text();
+    net::stream peer = co_await net::connect(here.door.local_endpoint());
+    const std::string said = co_await ask(peer, "PHOENIX.REACH " + token + " 0\r\n");
+    BOOST_TEST(said.starts_with("-ERR expected a token of this cluster"), said);
+}
+
 net::task<> send_all(net::stream& peer, std::string_view text) {
     co_await peer.write(text);
     co_await peer.flush();
@@ -593,6 +644,14 @@ BOOST_AUTO_TEST_CASE(a_client_that_stays_silent_after_a_loading_error_is_disconn
     server_options options;
     options.refused_silence_max = 20ms;
     on_a_port(is_silent_after_a_refusal, options);
+}
+
+BOOST_AUTO_TEST_CASE(a_client_with_a_token_reads_its_write_at_another_peer) {
+    on_a_port(moves_to_another_peer);
+}
+
+BOOST_AUTO_TEST_CASE(a_token_of_another_cluster_is_refused_without_waiting) {
+    on_a_port(brings_a_foreign_token);
 }
 
 BOOST_AUTO_TEST_CASE(other_clients_are_served_during_a_long_pipeline) {

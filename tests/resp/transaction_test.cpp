@@ -123,6 +123,15 @@ BOOST_AUTO_TEST_CASE(a_block_over_one_mebibyte_is_refused_as_a_whole) {
     BOOST_TEST(run({"EXEC"}) == "*1\r\n+OK\r\n");
 }
 
+BOOST_AUTO_TEST_CASE(tokens_are_neither_made_nor_awaited_in_a_block) {
+    bench run;
+    (void)run({"MULTI"});
+    (void)run({"PHOENIX.TOKEN"});
+    (void)run({"PHOENIX.REACH", replication::causal_token().to_text(), "1"});
+    BOOST_TEST(run({"EXEC"}) == "*2\r\n-ERR PHOENIX.TOKEN is not allowed in a block: send it after EXEC\r\n"
+                                "-ERR PHOENIX.REACH is not allowed in a block: send it before MULTI\r\n");
+}
+
 BOOST_AUTO_TEST_SUITE_END()
 
 } // namespace resp

@@ -1,4 +1,4 @@
-// node::mark() identifies all of a node's writes so far. wait_for_holders() counts the other nodes that have them.
+// node::mark() identifies all of a node's writes so far. until_acknowledged() finds the nodes that have them.
 #include <phoenix/replication/core/error.hpp>
 
 #include "node_lab.hpp"
@@ -39,8 +39,9 @@ net::task<> begin_another_incarnation(node_lab& here, node_log& /*log*/) {
     here.expect("the node begins another incarnation", [&] { return after->self().incarnation > first; });
     co_await here.expected();
     // Node 2 made the write under its previous incarnation. Only node 1 has it, since node 3 was stopped.
-    const std::size_t holders = co_await after->wait_for_holders(after->mark(), 2, 50ms);
-    BOOST_TEST(holders == 1U);
+    const acknowledgements holders =
+        co_await after->until_acknowledged(after->mark(), level::others(2), 50ms);
+    BOOST_TEST(holders.others == 1U);
     BOOST_TEST(peer.counted() == 1);
 }
 
@@ -55,12 +56,12 @@ net::task<> write_too_much(node_lab& here, node_log& log) {
     co_await here.expected();
     const std::string large(5000, 'x');
     one.add(large);
-    const std::size_t none = co_await one->wait_for_holders(one->mark(), 1, 50ms);
-    BOOST_TEST(none == 0U);
+    const acknowledgements none = co_await one->until_acknowledged(one->mark(), level::others(1), 50ms);
+    BOOST_TEST(none.others == 0U);
     BOOST_TEST(log.has("is not sent"));
     one->open<names>("guests").edit([&](auto set) { set.remove(large); });
-    const std::size_t holders = co_await one->wait_for_holders(one->mark(), 1, 5s);
-    BOOST_TEST(holders == 1U);
+    const acknowledgements holders = co_await one->until_acknowledged(one->mark(), level::others(1), 5s);
+    BOOST_TEST(holders.others == 1U);
     one.add(large);
     co_await here.stop(one);
     BOOST_TEST(log.has("stopping with changes that are larger than a member accepts"));

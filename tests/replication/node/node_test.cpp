@@ -141,19 +141,19 @@ net::task<> line_of_four(node_lab& here, node_log&) {
     co_await here.expected();
     // Node 1 is linked only to node 2, which relays the reports of nodes 3 and 4.
     const write_mark mark = a->mark();
-    const std::size_t holders = co_await a->wait_for_holders(mark, 3, 5s);
-    BOOST_TEST(holders == 3U);
+    const acknowledgements holders = co_await a->until_acknowledged(mark, level::others(3), 5s);
+    BOOST_TEST(holders.others == 3U);
 }
 
 net::task<> who_holds(node_lab& here, node_log&) {
     test_node& a = here.start(1);
     a.count();
     const write_mark alone = a->mark();
-    const std::size_t none = co_await a->wait_for_holders(alone, 1, 20ms);
-    BOOST_TEST(none == 0U);
+    const acknowledgements none = co_await a->until_acknowledged(alone, level::others(1), 20ms);
+    BOOST_TEST(none.others == 0U);
     test_node& b = here.start(2, {&a});
-    const std::size_t one = co_await a->wait_for_holders(alone, 1, 5s);
-    BOOST_TEST(one == 1U);
+    const acknowledgements one = co_await a->until_acknowledged(alone, level::others(1), 5s);
+    BOOST_TEST(one.others == 1U);
     BOOST_TEST(b.counted() == 1);
 }
 
@@ -352,7 +352,7 @@ BOOST_AUTO_TEST_CASE(changes_reach_both_ends_of_a_chain_of_four_nodes) {
     on_each_driver(line_of_four);
 }
 
-BOOST_AUTO_TEST_CASE(wait_for_holders_counts_the_other_nodes_that_have_the_write) {
+BOOST_AUTO_TEST_CASE(until_acknowledged_counts_the_other_nodes_that_have_the_write) {
     on_each_driver(who_holds);
 }
 

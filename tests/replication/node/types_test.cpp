@@ -179,8 +179,9 @@ net::task<> join_without_the_type(node_lab& here, node_log& log) {
     here.expect("the other node skips the set",
                 [&] { return !foreign->objects().skipped_types().empty() && refuses_names(only, "node 2"); });
     co_await here.expected();
-    const std::size_t holders = co_await only->wait_for_holders(mark, 1, std::chrono::milliseconds(50));
-    BOOST_TEST(holders == 0U);
+    const acknowledgements holders =
+        co_await only->until_acknowledged(mark, level::others(1), std::chrono::milliseconds(50));
+    BOOST_TEST(holders.others == 0U);
     co_await here.stop(only);
     BOOST_TEST(log.has("may be lost with this node"));
 }

@@ -1,0 +1,71 @@
+// A causal token names everything that a client has read or written, so that it can continue on another node.
+//
+//   hits.edit([](auto counter) { counter.increment(); });
+//   const std::string cookie = self.token().to_text();             // after each request of the client
+//
+//   co_await other.reach(causal_token::parse(cookie), 50ms);       // before its next request, on any node
+//
+// A token is a version vector. Each start of a node adds an entry to that vector. To keep a token short, it replaces
+// the entries of a node's former incarnations by one hash, once all members agree on them (CONSISTENCY.md).
+//
+// The text has a checksum against accidents, but no signature. A client that forges a token can only weaken its own
+// guarantees, or make its request wait until the timeout. Tokens are values, and belong to no thread.
+#pragma once
+
+#include <phoenix/crdt/version_vector.hpp>
+
+#include <compare>
+#include <cstddef>
+#include <cstdint>
+#include <string>
+#include <string_view>
+#include <vector>
+
+namespace phoenix::replication {
+
+namespace detail {
+class token_tracker;
+}
+
+class causal_token {
+public:
+    /// The longest text that parse() accepts, in bytes.
+    static constexpr std::size_t text_bytes_max = 1024UL * 1024;
+
+    /// The token of a new client. Every node of every cluster has reached it.
+    causal_token() noexcept;
+
+    /// Reads a result of to_text(). Throws errc::invalid_token for any other text.
+    [[nodiscard]] static causal_token parse(std::string_view text);
+
+    /// Returns a text of letters, digits, `-` and `_`, which is safe in URLs and cookies.
+    [[nodiscard]] std::string to_text() const;
+
+    /// Adds everything that `other` names. Throws errc::invalid_token if the tokens are from different clusters.
+    void merge(const causal_token& other);
+
+    friend bool operator==(const causal_token&, const causal_token&) = default;
+
+private:
+    friend class detail::token_tracker;
+
+    /// The hash of a vector's entries for the incarnations of `node` below `below`.
+    struct former_entries {
+        std::uint64_t node = 0;
+        std::uint64_t below = 0;
+        std::uint64_t hash = 0;
+
+        friend std::strong_ordering operator<=>(const former_entries&, const former_entries&) = default;
+    };
+
+    /// Throws crdt::decode_error.
+    [[nodiscard]] static causal_token read(crdt::byte_reader& in);
+
+    /// A hash of the cluster's name; 0 in the token of a new client.
+    std::uint64_t cluster_ = 0;
+    crdt::version_vector batches_;
+    /// Ascending, without duplicates.
+    std::vector<former_entries> former_;
+};
+
+} // namespace phoenix::replication

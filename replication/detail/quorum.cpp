@@ -1,0 +1,52 @@
+#include <phoenix/replication/detail/quorum.hpp>
+
+#include <phoenix/net/deadline.hpp>
+#include <phoenix/net/error.hpp>
+#include <phoenix/replication/membership/holders.hpp>
+
+#include <algorithm>
+#include <system_error>
+#include <vector>
+
+namespace phoenix::replication::detail {
+
+acknowledgements quorum::count(level wanted, bool has_self,
+                               const std::function<bool(const known_peer&)>& has_acknowledged) const {
+    acknowledgements found;
+    for (const std::uint64_t node : other_members(reports_.peers(), reports_.members())) {
+        const known_peer* const known = reports_.peers().find(node);
+        (known != nullptr && has_acknowledged(*known) ? found.nodes : found.missing).push_back(node);
+    }
+    found.others = found.nodes.size();
+
+    has_self = has_self && counts_self_;
+    const std::uint64_t self = reports_.members().self();
+    std::vector<std::uint64_t>& list = has_self ? found.nodes : found.missing;
+    list.insert(std::ranges::lower_bound(list, self), self);
+
+    found.knows_members = knows_members();
+    found.is_met = (found.knows_members || !wanted.depends_on_members()) &&
+                   wanted.is_met_by(has_self, found.others, found.nodes.size() + found.missing.size());
+    return found;
+}
+
+bool quorum::knows_members() const {
+    // A node learns the members from its peers. If it has met none of them, it must not take itself for a majority.
+    return !reports_.members().configured().empty() ||
+           (reports_.has_opened() &&
+            (reports_.members().rows().size() > 1 || !reports_.peers().all().empty() || !expects_peers_()));
+}
+
+net::task<bool> change_signal::wait_until(net::monotonic_time deadline) {
+    try {
+        co_await net::with_deadline(changed_.wait(), deadline);
+    } catch (const std::system_error& e) {
+        if (e.code() != net::errc::timed_out) {
+            throw;
+        }
+        co_return false;
+    }
+    co_return true;
+}
+
+} // namespace phoenix::replication::detail

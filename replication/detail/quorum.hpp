@@ -1,0 +1,55 @@
+// Counts acknowledgements over the member list, and waits for them. Writes and reads share this code.
+//
+//   const acknowledgements now = members.count(level::majority, true, [&](const known_peer& peer) { return ...; });
+//
+// Use it only on the loop's thread.
+#pragma once
+
+#include <phoenix/net/event.hpp>
+#include <phoenix/net/task.hpp>
+#include <phoenix/net/time.hpp>
+#include <phoenix/replication/level.hpp>
+#include <phoenix/replication/membership/report_exchange.hpp>
+
+#include <functional>
+#include <utility>
+
+namespace phoenix::replication::detail {
+
+class quorum {
+public:
+    /// `reports` must outlive this object. `expects_peers` returns true if this node dials an address of another node.
+    quorum(const report_exchange& reports, std::function<bool()> expects_peers)
+        : reports_(reports), expects_peers_(std::move(expects_peers)) {}
+
+    /// Stops counting this process, because a later one has taken over its node id.
+    void exclude_self() noexcept { counts_self_ = false; }
+
+    /// Counts this node if `has_self`, and each other member for whose latest incarnation `has_acknowledged` is true.
+    [[nodiscard]] acknowledgements
+    count(level wanted, bool has_self, const std::function<bool(const known_peer&)>& has_acknowledged) const;
+
+private:
+    [[nodiscard]] bool knows_members() const;
+
+    const report_exchange& reports_;
+    std::function<bool()> expects_peers_;
+    bool counts_self_ = true;
+};
+
+/// Lets coroutines wait until something has changed. Unlike net::event, it keeps no state, and has a deadline.
+class change_signal {
+public:
+    /// Waits for the next notify(). Returns false if `deadline` comes first.
+    [[nodiscard]] net::task<bool> wait_until(net::monotonic_time deadline);
+
+    void notify() noexcept {
+        changed_.set();
+        changed_.reset();
+    }
+
+private:
+    net::event changed_;
+};
+
+} // namespace phoenix::replication::detail

@@ -1,0 +1,163 @@
+// Measures how long a write takes at each consistency level, and how long a majority read takes, and compares these
+// times with the round trip of a raw socket. Prints a line of JSON for each result.
+//
+//   phoenix_bench_levels --cpu N --far-cpu N [--seconds S] [--only WORDS]
+//
+// Three nodes run in three processes on loopback. The writing node has one CPU, and the other two share the far CPU. One
+// operation runs at a time. For the durable levels, the nodes keep their data below the current directory.
+#include <phoenix/crdt/grow_counter.hpp>
+#include <phoenix/net/loop.hpp>
+#include <phoenix/net/sleep.hpp>
+#include <phoenix/net/turn_budget.hpp>
+#include <phoenix/replication/level.hpp>
+#include <phoenix/replication/node.hpp>
+
+#include "crdt/measure.hpp"
+#include "far_process.hpp"
+#include "round_trip.hpp"
+#include "scratch_folder.hpp"
+
+#include <array>
+#include <atomic>
+#include <chrono>
+#include <cstdio>
+#include <deque>
+#include <exception>
+#include <span>
+#include <stdexcept>
+#include <string>
+#include <string_view>
+#include <utility>
+#include <vector>
+
+namespace {
+
+using namespace phoenix;
+using namespace std::chrono_literals;
+using replication::acknowledgements;
+using replication::level;
+
+constexpr std::uint64_t nodes = 3;
+constexpr net::nanoseconds patience = 20s;
+
+struct scene {
+    std::string_view name;
+    level wanted;
+    bool is_read = false;
+};
+
+constexpr std::array scenes{
+    scene{"write, local", level::local},
+    scene{"write, 2 nodes", level::nodes(2)},
+    scene{"write, majority", level::majority},
+    scene{"write, all", level::all},
+    scene{"read, majority", level::majority, true},
+    scene{"durable write, local", level::local.durable()},
+    scene{"durable write, 2 nodes", level::nodes(2).durable()},
+    scene{"durable write, majority", level::majority.durable()},
+    scene{"durable write, all", level::all.durable()},
+};
+
+struct side {
+    side(unsigned cpu, const replication::node_options& how)
+        : loop(pinned_to(cpu)), node(loop, types(), how) {}
+
+    [[nodiscard]] static net::loop_options pinned_to(unsigned cpu) {
+        net::loop_options made;
+        made.log.level = net::log_level::error;
+        made.cpu = cpu;
+        return made;
+    }
+
+    [[nodiscard]] static replication::type_registry types() {
+        replication::type_registry made;
+        made.add<crdt::grow_counter>("counter");
+        return made;
+    }
+
+    net::loop loop;
+    replication::node node;
+};
+
+net::task<> operate(replication::node* node, const scene* what) {
+    const auto increment = [](auto& counter, auto& here) {
+        return counter.increment(here, 1);
+    };
+    net::task<acknowledgements> pending =
+        what->is_read ? node->read_barrier(what->wanted, patience)
+                      : node->open<crdt::grow_counter>("hits").change(increment, what->wanted, patience);
+    const acknowledgements done = co_await std::move(pending);
+    if (!done) {
+        throw std::runtime_error(std::string(what->name) + ": " + to_text(done));
+    }
+}
+
+net::task<bench::percentiles> time_operations(side* near, const scene* what, double seconds) {
+    near->loop.spawn(near->node.run());
+    const scene all_are_open{"waiting for the other nodes", level::all, true};
+    co_await operate(&near->node, &all_are_open);
+    if (what->wanted.is_durable()) {
+        // New nodes allocate the files of their journals in the background, which keeps the disk busy.
+        co_await net::sleep_for(1s);
+    }
+    std::vector<double> times_us;
+    const bench::steady::time_point first = bench::steady::now();
+    do {
+        const bench::steady::time_point begun = bench::steady::now();
+        co_await operate(&near->node, what);
+        times_us.push_back(bench::microseconds_since(begun));
+        // A local write does not wait, so the node needs a turn to send it.
+        co_await net::next_turn();
+    } while (bench::microseconds_since(first) < seconds * 1e6);
+    near->loop.stop();
+    co_return bench::percentiles(std::move(times_us));
+}
+
+void measure(const scene& what, const bench::latency_options& how) {
+    const bench::percentiles raw = bench::raw_round_trip(how, 0ns, 5000);
+    const bench::scratch_folder folder(what.wanted.is_durable(), nodes);
+    replication::node_options next;
+    next.cluster = "bench";
+    next.secret = "the secret of a benchmark on loopback";
+    next.members = {1, 2, 3};
+    next.listen = net::endpoint::loopback_v4(0);
+    // Each node dials those that have started before it.
+    std::deque<bench::far_process<std::atomic<std::uint16_t>>> others;
+    for (next.id = nodes; next.id > 1; --next.id) {
+        next.directory = folder.of(next.id);
+        auto& started = others.emplace_back([&](std::atomic<std::uint16_t>& port) {
+            side far(how.far_cpu, next);
+            port = far.node.local_endpoint().value().port();
+            far.loop.run(far.node.run());
+        });
+        started.wait_until([](const std::atomic<std::uint16_t>& port) { return port != 0; });
+        next.peers.push_back("127.0.0.1:" + std::to_string(started.board().load()));
+    }
+    next.directory = folder.of(next.id);
+    side near(how.cpu, next);
+    const bench::percentiles found = near.loop.run(time_operations(&near, &what, how.seconds));
+    const crdt::bench::report to{std::string(what.name)};
+    to.line("p50", "us", found.p50_us, "raw round trip", raw.p50_us);
+    to.line("p99", "us", found.p99_us, "raw round trip", raw.p99_us);
+}
+
+} // namespace
+
+int main(int count, char** words) try {
+    const auto how = bench::read_latency_options(std::span(words, static_cast<std::size_t>(count)));
+    if (!how) {
+        std::fprintf(stderr,
+                     "usage: phoenix_bench_levels --cpu N --far-cpu N [--seconds S] [--only WORDS]\n");
+        return 2;
+    }
+    for (const scene& each : scenes) {
+        if (each.name.find(how->only) != std::string_view::npos) {
+            measure(each, *how);
+        }
+    }
+    return 0;
+} catch (const std::exception& error) {
+
+    std::fprintf(stderr, "phoenix_bench_levels: %s\n", error.what());
+    return 1;
+}

@@ -1,0 +1,367 @@
+// Writes and reads with a consistency level, and causal tokens, on simulated machines.
+#include <phoenix/net/error.hpp>
+#include <phoenix/replication/causal_token.hpp>
+#include <phoenix/replication/core/error.hpp>
+#include <phoenix/replication/level.hpp>
+
+#include "sim_lab.hpp"
+
+#include <boost/test/unit_test.hpp>
+
+#include <chrono>
+#include <list>
+#include <optional>
+#include <string>
+#include <system_error>
+#include <vector>
+
+namespace phoenix::replication::testing {
+
+BOOST_AUTO_TEST_SUITE(levels_test)
+
+namespace {
+
+using namespace std::chrono_literals;
+
+net::task<> store_text(net::task<acknowledgements> work, std::optional<std::string>* result) {
+    const acknowledgements found = co_await std::move(work);
+    *result = to_text(found);
+}
+
+net::task<> store_error(net::task<> work, std::optional<std::string>* result) {
+    try {
+        co_await std::move(work);
+        *result = "reached";
+    } catch (const std::system_error& e) {
+        *result = e.code().message();
+    }
+}
+
+/// Nodes 1 to `count`, which have caught up. Each dials all others, or only its predecessor in a line.
+class levels_lab : public sim_lab {
+public:
+    struct shape {
+        std::uint64_t count = 3;
+        bool is_line = false;
+        bool has_disks = false;
+    };
+
+    explicit levels_lab(const shape& how) {
+        for (std::uint64_t id = 1; id <= how.count; ++id) {
+            node_options made = options(id);
+            for (std::uint64_t other = 1; other <= how.count; ++other) {
+                if (!how.is_line || other + 1 == id) {
+                    made.peers.push_back("10.0.0." + std::to_string(other) + ":7000");
+                }
+            }
+            made.directory = how.has_disks ? "/" : "";
+            made.durability.journal.segment_bytes = 16'384;
+            made.durability.journal.sync_interval = 1h;
+            made.durability.snapshot_after_bytes = 65'536;
+            nodes_.push_back(&add(made));
+        }
+        all.run_for(12s);
+    }
+
+    [[nodiscard]] sim_peer& operator[](std::uint64_t id) const { return *nodes_.at(id - 1); }
+
+    [[nodiscard]] net::sim::node& machine(std::uint64_t id) const { return (*this)[id].machine(); }
+
+    [[nodiscard]] std::uint64_t hits(std::uint64_t id) const { return counter(id)->value(); }
+
+    [[nodiscard]] std::optional<std::string>& begin_write(std::uint64_t id, level wanted,
+                                                          net::nanoseconds timeout) {
+        const auto increment = [](auto& state, auto& here) {
+            return state.increment(here, 1);
+        };
+        return begin(id, counter(id).change(increment, wanted, timeout));
+    }
+
+    std::string write(std::uint64_t id, level wanted, net::nanoseconds timeout = 100ms) {
+        return finish(begin_write(id, wanted, timeout));
+    }
+
+    std::string read(std::uint64_t id, level wanted, net::nanoseconds timeout = 100ms) {
+        return finish(begin(id, (*this)[id]->read_barrier(wanted, timeout)));
+    }
+
+    /// Returns "reached", or the message of the error code. The token travels as text.
+    std::string reach(std::uint64_t id, const causal_token& token) {
+        std::optional<std::string>& result = results_.emplace_back();
+        machine(id).here().spawn(
+            store_error((*this)[id]->reach(causal_token::parse(token.to_text()), 5s), &result));
+        return finish(result);
+    }
+
+    std::string finish(const std::optional<std::string>& result) {
+        BOOST_TEST_REQUIRE(all.run_until([&] { return result.has_value(); }, 1min));
+        return result.value_or("");
+    }
+
+    void restart(std::uint64_t id) {
+        all.lose_power(machine(id));
+        all.start(machine(id));
+        BOOST_TEST_REQUIRE(all.run_until([&] { return (*this)[id].is_running(); }, 1s));
+    }
+
+    void until_open(std::uint64_t id) {
+        BOOST_TEST_REQUIRE(all.run_until([&] { return !(*this)[id]->is_loading(); }, 20s));
+    }
+
+private:
+    [[nodiscard]] object<crdt::grow_counter> counter(std::uint64_t id) const {
+        return (*this)[id]->open<crdt::grow_counter>("hits");
+    }
+
+    std::optional<std::string>& begin(std::uint64_t id, net::task<acknowledgements> work) {
+        std::optional<std::string>& result = results_.emplace_back();
+        machine(id).here().spawn(store_text(std::move(work), &result));
+        return result;
+    }
+
+    std::vector<sim_peer*> nodes_;
+    std::list<std::optional<std::string>> results_;
+};
+
+bool is_met(const std::string& result) {
+    return result.starts_with("level met");
+}
+
+bool is_invalid_token(const std::system_error& e) {
+    return e.code() == errc::invalid_token;
+}
+
+const std::string timed_out = make_error_code(net::errc::timed_out).message();
+
+} // namespace
+
+// --- Writes.
+
+BOOST_AUTO_TEST_CASE(levels_count_members_rather_than_links_and_an_unmet_write_stays) {
+    levels_lab lab({.count = 4});
+    BOOST_TEST(lab.write(1, level::all) == "level met: acknowledged by 1, 2, 3, 4; missing none");
+    lab.all.isolate(lab.machine(4));
+    BOOST_TEST(lab.write(1, level::majority) == "level met: acknowledged by 1, 2, 3; missing 4");
+    BOOST_TEST(lab.write(1, level::all) == "level not met: acknowledged by 1, 2, 3; missing 4");
+
+    lab.all.isolate(lab.machine(3));
+    BOOST_TEST_REQUIRE(lab.all.run_until([&] { return lab[1].links() == 1; }, 20s));
+    BOOST_TEST(lab.write(1, level::majority) == "level not met: acknowledged by 1, 2; missing 3, 4");
+    BOOST_TEST(lab.write(1, level::local) == "level met: acknowledged by 1; missing 2, 3, 4");
+    BOOST_TEST(is_met(lab.write(1, level::nodes(2))));
+    BOOST_TEST(!is_met(lab.write(1, level::others(2))));
+
+    lab.all.rejoin(lab.machine(4));
+    BOOST_TEST(lab.all.run_until([&] { return lab.hits(4) == 7; }, 20s));
+}
+
+BOOST_AUTO_TEST_CASE(a_waiting_write_notices_that_a_member_was_forgotten) {
+    levels_lab lab({});
+    lab.all.kill(lab.machine(3));
+    lab.all.run_for(10s);
+    const auto& result = lab.begin_write(1, level::all, 1h);
+    lab.all.run_for(100ms);
+    BOOST_TEST(!result.has_value());
+    BOOST_TEST(lab[1]->forget(3));
+    lab.all.run_for(1ms);
+    BOOST_TEST(result.value_or("") == "level met: acknowledged by 1, 2; missing none");
+}
+
+BOOST_AUTO_TEST_CASE(a_node_that_has_met_none_of_its_peers_is_no_majority) {
+    levels_lab lab({});
+    lab.all.isolate(lab.machine(1));
+    lab.restart(1);
+    lab.until_open(1);
+    const std::string alone =
+        "level not met: acknowledged by 1; missing none; this node does not know all members yet";
+    BOOST_TEST(lab.write(1, level::majority) == alone);
+    BOOST_TEST(lab.read(1, level::majority) == alone);
+
+    lab[1].how.members = {1, 2, 3};
+    lab.restart(1);
+    BOOST_TEST(lab.write(1, level::majority) == "level not met: acknowledged by 1; missing 2, 3");
+
+    BOOST_TEST(is_met(levels_lab({.count = 1}).write(1, level::majority)));
+}
+
+BOOST_AUTO_TEST_CASE(a_restarted_node_without_a_disk_does_not_count_for_what_it_lost) {
+    levels_lab lab({});
+    BOOST_TEST(is_met(lab.write(1, level::all)));
+    const write_mark mark = lab[1]->mark();
+    lab.restart(3);
+    const auto counts_again = [&] {
+        return lab[1]->acknowledged(mark, level::all).is_met;
+    };
+    BOOST_TEST_REQUIRE(lab.all.run_until([&] { return !counts_again(); }, 5s));
+    BOOST_TEST(lab.hits(3) == 0U);
+    BOOST_TEST_REQUIRE(lab.all.run_until(counts_again, 5s));
+    BOOST_TEST(lab.hits(3) == 1U);
+}
+
+BOOST_AUTO_TEST_CASE(a_durable_write_makes_the_disks_sync_at_once_and_survives_a_power_failure) {
+    levels_lab lab({.has_disks = true});
+    lab.all.stall_disk(lab.machine(3), 10s);
+    BOOST_TEST(lab.write(1, level::all.durable()) == "level not met: acknowledged by 1, 2; missing 3");
+    BOOST_TEST(is_met(lab.write(1, level::local.durable())));
+    BOOST_TEST(is_met(lab.write(1, level::majority.durable())));
+    lab.all.lose_power(lab.machine(1));
+    lab.restart(3);
+    lab.restart(2);
+    lab.until_open(3);
+    BOOST_TEST(is_met(lab.read(3, level::majority, 10s)));
+    BOOST_TEST(lab.hits(3) == 3U);
+}
+
+BOOST_AUTO_TEST_CASE(a_node_without_a_disk_never_acknowledges_a_durable_write) {
+    BOOST_TEST(levels_lab({}).write(1, level::nodes(1).durable()) ==
+               "level not met: acknowledged by none; missing 1, 2, 3");
+}
+
+// --- Reads.
+
+BOOST_AUTO_TEST_CASE(a_majority_read_does_not_trust_earlier_reports) {
+    levels_lab lab({});
+    BOOST_TEST(is_met(lab.read(3, level::majority)));
+    lab.all.isolate(lab.machine(3));
+    BOOST_TEST(is_met(lab.write(1, level::majority)));
+    BOOST_TEST_REQUIRE(lab[3].links() == 2U);
+    BOOST_TEST(lab.read(3, level::majority) == "level not met: acknowledged by 3; missing 1, 2");
+    BOOST_TEST(is_met(lab.read(3, level::local)));
+    BOOST_TEST(lab.hits(3) == 0U);
+
+    lab.all.kill(lab.machine(1));
+    lab.all.rejoin(lab.machine(3));
+    BOOST_TEST(lab.read(3, level::majority, 20s) == "level met: acknowledged by 2, 3; missing 1");
+    BOOST_TEST(lab.hits(3) == 1U);
+}
+
+BOOST_AUTO_TEST_CASE(a_majority_read_does_not_count_a_node_that_is_loading) {
+    levels_lab lab({});
+    lab.all.isolate(lab.machine(1));
+    lab.restart(2);
+    BOOST_TEST_REQUIRE(lab.all.run_until([&] { return lab[2].is_linked(3); }, 1s));
+    BOOST_TEST(!is_met(lab.read(3, level::majority, 1s)));
+    lab.until_open(2);
+    BOOST_TEST(is_met(lab.read(3, level::majority)));
+}
+
+BOOST_AUTO_TEST_CASE(a_read_reaches_members_through_other_nodes) {
+    levels_lab lab({.count = 5, .is_line = true});
+    lab.all.clog(lab.machine(3), lab.machine(2));
+    BOOST_TEST(lab.write(5, level::majority) == "level met: acknowledged by 3, 4, 5; missing 1, 2");
+    BOOST_TEST(lab.read(1, level::majority) == "level not met: acknowledged by 1, 2; missing 3, 4, 5");
+    BOOST_TEST(lab.hits(1) == 0U);
+    lab.all.unclog(lab.machine(3), lab.machine(2));
+    BOOST_TEST(lab.read(1, level::majority).starts_with("level met: acknowledged by 1, 2, 3"));
+    BOOST_TEST(lab.hits(1) == 1U);
+    lab.all.cut(lab.machine(2), lab.machine(3));
+    BOOST_TEST(lab.read(1, level::majority) == "level not met: acknowledged by 1, 2; missing 3, 4, 5");
+}
+
+// --- Tokens.
+
+BOOST_AUTO_TEST_CASE(a_token_names_what_was_written_or_read_and_tokens_can_be_merged) {
+    levels_lab lab({});
+    lab.all.isolate(lab.machine(3));
+    BOOST_TEST(is_met(lab.write(1, level::majority)));
+    BOOST_TEST(is_met(lab.write(3, level::local)));
+    const causal_token has_read = lab[2]->token();
+    causal_token both = lab[3]->token();
+    both.merge(has_read);
+    BOOST_TEST(lab.reach(1, has_read) == "reached");
+    BOOST_TEST(lab.reach(3, causal_token()) == "reached");
+    BOOST_TEST(lab.reach(3, has_read) == timed_out);
+    BOOST_TEST(!lab[1]->has_reached(both));
+    BOOST_TEST(!lab[3]->has_reached(both));
+    lab.all.rejoin(lab.machine(3));
+    BOOST_TEST(lab.reach(3, both) == "reached");
+    BOOST_TEST(lab.hits(3) == 2U);
+}
+
+BOOST_AUTO_TEST_CASE(a_token_of_lost_writes_is_never_reached) {
+    levels_lab lab({});
+    lab.all.isolate(lab.machine(1));
+    BOOST_TEST_REQUIRE(lab.all.run_until([&] { return lab[1].links() == 0; }, 20s));
+    BOOST_TEST(is_met(lab.write(1, level::local)));
+    const causal_token lost = lab[1]->token();
+    lab.restart(1);
+    lab.all.rejoin(lab.machine(1));
+    lab.until_open(1);
+    BOOST_TEST(is_met(lab.write(1, level::all, 20s)));
+    BOOST_TEST(lab.hits(2) == 1U);
+    BOOST_TEST(lab.reach(1, lost) == timed_out);
+    BOOST_TEST(lab.reach(2, lost) == timed_out);
+}
+
+BOOST_AUTO_TEST_CASE(a_token_does_not_grow_with_restarts_but_still_names_their_writes) {
+    const auto write_in_incarnation = [](levels_lab& lab, std::uint64_t number) {
+        lab[1].how.incarnation = 4'000'000'000'000'000 + number;
+        lab.restart(1);
+        BOOST_TEST(is_met(lab.write(1, level::all, 20s)));
+        return lab[1]->token();
+    };
+    levels_lab lab({.count = 2});
+    std::vector<causal_token> tokens;
+    for (std::uint64_t number = 0; number < 8; ++number) {
+        tokens.push_back(write_in_incarnation(lab, number));
+    }
+    BOOST_TEST(tokens[7].to_text().size() == tokens[2].to_text().size());
+    causal_token merged;
+    merged.merge(tokens[2]);
+    BOOST_TEST(lab.reach(2, merged) == "reached");
+    BOOST_TEST(lab.reach(2, tokens[7]) == "reached");
+
+    // This cluster has the batches that the token lists, but not the one that the token's hash stands for.
+    levels_lab lacking({.count = 2});
+    static_cast<void>(write_in_incarnation(lacking, 1));
+    static_cast<void>(write_in_incarnation(lacking, 2));
+    BOOST_TEST(lacking.reach(2, merged) == timed_out);
+}
+
+BOOST_AUTO_TEST_CASE(a_token_hashes_no_entries_of_which_an_absent_member_may_have_more) {
+    levels_lab lab({.has_disks = true});
+    lab.all.isolate(lab.machine(2));
+    BOOST_TEST(is_met(lab.write(1, level::others(1).durable())));
+    lab.all.lose_power(lab.machine(3));
+    // Node 1 loses its disk. Only node 3 has the first write.
+    lab[1].how.directory = "";
+    lab.restart(1);
+    lab.all.rejoin(lab.machine(2));
+    for (int restarts = 0; restarts < 3; ++restarts) {
+        lab.restart(1);
+        BOOST_TEST(is_met(lab.write(1, level::others(1), 20s)));
+    }
+    const causal_token issued = lab[2]->token();
+    lab.all.start(lab.machine(3));
+    BOOST_TEST_REQUIRE(lab.all.run_until([&] { return lab.hits(2) == 4; }, 20s));
+    BOOST_TEST(lab.reach(2, issued) == "reached");
+}
+
+BOOST_AUTO_TEST_CASE(a_damaged_token_is_refused) {
+    levels_lab lab({.count = 1});
+    BOOST_TEST(is_met(lab.write(1, level::local)));
+    const std::string text = lab[1]->token().to_text();
+    BOOST_TEST((causal_token::parse(text) == lab[1]->token()));
+    for (std::size_t at = 0; at < text.size(); ++at) {
+        std::string changed = text;
+        changed[at] = text[at] == 'A' ? 'B' : 'A';
+        for (const std::string& each :
+             {changed, text.substr(0, at), text.substr(0, at) + " " + text.substr(at)}) {
+            BOOST_CHECK_EXCEPTION(static_cast<void>(causal_token::parse(each)), std::system_error,
+                                  is_invalid_token);
+        }
+    }
+}
+
+BOOST_AUTO_TEST_CASE(a_token_of_another_cluster_is_refused) {
+    levels_lab lab({.count = 1});
+    causal_token foreign = lab[1]->token();
+    lab[1].how.cluster = "another";
+    lab.restart(1);
+    BOOST_TEST(lab.reach(1, foreign) == "invalid token");
+    BOOST_CHECK_EXCEPTION(foreign.merge(lab[1]->token()), std::system_error, is_invalid_token);
+}
+
+BOOST_AUTO_TEST_SUITE_END()
+
+} // namespace phoenix::replication::testing
