@@ -110,19 +110,21 @@ cluster_shape cluster_shape::orderly_from(net::sim::random_source& random) {
     return drawn;
 }
 
-std::string cluster_shape::describe() const {
+std::string cluster_shape::describe_links() const {
     std::string text = std::to_string(nodes) + " nodes, links dialled:";
     for (std::size_t from = 0; from < dials.size(); ++from) {
         for (const std::size_t to : dials[from]) {
             text += " " + std::to_string(from + 1) + "->" + std::to_string(to + 1);
         }
     }
-    text += "; a write to each node every " + std::to_string(write_every / 1us) + " us, " +
-            std::to_string(keys) + " keys, values of " + std::to_string(value_bytes) + " bytes, buffer of " +
-            std::to_string(delta.buffer_bytes_max) + " bytes and " +
-            std::to_string(delta.buffer_batches_max) + " batches, frames of " +
-            std::to_string(delta.frames.frame_bytes_max) + " bytes";
     return text;
+}
+
+std::string cluster_shape::describe() const {
+    return describe_links() + "; a write to each node every " + std::to_string(write_every / 1us) + " us, " +
+           std::to_string(keys) + " keys, values of " + std::to_string(value_bytes) + " bytes, buffer of " +
+           std::to_string(delta.buffer_bytes_max) + " bytes and " + std::to_string(delta.buffer_batches_max) +
+           " batches, frames of " + std::to_string(delta.frames.frame_bytes_max) + " bytes";
 }
 
 replication::node_options cluster_shape::options_of(std::uint64_t id,

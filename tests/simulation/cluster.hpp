@@ -60,6 +60,7 @@ struct cluster_shape {
     /// Draws an orderly cluster of 2 to 5 nodes that all dial each other.
     [[nodiscard]] static cluster_shape orderly_from(net::sim::random_source& random);
 
+    [[nodiscard]] std::string describe_links() const;
     [[nodiscard]] std::string describe() const;
 
     /// Returns the options of node `id`, which dials the machines whose indices are in `dialled`.

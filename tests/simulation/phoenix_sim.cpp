@@ -31,6 +31,10 @@ int main(int count, char** arguments) {
          {"forgetting",
           "nodes restart, leave and return while keys are deleted: none comes back, and all are forgotten",
           &run_forgetting},
+         {"sessions",
+          "clients move between nodes with their tokens, and some wait for a majority: none goes back in "
+          "time",
+          &run_sessions},
          {"raft", "a Raft group under all kinds of faults, with clients on every node, and changing members",
           &run_raft},
          {"causal", "operations are delivered once and after their dependencies, under all kinds of faults",

@@ -50,6 +50,8 @@ BUGS = {
     "numbers_start_at_1": ("if an erased object is created again, its dots and totals restart at 1", "forgetting"),
     "folded_without_closing": ("counters are folded without waiting for the other members", "forgetting"),
     "stale_node_feeds_others": ("a node that has missed forgotten deletions keeps its state, and gives it to others", "forgetting"),
+    "token_without_reads": ("a token names only the writes of the node that made it", "sessions"),
+    "old_reports_trusted": ("a majority read trusts reports that are older than the read", "sessions"),
     "read_before_no_op": ("a new leader answers reads before it knows what is committed", "raft"),
     "vote_not_durable": ("votes are sent before they are on disk", "raft"),
     "older_term_committed": ("a leader commits entries of earlier terms as soon as a majority has them", "raft"),

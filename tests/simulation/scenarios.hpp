@@ -14,6 +14,7 @@ namespace phoenix::simulation {
 [[nodiscard]] net::sim::outcome run_repair(const net::sim::run_options& how);
 [[nodiscard]] net::sim::outcome run_durable(const net::sim::run_options& how);
 [[nodiscard]] net::sim::outcome run_forgetting(const net::sim::run_options& how);
+[[nodiscard]] net::sim::outcome run_sessions(const net::sim::run_options& how);
 [[nodiscard]] net::sim::outcome run_raft(const net::sim::run_options& how);
 [[nodiscard]] net::sim::outcome run_causal(const net::sim::run_options& how);
 [[nodiscard]] net::sim::outcome run_steady(const net::sim::run_options& how);

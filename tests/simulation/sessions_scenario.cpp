@@ -1,0 +1,274 @@
+// Client sessions read and write at random nodes during all kinds of faults, and carry their token along as text. Their
+// history must keep the four session guarantees (session_history.hpp). A session whose token is not reached several
+// times in a row ends, since its writes may be lost.
+//
+// Some operations also wait for a majority. A majority read must see every write that a majority acknowledged before it
+// began: every durable write, and every other write unless a process has started since. After the faults, each node
+// must reach the tokens of all other nodes, and meet level::all. In half of the runs, the nodes have disks.
+#include <phoenix/crdt/lww_map.hpp>
+#include <phoenix/net/error.hpp>
+#include <phoenix/net/sleep.hpp>
+#include <phoenix/net/with_scope.hpp>
+#include <phoenix/replication/causal_token.hpp>
+#include <phoenix/replication/core/scope_exit.hpp>
+#include <phoenix/replication/level.hpp>
+
+#include "../replication/node/session_history.hpp"
+#include "cluster.hpp"
+#include "scenarios.hpp"
+
+#include <algorithm>
+#include <array>
+#include <chrono>
+#include <string>
+#include <system_error>
+#include <utility>
+#include <vector>
+
+namespace phoenix::simulation {
+
+namespace {
+
+using namespace std::chrono_literals;
+using replication::acknowledgements;
+using replication::causal_token;
+using replication::level;
+using replication::testing::session_operation;
+
+/// A write adds an entry under its own number, and puts its number into the entry `winner_entry`.
+using write_log = crdt::lww_map<std::uint64_t, std::uint64_t>;
+
+class session_run {
+public:
+    static constexpr net::nanoseconds faulty = 10s;
+
+    session_run(const net::sim::run_options& how, const net::sim::plan& plan, cluster_shape shape)
+        : shape_(std::move(shape)), nodes_(shape_.nodes), world_(how.seed, how.adjusted(plan), how.journal) {
+        types_.add<write_log>("log");
+        for (std::size_t index = 0; index < nodes_.size(); ++index) {
+            world_.add_node([this, index](net::sim::node& machine) { return serve(machine, index); });
+        }
+    }
+
+    [[nodiscard]] net::sim::outcome run() {
+        const std::string about = shape_.describe_links() + (shape_.durability ? "; with disks" : "");
+        world_.note(about);
+        world_.run_for(faulty);
+        world_.calm();
+        // Sessions continue for a while, since some runs have no majority before the faults end.
+        world_.run_for(2s);
+        is_serving_ = false;
+        if (wrong_.empty()) {
+            wrong_ = replication::testing::check_sessions(history_);
+        }
+        if (wrong_.empty()) {
+            wrong_ = judge_recovery();
+        }
+        net::sim::outcome found = net::sim::conclude(world_, wrong_);
+        found.about = about;
+        found.operations = history_.size();
+        return found;
+    }
+
+private:
+    /// Covers a timeout of a link, a stalled transfer, and the time until a node publishes changes of lost batches.
+    static constexpr net::nanoseconds recovery_max = 90s;
+    static constexpr net::nanoseconds patience = 200ms;
+    static constexpr std::size_t timeouts_max = 4;
+    static constexpr std::size_t keys = 8;
+    static constexpr std::uint64_t winner_entry = 0;
+
+    struct session {
+        /// 0 until the session's first operation.
+        std::size_t id = 0;
+        std::string token = causal_token().to_text();
+        std::size_t timeouts = 0;
+        bool is_busy = false;
+    };
+
+    struct majority_write {
+        std::uint64_t number;
+        bool is_durable;
+        /// The value of `starts_` when the write was made.
+        std::uint64_t starts;
+    };
+
+    net::task<> serve(net::sim::node& machine, std::size_t index) {
+        replication::node_options how = shape_.options_of(index + 1, shape_.dials[index]);
+        for (std::uint64_t id = 1; id <= nodes_.size(); ++id) {
+            how.members.push_back(id);
+        }
+        replication::node self(machine.here(), types_, how);
+        ++starts_;
+        nodes_[index] = &self;
+        const auto leave = [this, index] {
+            nodes_[index] = nullptr;
+        };
+        const replication::scope_exit at_end(leave);
+        co_await net::with_scope(&session_run::serve_sessions, this, &machine, &self);
+    }
+
+    static net::task<> serve_sessions(net::scope& children, session_run* all, net::sim::node* machine,
+                                      replication::node* self) {
+        children.spawn(self->run());
+        while (!self->is_overtaken()) {
+            co_await net::sleep_for(std::chrono::microseconds(machine->here().random() % 50'000));
+            session& chosen = all->sessions_[machine->here().random() % all->sessions_.size()];
+            if (!all->is_serving_) {
+                co_await net::sleep_for(1s);
+            } else if (!chosen.is_busy) {
+                co_await all->serve_request(*machine, *self, chosen);
+            }
+        }
+        // A clock was set back. Restart the process, as supervisors do.
+        all->world_.kill(*machine);
+        all->world_.after(1s, [all, machine] { all->world_.start(*machine); });
+    }
+
+    net::task<> serve_request(net::sim::node& machine, replication::node& self, session& client) {
+        if (client.id == 0 || client.timeouts == timeouts_max) {
+            client = session();
+            client.id = ++sessions_begun_;
+        }
+        client.is_busy = true;
+        const auto release = [&client] {
+            client.is_busy = false;
+        };
+        const replication::scope_exit at_end(release);
+        try {
+            co_await self.reach(causal_token::parse(client.token), patience);
+        } catch (const std::system_error& e) {
+            if (e.code() != net::errc::timed_out) {
+                throw;
+            }
+            ++client.timeouts;
+            co_return;
+        }
+        client.timeouts = 0;
+        const std::size_t key = machine.here().random() % keys;
+        const std::uint64_t choice = machine.here().random() % 8;
+        if (choice == 0) {
+            co_await read_from_majority(self, key);
+        }
+        if (choice < 4) {
+            record(machine, observe(self, client, key));
+            client.token = self.token().to_text();
+        } else if (self.objects().can_change(types_.at<write_log>(), {})) {
+            co_await write(machine, self, client, key, choice == 4 ? level::majority : level::local);
+        }
+    }
+
+    net::task<> write(net::sim::node& machine, replication::node& self, session& client, std::size_t key,
+                      level wanted) {
+        session_operation done = observe(self, client, key);
+        done.write = history_.size() + 1;
+        const majority_write made{done.write, shape_.durability && done.write % 2 == 0, starts_};
+        const bool is_majority = wanted.depends_on_members();
+        const auto add = [&](auto log) {
+            log.put(made.number, made.number, self.stamp());
+            log.put(winner_entry, made.number, self.stamp());
+        };
+        net::task<acknowledgements> pending =
+            log_of(self, key).edit(add, is_majority && made.is_durable ? wanted.durable() : wanted, patience);
+        record(machine, std::move(done));
+        client.token = self.token().to_text();
+        const acknowledgements written = co_await std::move(pending);
+        if (written && is_majority) {
+            on_majority_[key].push_back(made);
+        }
+    }
+
+    net::task<> read_from_majority(replication::node& self, std::size_t key) {
+        const std::vector<majority_write> earlier = on_majority_[key];
+        const acknowledgements fresh = co_await self.read_barrier(level::majority, patience);
+        for (const majority_write& each : earlier) {
+            const bool is_kept = each.is_durable || each.starts == starts_;
+            if (fresh && is_kept && !log_of(self, key)->contains(each.number) && wrong_.empty()) {
+                wrong_ = "a majority read at node " + std::to_string(self.self().node) + " lacks write " +
+                         std::to_string(each.number) + ", which a majority had acknowledged";
+                world_.note(wrong_);
+            }
+        }
+    }
+
+    [[nodiscard]] static replication::object<write_log> log_of(replication::node& self, std::size_t key) {
+        return self.open<write_log>(std::to_string(key));
+    }
+
+    [[nodiscard]] static session_operation observe(replication::node& self, const session& client,
+                                                   std::size_t key) {
+        session_operation seen{.session = client.id, .key = key};
+        const replication::object<write_log> log = log_of(self, key);
+        for (const auto& [entry, number] : *log) {
+            if (entry == winner_entry) {
+                seen.winner = number;
+            } else {
+                seen.found.insert(number);
+            }
+        }
+        return seen;
+    }
+
+    void record(net::sim::node& machine, session_operation done) {
+        if (world_.keeps_journal()) {
+            machine.note("session " + std::to_string(done.session) +
+                         (done.write != 0 ? " makes write " + std::to_string(done.write) + " to" : " reads") +
+                         " key " + std::to_string(done.key));
+        }
+        history_.push_back(std::move(done));
+    }
+
+    /// Returns an error if the nodes do not reach each other's tokens and meet level::all in time.
+    [[nodiscard]] std::string judge_recovery() {
+        const auto has_recovered = [this](replication::node* self) {
+            const causal_token token = self->token();
+            return self->acknowledged(self->mark(), level::all).is_met &&
+                   std::ranges::all_of(nodes_, [&](const auto* other) { return other->has_reached(token); });
+        };
+        while (std::ranges::count(nodes_, nullptr) > 0 || !std::ranges::all_of(nodes_, has_recovered)) {
+            if (world_.calm_for() > recovery_max) {
+                return "a token is not reached or level::all is not met, " +
+                       std::to_string(recovery_max / 1s) + " s after the last fault";
+            }
+            world_.run_for(500ms);
+        }
+        return {};
+    }
+
+    cluster_shape shape_;
+    replication::type_registry types_;
+    /// Null for a node whose process is not running.
+    std::vector<replication::node*> nodes_;
+    std::array<session, 6> sessions_;
+    std::size_t sessions_begun_ = 0;
+    std::vector<session_operation> history_;
+    std::array<std::vector<majority_write>, keys> on_majority_;
+    /// The number of processes that have started.
+    std::uint64_t starts_ = 0;
+    std::string wrong_;
+    bool is_serving_ = true;
+    // Destroyed first, since its tasks use the other members.
+    net::sim::world world_;
+};
+
+} // namespace
+
+net::sim::outcome run_sessions(const net::sim::run_options& how) {
+    net::sim::random_source random(how.seed, "sessions");
+    cluster_shape shape = cluster_shape::drawn_from(random);
+    net::sim::plan plan = net::sim::plan::drawn_from(how.seed, session_run::faulty);
+    if (how.seed % 2 == 0) {
+        replication::durability_options& disk = shape.durability.emplace();
+        disk.journal.segment_bytes = 16'384;
+        disk.snapshot_after_bytes = 32'768;
+        // A process ends if its disk fails while it starts.
+        plan.restart_after = 500ms;
+        // The guarantees assume that disks keep what they have confirmed.
+        plan.disk.corrupt_rate = 0;
+        plan.disk.misdirect_rate = 0;
+        plan.disk.capacity_bytes = 0;
+    }
+    return session_run(how, plan, std::move(shape)).run();
+}
+
+} // namespace phoenix::simulation
