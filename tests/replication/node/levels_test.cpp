@@ -155,6 +155,14 @@ BOOST_AUTO_TEST_CASE(levels_count_members_rather_than_links_and_an_unmet_write_s
     BOOST_TEST(lab.all.run_until([&] { return lab.hits(4) == 7; }, 20s));
 }
 
+BOOST_AUTO_TEST_CASE(writes_and_reads_do_not_wait_for_the_periodic_reports) {
+    levels_lab lab({});
+    for (int round = 0; round < 3; ++round) {
+        BOOST_TEST(is_met(lab.write(1, level::all, 1ms)));
+        BOOST_TEST(is_met(lab.read(2, level::all, 1ms)));
+    }
+}
+
 BOOST_AUTO_TEST_CASE(a_waiting_write_notices_that_a_member_was_forgotten) {
     levels_lab lab({});
     lab.all.kill(lab.machine(3));
@@ -335,6 +343,22 @@ BOOST_AUTO_TEST_CASE(a_token_hashes_no_entries_of_which_an_absent_member_may_hav
     lab.all.start(lab.machine(3));
     BOOST_TEST_REQUIRE(lab.all.run_until([&] { return lab.hits(2) == 4; }, 20s));
     BOOST_TEST(lab.reach(2, issued) == "reached");
+}
+
+BOOST_AUTO_TEST_CASE(a_token_names_the_state_that_a_reloading_node_has_dropped) {
+    levels_lab lab({});
+    auto guests = lab[1]->open<crdt::or_set<std::string>>("guests");
+    guests.edit([](auto set) { set.add("ann"); });
+    BOOST_TEST(is_met(lab.write(1, level::all)));
+    lab.all.isolate(lab.machine(3));
+    lab.all.run_for(10s);
+    BOOST_TEST(lab[1]->forget(3));
+    BOOST_TEST(guests.remove());
+    lab.all.run_for(20s);
+    lab.all.rejoin(lab.machine(3));
+    BOOST_TEST_REQUIRE(lab.all.run_until([&] { return lab.hits(3) == 0; }, 20s));
+    BOOST_TEST(lab.reach(3, lab[3]->token()) == "reached");
+    BOOST_TEST(lab.hits(3) == 1U);
 }
 
 BOOST_AUTO_TEST_CASE(a_damaged_token_is_refused) {

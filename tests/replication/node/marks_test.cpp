@@ -1,4 +1,5 @@
 // node::mark() identifies all of a node's writes so far. until_acknowledged() finds the nodes that have them.
+#include <phoenix/replication/causal_token.hpp>
 #include <phoenix/replication/core/error.hpp>
 
 #include "node_lab.hpp"
@@ -59,6 +60,8 @@ net::task<> write_too_much(node_lab& here, node_log& log) {
     const acknowledgements none = co_await one->until_acknowledged(one->mark(), level::others(1), 50ms);
     BOOST_TEST(none.others == 0U);
     BOOST_TEST(log.has("is not sent"));
+    BOOST_CHECK_EXCEPTION(static_cast<void>(one->token()), std::system_error,
+                          [](const auto& e) { return e.code() == errc::limit_exceeded; });
     one->open<names>("guests").edit([&](auto set) { set.remove(large); });
     const acknowledgements holders = co_await one->until_acknowledged(one->mark(), level::others(1), 5s);
     BOOST_TEST(holders.others == 1U);
