@@ -100,6 +100,8 @@ net::task<bench::percentiles> time_operations(side* near, const scene* what, dou
         // New nodes allocate the files of their journals in the background, which keeps the disk busy.
         co_await net::sleep_for(1s);
     }
+    // The first operation creates the object, and is not timed.
+    co_await operate(&near->node, what);
     std::vector<double> times_us;
     const bench::steady::time_point first = bench::steady::now();
     do {
