@@ -15,7 +15,6 @@
 #include <phoenix/replication/session/mac.hpp>
 
 #include <algorithm>
-#include <cerrno>
 #include <chrono>
 #include <exception>
 #include <span>
