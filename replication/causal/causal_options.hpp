@@ -15,7 +15,7 @@
 namespace phoenix::replication::causal {
 
 struct causal_options {
-    /// Capacity for queued operations of this node. If it is exhausted, publish() throws in place of queueing.
+    /// Capacity for queued operations of this node. If it is exhausted, publish() throws instead of queueing.
     std::size_t queue_bytes_max = 1024UL * 1024;
     /// Capacity for received operations that wait for their dependencies. If it is exhausted, such operations are
     /// discarded, and fetched later.

@@ -44,7 +44,7 @@ public:
     /// Broadcasts an operation. It depends on all operations in `after`, and on all that this node delivers before it.
     ///
     /// The operation is queued while this node is loading or lacks an operation in `after`, or if the caller is the
-    /// handler. Operations keep the order of the calls, except that one that waits for `after` holds up no others.
+    /// handler. Operations keep the order of the calls, but later ones can overtake one that waits for `after`.
     ///
     /// Throws errc::limit_exceeded if the queue is full, or if the operation does not fit into a frame that all members
     /// accept. Throws errc::compacted while this node cannot load (causal_status::failure), errc::overtaken and

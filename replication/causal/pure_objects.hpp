@@ -38,7 +38,8 @@ struct pure_callbacks {
 /// Returns the ids of the operations in a vector.
 [[nodiscard]] crdt::causal_context dots_of(const crdt::version_vector& operations);
 
-/// A type is identified by its position in `Types`, so all nodes must list the same types in the same order.
+/// A type is identified by its position in `Types`, so all nodes must list the same types in the same order. A later
+/// release of a program may append types, but must not use them until all nodes run that release.
 template <class... Types>
 class pure_objects final : public handler {
 public:
@@ -95,11 +96,16 @@ public:
 
     void merge_state(std::span<const std::byte> state, const crdt::version_vector& /*covered*/) override {
         crdt::byte_reader in(state);
-        if (in.read_varint() != sizeof...(Types)) {
-            crdt::byte_reader::fail_at(0, "a state with " + std::to_string(sizeof...(Types)) + " types");
-        }
+        const std::size_t count = in.read_count(1, "types");
+        std::size_t position = 0;
         // Everything is decoded before anything changes. Braces evaluate their elements in order.
-        const std::tuple<table<Types>...> theirs{table<Types>::read(in)...};
+        const std::tuple<table<Types>...> theirs{
+            (position++ < count ? table<Types>::read(in) : table<Types>())...};
+        for (; position < count; ++position) {
+            if (in.read_varint() != 0) {
+                in.fail("objects of only the first " + std::to_string(sizeof...(Types)) + " types");
+            }
+        }
         in.expect_end();
         (std::get<table<Types>>(tables_).join(std::get<table<Types>>(theirs)), ...);
         if (callbacks_.changed) {

@@ -116,7 +116,30 @@ BOOST_FIXTURE_TEST_CASE(operations_and_states_of_other_types_are_errors, two_sho
     here.isolate(ann);
     lab_process& new_ann = here.start(1, &later.service());
     here.link(talker, new_ann);
-    BOOST_TEST(later.service().status().failure.find("a state with 2 types") != std::string::npos);
+    BOOST_TEST(later.service().status().failure.find("merge_state() failed") != std::string::npos);
+}
+
+BOOST_AUTO_TEST_CASE(a_later_release_may_append_a_type) {
+    // A state begins with the number of types. A type without objects takes one byte.
+    using objects = causal::pure_objects<names, crdt::pure_counter>;
+    objects source;
+    causal::operation added{{1, 1}, {}, objects::payload_of<names>("shelf", stock::add{"tea"})};
+    source.prepare(added.origin, added.payload);
+    source.deliver(added);
+    std::vector<std::byte> earlier = source.save_state();
+    std::vector<std::byte> later = earlier;
+    earlier.front() = std::byte{1};
+    earlier.pop_back();
+    later.front() = std::byte{3};
+    later.push_back(std::byte{0});
+    for (const std::vector<std::byte>& state : {earlier, later}) {
+        objects target;
+        target.merge_state(state, {});
+        BOOST_TEST(target.find<names>("shelf").value().contains("tea"));
+    }
+
+    later.back() = std::byte{1};
+    BOOST_CHECK_THROW(source.merge_state(later, {}), crdt::decode_error);
 }
 
 BOOST_FIXTURE_TEST_CASE(the_metrics_show_the_counters_and_the_buffers, two_shops) {
