@@ -123,6 +123,10 @@ causal_token causal_token::read(crdt::byte_reader& in) {
         if (!token.former_.empty() && each <= token.former_.back()) {
             in.fail("ascending hashes");
         }
+        // Otherwise, a forged token could make a node compute thousands of matching hashes in each of its ticks.
+        if (token.batches_.at({each.node, each.below}) == 0) {
+            in.fail("an entry for the incarnation at which a hash ends");
+        }
         token.former_.push_back(each);
     }
     in.expect_end();

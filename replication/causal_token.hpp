@@ -64,7 +64,7 @@ private:
     /// A hash of the cluster's name; 0 in the token of a new client.
     std::uint64_t cluster_ = 0;
     crdt::version_vector batches_;
-    /// Ascending, without duplicates.
+    /// Ascending, without duplicates. `batches_` has an entry for each pair of `node` and `below`.
     std::vector<former_entries> former_;
 };
 

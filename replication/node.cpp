@@ -39,9 +39,12 @@ handshake_options handshake_of(const node_options& how, const type_registry& typ
     return made;
 }
 
-net::task<acknowledgements> acknowledge_writes(node* owner, const level& wanted, net::nanoseconds timeout) {
+net::task<acknowledgements> acknowledge_writes(node* owner, bool has_own_delta, const level& wanted,
+                                               net::nanoseconds timeout) {
     PHOENIX_ASSERT(owner != nullptr, "a write with a level needs a handle from node::open()");
-    return owner->until_acknowledged(owner->mark(), wanted, timeout);
+    // A write without a delta relies on an earlier write with the same effect, and any node may have made that one.
+    return has_own_delta ? owner->until_acknowledged(owner->mark(), wanted, timeout)
+                         : owner->write_barrier(wanted, timeout);
 }
 
 } // namespace detail
@@ -134,6 +137,10 @@ acknowledgements node::acknowledged(const write_mark& mark, const level& wanted)
 net::task<acknowledgements> node::until_acknowledged(write_mark mark, const level& wanted,
                                                      net::nanoseconds timeout) {
     return impl_->writes().until_acknowledged(mark, wanted, timeout);
+}
+
+net::task<acknowledgements> node::write_barrier(const level& wanted, net::nanoseconds timeout) {
+    return impl_->writes().write_barrier(mark(), wanted, timeout);
 }
 
 net::task<acknowledgements> node::read_barrier(const level& wanted, net::nanoseconds timeout) {

@@ -275,6 +275,9 @@ public:
     [[nodiscard]] net::task<acknowledgements> until_acknowledged(write_mark mark, const level& wanted,
                                                                  net::nanoseconds timeout);
 
+    /// Like until_acknowledged(mark(), ...), but also waits for all writes that this node has received from others.
+    [[nodiscard]] net::task<acknowledgements> write_barrier(const level& wanted, net::nanoseconds timeout);
+
     /// Waits until this node has everything that enough members had when the wait began, or until `timeout` has passed.
     /// Once level::majority is met, local reads see every write that a majority had acknowledged before the wait. Nodes
     /// that are loading do not count. Include level.hpp. Throws errc::invalid_options for a durable level.

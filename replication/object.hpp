@@ -41,8 +41,9 @@ struct acknowledgements;
 namespace detail {
 
 /// Marks the writes that `owner` has made so far, and returns a task that waits for their acknowledgements.
-[[nodiscard]] net::task<acknowledgements> acknowledge_writes(node* owner, const level& wanted,
-                                                             net::nanoseconds timeout);
+/// `has_own_delta` is false if the last write may have changed nothing.
+[[nodiscard]] net::task<acknowledgements> acknowledge_writes(node* owner, bool has_own_delta,
+                                                             const level& wanted, net::nanoseconds timeout);
 
 } // namespace detail
 
@@ -95,16 +96,18 @@ public:
     [[nodiscard]] net::task<acknowledgements> edit(Edit&& edit, const level& wanted,
                                                    net::nanoseconds timeout) {
         check_awaitable<Edit>();
+        const bool had_delta = has_delta();
         this->edit(std::forward<Edit>(edit));
-        return detail::acknowledge_writes(owner_, wanted, timeout);
+        return detail::acknowledge_writes(owner_, !had_delta && has_delta(), wanted, timeout);
     }
 
     template <class Change>
     [[nodiscard]] net::task<acknowledgements> change(Change&& change, const level& wanted,
                                                      net::nanoseconds timeout) {
         check_awaitable<Change>();
+        const bool had_delta = has_delta();
         this->change(std::forward<Change>(change));
-        return detail::acknowledge_writes(owner_, wanted, timeout);
+        return detail::acknowledge_writes(owner_, !had_delta && has_delta(), wanted, timeout);
     }
 
     /// Removes the object's content, as far as this node has received it. Concurrent changes on other nodes survive.
@@ -182,6 +185,12 @@ private:
             std::is_lvalue_reference_v<Function> || std::is_trivially_destructible_v<Function>,
             "g++ 12.2 destroys a lambda's captures twice if the lambda is in the same expression as "
             "co_await: capture by reference, or give the lambda a name first");
+    }
+
+    /// True if the object has local changes that are not in a batch yet.
+    [[nodiscard]] bool has_delta() const {
+        const stored_object* const found = store().find_object(*type_, key_);
+        return found != nullptr && static_cast<const typed_object<T>*>(found)->has_delta();
     }
 
     /// Returns the store, prepared for a quick lookup of this object.

@@ -14,7 +14,7 @@ acknowledgements quorum::count(level wanted, bool has_self,
                                const std::function<bool(const known_peer&)>& has_acknowledged) const {
     acknowledgements found;
     for (const std::uint64_t node : other_members(reports_.peers(), reports_.members())) {
-        const known_peer* const known = reports_.peers().find(node);
+        const known_peer* const known = find_latest(node);
         (known != nullptr && has_acknowledged(*known) ? found.nodes : found.missing).push_back(node);
     }
     found.others = found.nodes.size();
@@ -28,6 +28,16 @@ acknowledgements quorum::count(level wanted, bool has_self,
     found.is_met = (found.knows_members || !wanted.depends_on_members()) &&
                    wanted.is_met_by(has_self, found.others, found.nodes.size() + found.missing.size());
     return found;
+}
+
+const known_peer* quorum::find_latest(std::uint64_t node) const {
+    // The member list is relayed at once, and reports only at intervals. So the list may be the first to show a restart.
+    const known_peer* const known = reports_.peers().find(node);
+    const auto& rows = reports_.members().rows();
+    const auto row = rows.find(node);
+    const bool is_former =
+        known != nullptr && row != rows.end() && row->second.incarnation > known->replica.incarnation;
+    return is_former ? nullptr : known;
 }
 
 bool quorum::knows_members() const {

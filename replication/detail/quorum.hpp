@@ -30,6 +30,8 @@ public:
     count(level wanted, bool has_self, const std::function<bool(const known_peer&)>& has_acknowledged) const;
 
 private:
+    /// Returns null unless this node has a report of the latest incarnation of `node`.
+    [[nodiscard]] const known_peer* find_latest(std::uint64_t node) const;
     [[nodiscard]] bool knows_members() const;
 
     const report_exchange& reports_;

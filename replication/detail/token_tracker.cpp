@@ -105,8 +105,8 @@ std::string token_tracker::find_missing(const causal_token& token) const {
     const crdt::version_vector& joined = delta_.joined();
     for (const auto& [origin, number] : token.batches_) {
         if (joined.at(origin) < number) {
-            return "expected " + std::to_string(number) + " batches of node " + to_text(origin) + ", found " +
-                   std::to_string(joined.at(origin));
+            return "expected the writes of node " + to_text(origin) + " up to batch " +
+                   std::to_string(number) + ", found them up to batch " + std::to_string(joined.at(origin));
         }
     }
     for (const auto& each : token.former_) {

@@ -18,7 +18,8 @@ write_mark write_tracker::mark() {
     return {delta_.self(), delta_.has_unsendable_changes() ? unsendable_batch : number};
 }
 
-acknowledgements write_tracker::acknowledged(const write_mark& mark, level wanted) const {
+acknowledgements write_tracker::acknowledged(const write_mark& mark, level wanted,
+                                             const crdt::version_vector& received) const {
     crdt::version_vector batches;
     for (const auto& [origin, number] : written_) {
         if (origin < mark.origin) {
@@ -26,9 +27,9 @@ acknowledgements write_tracker::acknowledged(const write_mark& mark, level wante
         }
     }
     batches.advance(mark.origin, mark.number);
-    const bool has_self = wanted.is_durable()
-                              ? on_disk_.is_durable_here(batches)
-                              : mark.number == unsendable_batch || batches.leq(delta_.joined());
+    const bool is_joined_here = mark.number == unsendable_batch || batches.leq(delta_.joined());
+    batches.merge(received);
+    const bool has_self = wanted.is_durable() ? on_disk_.is_durable_here(batches) : is_joined_here;
     return members_.count(wanted, has_self, [&](const known_peer& peer) {
         return (wanted.is_durable() ? on_disk_.is_durable_at(peer.replica, batches)
                                     : batches.leq(peer.has.entries())) &&
@@ -37,14 +38,15 @@ acknowledgements write_tracker::acknowledged(const write_mark& mark, level wante
 }
 
 net::task<acknowledgements> write_tracker::until_acknowledged(write_mark mark, level wanted,
-                                                              net::nanoseconds timeout) {
+                                                              net::nanoseconds timeout,
+                                                              crdt::version_vector received) {
     const net::monotonic_time deadline = net::later(loop_.now(), timeout);
     if (wanted.is_durable() && mark.origin == delta_.self() && mark.number != unsendable_batch) {
         const bool needs_peers = wanted.depends_on_members() || !wanted.is_met_by(on_disk_.has_disk(), 0, 1);
         on_disk_.request_sync(mark.number, needs_peers);
     }
     for (bool has_time = true;;) {
-        acknowledgements found = acknowledged(mark, wanted);
+        acknowledgements found = acknowledged(mark, wanted, received);
         if (found.is_met || !has_time || deadline <= loop_.now()) {
             co_return found;
         }

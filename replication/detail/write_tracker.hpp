@@ -30,10 +30,19 @@ public:
     /// be called right before the process changes its incarnation, so that later marks cover earlier writes.
     [[nodiscard]] write_mark mark();
 
-    [[nodiscard]] acknowledgements acknowledged(const write_mark& mark, level wanted) const;
+    /// Counts the members that have this process's writes up to `mark`, and also the batches in `received`.
+    [[nodiscard]] acknowledgements acknowledged(const write_mark& mark, level wanted,
+                                                const crdt::version_vector& received = {}) const;
 
     [[nodiscard]] net::task<acknowledgements> until_acknowledged(write_mark mark, level wanted,
-                                                                 net::nanoseconds timeout);
+                                                                 net::nanoseconds timeout,
+                                                                 crdt::version_vector received = {});
+
+    /// Like until_acknowledged(), but for everything that the node's objects contain. `mark` must be the latest one.
+    [[nodiscard]] net::task<acknowledgements> write_barrier(write_mark mark, level wanted,
+                                                            net::nanoseconds timeout) {
+        return until_acknowledged(mark, wanted, timeout, delta_.covered());
+    }
 
     /// Resumes the waiting coroutines if the acknowledgements or the members may have changed.
     void update();

@@ -46,6 +46,9 @@ public:
 
     [[nodiscard]] const T& state() const noexcept { return state_; }
 
+    /// True if the pending delta is not bottom.
+    [[nodiscard]] bool has_delta() const { return pending_ != nullptr && !crdt::is_bottom(pending_->state); }
+
     /// Calls `change(state, pending)`, which changes the state and joins the effect into `pending`. If `change` throws,
     /// other nodes get whatever `pending` contains by then. If `news` is not null, also adds the effect to `news`.
     template <class Change>

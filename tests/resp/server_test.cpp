@@ -427,7 +427,7 @@ net::task<> moves_with_its_token(net::scope& children, bench* first, bench* seco
 
     net::stream reader = co_await net::connect(second->door.local_endpoint());
     const std::string early = co_await ask(reader, "PHOENIX.REACH " + token + " 1\r\n");
-    BOOST_TEST(early.starts_with("-TIMEOUT reaching a token: expected 1 batches of node 1/"), early);
+    BOOST_TEST(early.starts_with("-TIMEOUT reaching a token: expected the writes of node 1/"), early);
     const std::string cut = co_await ask(reader, "PHOENIX.REACH " + token.substr(1) + " 1\r\n");
     BOOST_TEST(cut.starts_with("-ERR reading a token: "), cut);
 

@@ -69,6 +69,10 @@ public:
 
     [[nodiscard]] std::uint64_t hits(std::uint64_t id) const { return counter(id)->value(); }
 
+    [[nodiscard]] object<crdt::or_set<std::string>> guests(std::uint64_t id) const {
+        return (*this)[id]->open<crdt::or_set<std::string>>("guests");
+    }
+
     [[nodiscard]] std::optional<std::string>& begin_write(std::uint64_t id, level wanted,
                                                           net::nanoseconds timeout) {
         const auto increment = [](auto& state, auto& here) {
@@ -79,6 +83,14 @@ public:
 
     std::string write(std::uint64_t id, level wanted, net::nanoseconds timeout = 100ms) {
         return finish(begin_write(id, wanted, timeout));
+    }
+
+    /// Removes a guest on one node, and waits for the level.
+    std::string remove(std::uint64_t id, const std::string& guest, level wanted) {
+        const auto remove = [&](auto set) {
+            set.remove(guest);
+        };
+        return finish(begin(id, guests(id).edit(remove, wanted, 5ms)));
     }
 
     std::string read(std::uint64_t id, level wanted, net::nanoseconds timeout = 100ms) {
@@ -204,6 +216,38 @@ BOOST_AUTO_TEST_CASE(a_restarted_node_without_a_disk_does_not_count_for_what_it_
     BOOST_TEST(lab.hits(3) == 0U);
     BOOST_TEST_REQUIRE(lab.all.run_until(counts_again, 5s));
     BOOST_TEST(lab.hits(3) == 1U);
+}
+
+BOOST_AUTO_TEST_CASE(a_restarted_node_stops_counting_before_its_first_report_is_relayed) {
+    levels_lab lab({.is_line = true});
+    BOOST_TEST(is_met(lab.write(1, level::all)));
+    const write_mark mark = lab[1]->mark();
+    lab.all.run_for(1s);
+    lab.restart(3);
+    BOOST_TEST_REQUIRE(lab.all.run_until([&] { return lab[3].is_linked(2); }, 5s));
+    lab.all.clog(lab.machine(2), lab.machine(3));
+    lab.all.run_for(5ms);
+    BOOST_TEST_REQUIRE(lab.hits(3) == 0U);
+    BOOST_TEST(to_text(lab[1]->acknowledged(mark, level::all)) ==
+               "level not met: acknowledged by 1, 2; missing 3");
+}
+
+BOOST_AUTO_TEST_CASE(a_write_that_changes_nothing_waits_for_the_write_that_it_repeats) {
+    levels_lab lab({.count = 4});
+    lab.guests(1).edit([](auto set) { set.add("ann"); });
+    BOOST_TEST(is_met(lab.write(1, level::all)));
+    lab.all.run_for(1s);
+    lab.all.clog(lab.machine(1), lab.machine(3));
+    lab.all.clog(lab.machine(1), lab.machine(4));
+    BOOST_TEST(lab.remove(1, "ann", level::majority) == "level not met: acknowledged by 1, 2; missing 3, 4");
+
+    // The client tries again on node 2, which has the removal but has not forwarded it yet.
+    BOOST_TEST(lab.remove(2, "ann", level::majority) == "level not met: acknowledged by 1, 2; missing 3, 4");
+    BOOST_TEST(is_met(lab.write(2, level::majority, 1ms)));
+    BOOST_TEST_REQUIRE(lab.guests(3)->contains("ann"));
+
+    lab.all.run_for(1s);
+    BOOST_TEST(is_met(lab.remove(2, "ann", level::majority)));
 }
 
 BOOST_AUTO_TEST_CASE(a_durable_write_makes_the_disks_sync_at_once_and_survives_a_power_failure) {
@@ -347,7 +391,7 @@ BOOST_AUTO_TEST_CASE(a_token_hashes_no_entries_of_which_an_absent_member_may_hav
 
 BOOST_AUTO_TEST_CASE(a_token_names_the_state_that_a_reloading_node_has_dropped) {
     levels_lab lab({});
-    auto guests = lab[1]->open<crdt::or_set<std::string>>("guests");
+    auto guests = lab.guests(1);
     guests.edit([](auto set) { set.add("ann"); });
     BOOST_TEST(is_met(lab.write(1, level::all)));
     lab.all.isolate(lab.machine(3));
@@ -375,6 +419,15 @@ BOOST_AUTO_TEST_CASE(a_damaged_token_is_refused) {
                                   is_invalid_token);
         }
     }
+}
+
+BOOST_AUTO_TEST_CASE(a_forged_token_cannot_make_a_node_check_more_hashes_than_it_has_entries) {
+    // Both tokens have an entry for incarnation 30 of node 2. Their hashes end at the incarnations 30 and 29.
+    const std::string issued = "AQcAAAAAAAAAAQIeBAECHgkAAAAAAAAALcCyqw";
+    const std::string forged = "AQcAAAAAAAAAAQIeBAECHQkAAAAAAAAABMwdsg";
+    BOOST_TEST(causal_token::parse(issued).to_text() == issued);
+    BOOST_CHECK_EXCEPTION(static_cast<void>(causal_token::parse(forged)), std::system_error,
+                          is_invalid_token);
 }
 
 BOOST_AUTO_TEST_CASE(a_token_of_another_cluster_is_refused) {
