@@ -511,11 +511,11 @@ net::task<> send_large_requests(bench& here) {
 
 net::task<> sends_while_it_waits(bench& here) {
     net::stream peer = co_await net::connect(here.door.local_endpoint());
+    net::loop& on = co_await net::this_loop();
+    const net::monotonic_time began = on.now();
     co_await peer.write("SET a 1\r\nWAIT 1 100\r\n");
     const std::string before = co_await read_to(peer, "+OK\r\n");
     BOOST_TEST(before == "+OK\r\n");
-    net::loop& on = co_await net::this_loop();
-    const net::monotonic_time began = on.now();
     co_await peer.write("GET a\r\nWAIT 1 1\r\nGE");
     co_await net::sleep_for(5ms);
     co_await peer.write("T b\r\n");
