@@ -92,6 +92,14 @@ std::string_view to_text(frame_kind kind) noexcept {
         return "report_request";
     case frame_kind::batch_trace:
         return "batch_trace";
+    case frame_kind::placement_copies:
+        return "placement_copies";
+    case frame_kind::placement_frames:
+        return "placement_frames";
+    case frame_kind::placement_request:
+        return "placement_request";
+    case frame_kind::placement_reply:
+        return "placement_reply";
     case frame_kind::causal_report:
         return "causal_report";
     case frame_kind::causal_operations:

@@ -72,6 +72,10 @@ enum class frame_kind : std::uint8_t {
     causal_fetch = 152,
     causal_state = 153,
     sync_request = 156,
+    placement_copies = 170,
+    placement_frames = 171,
+    placement_request = 172,
+    placement_reply = 173,
 };
 
 inline constexpr frame_kind first_optional_kind{128};
@@ -114,6 +118,8 @@ enum class compression : std::uint8_t { none = 0, zlib = 1, lz4 = 2, snappy = 3,
     case frame_kind::packed_objects:
     case frame_kind::report_request:
     case frame_kind::short_batch:
+    case frame_kind::placement_request:
+    case frame_kind::placement_reply:
         return lane::bulk;
     default:
         return lane::control;

@@ -12,6 +12,7 @@
 #include <phoenix/codec/delta_messages.hpp>
 #include <phoenix/codec/member_messages.hpp>
 #include <phoenix/codec/object_part.hpp>
+#include <phoenix/codec/placement_messages.hpp>
 #include <phoenix/codec/raft_messages.hpp>
 #include <phoenix/codec/repair_messages.hpp>
 #include <phoenix/codec/session_messages.hpp>

@@ -69,6 +69,9 @@ BOOST_AUTO_TEST_CASE(every_message_survives_encoding_and_decoding) {
     expect_same_after_decoding<causal_operations>(from);
     expect_same_after_decoding<causal_fetch>(from);
     expect_same_after_decoding<causal_state>(from);
+    expect_same_after_decoding<placement_copies>(from);
+    expect_same_after_decoding<placement_request>(from);
+    expect_same_after_decoding<placement_reply>(from);
     expect_same_after_decoding<state_digest>(from);
     expect_same_after_decoding<range_sketches>(from);
     expect_same_after_decoding<range_differences>(from);
@@ -261,7 +264,28 @@ BOOST_AUTO_TEST_CASE(kinds_have_the_numbers_of_the_specification) {
     BOOST_TEST(static_cast<int>(frame_kind::causal_report) == 150);
     BOOST_TEST(static_cast<int>(frame_kind::causal_state) == 153);
     BOOST_TEST(static_cast<int>(frame_kind::sync_request) == 156);
-    BOOST_TEST(named == 44);
+    BOOST_TEST(static_cast<int>(frame_kind::placement_copies) == 170);
+    BOOST_TEST(static_cast<int>(frame_kind::placement_reply) == 173);
+    BOOST_TEST(named == 48);
+}
+
+BOOST_AUTO_TEST_CASE(an_envelope_carries_whole_frames_in_their_lane) {
+    const channel_address address{1, 2, 3, 4};
+    const frame inner = encode(report_request{});
+    const frame wrapped = encode_envelope(address, std::vector{inner, inner});
+    BOOST_TEST((wrapped.on() == lane::bulk && wrapped.has_correct_checksum()));
+    const placement_envelope opened = read_envelope(wrapped.payload());
+    BOOST_TEST((opened.address == address));
+    BOOST_TEST(opened.frames.size() == 2 * inner.bytes().size());
+    BOOST_TEST(std::ranges::equal(opened.frames.last(inner.bytes().size()), inner.bytes()));
+
+    (void)refusal(errc::malformed_message, [&] { (void)read_envelope(wrapped.payload().first(40)); });
+    (void)refusal(errc::limit_exceeded,
+                  [&] { (void)encode_envelope(address, std::vector(40, inner), {.frame_bytes_max = 1024}); });
+    (void)refusal(errc::malformed_message,
+                  [] { (void)encode(placement_copies{1, 4, 3, 1, {{.group = 4}}}); });
+    (void)encode(placement_copies{1, 1, 1, 1, std::vector<placement_copy>(placement_copies::page_size)},
+                 {.frame_bytes_max = 1024});
 }
 
 BOOST_AUTO_TEST_CASE(an_error_names_the_invalid_limit) {

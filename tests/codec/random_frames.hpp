@@ -237,6 +237,40 @@ inline batch_trace some(random_frames& from) {
 }
 
 template <>
+inline placement_copies some(random_frames& from) {
+    placement_copies made{from.number(), static_cast<std::uint32_t>(1 + from.below(4096)),
+                          static_cast<std::uint32_t>(from.below(9)), from.number()};
+    for (std::size_t left = from.below(4); left > 0; --left) {
+        made.copies.push_back({static_cast<std::uint32_t>(from.below(made.groups)),
+                               static_cast<copy_stage>(from.below(4)), from.coin(), from.coin(),
+                               from.number(), from.number()});
+    }
+    return made;
+}
+
+template <>
+inline placement_request some(random_frames& from) {
+    return {from.number(),
+            from.number(),
+            static_cast<placement_action>(from.below(3)),
+            from.number(),
+            from.text(from.below(20)),
+            from.bytes(from.below(40)),
+            static_cast<std::uint32_t>(from.below(9)),
+            from.below(1'000'000)};
+}
+
+template <>
+inline placement_reply some(random_frames& from) {
+    return {from.number(),
+            static_cast<reply_status>(from.below(4)),
+            from.some_types(),
+            from.some_types(),
+            from.bytes(from.below(40)),
+            from.text(from.below(20))};
+}
+
+template <>
 inline causal_report some(random_frames& from) {
     return {from.some_identity(), from.number(),      from.number(),
             from.coin(),          from.some_vector(), from.some_types()};
@@ -460,7 +494,7 @@ inline raft_snapshot_ack some(random_frames& from) {
 }
 
 [[nodiscard]] inline frame some_frame(random_frames& from) {
-    switch (from.below(37)) {
+    switch (from.below(40)) {
     case 0:
         return encode(some<hello>(from));
     case 1:
@@ -533,6 +567,12 @@ inline raft_snapshot_ack some(random_frames& from) {
         return encode(some<causal_state>(from));
     case 35:
         return encode(some<sync_request>(from));
+    case 36:
+        return encode(some<placement_copies>(from));
+    case 37:
+        return encode(some<placement_request>(from));
+    case 38:
+        return encode(some<placement_reply>(from));
     default:
         return some_batch(from, 20);
     }

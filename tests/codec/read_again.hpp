@@ -51,6 +51,12 @@ inline void copy_entries(entries_writer& to, const entries_view& from) {
         return encode(decode<watermark>(payload, reading), writing);
     case frame_kind::batch_trace:
         return encode(decode<batch_trace>(payload, reading), writing);
+    case frame_kind::placement_copies:
+        return encode(decode<placement_copies>(payload, reading), writing);
+    case frame_kind::placement_request:
+        return encode(decode<placement_request>(payload, reading), writing);
+    case frame_kind::placement_reply:
+        return encode(decode<placement_reply>(payload, reading), writing);
     case frame_kind::causal_report:
         return encode(decode<causal_report>(payload, reading), writing);
     case frame_kind::causal_operations:
@@ -105,6 +111,7 @@ inline void copy_entries(entries_writer& to, const entries_view& from) {
         return encode(decode<raft_snapshot_ack>(payload, reading), writing);
     case frame_kind::object_offer:
         return encode(decode<object_offer>(payload, reading), writing);
+    case frame_kind::placement_frames:
     case frame_kind::packed:
     case frame_kind::packed_batch:
     case frame_kind::packed_objects:

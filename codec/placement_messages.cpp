@@ -1,0 +1,166 @@
+#include <phoenix/codec/placement_messages.hpp>
+
+#include <phoenix/codec/detail/flat.hpp>
+
+#include <algorithm>
+#include <cstring>
+#include <memory>
+#include <utility>
+
+#include <placement_generated.h>
+
+namespace phoenix::codec {
+
+namespace {
+
+static_assert(sizeof(channel_address) == 32, "an address is copied to and from the wire as it is");
+
+template <class Enum>
+[[nodiscard]] Enum checked_enum(std::string_view place, std::uint8_t found, Enum last) {
+    if (found > static_cast<std::uint8_t>(last)) {
+        detail::refuse(place, "at most " + std::to_string(static_cast<int>(last)), found);
+    }
+    return static_cast<Enum>(found);
+}
+
+void check_placement(const placement_copies& message) {
+    for (const placement_copy& each : message.copies) {
+        if (each.group >= message.groups) {
+            detail::refuse("placement_copies.copies", "a group below " + std::to_string(message.groups),
+                           each.group);
+        }
+    }
+}
+
+void check_placement(const placement_request& message, const limits& bounds) {
+    detail::require_at_most("placement_request.key", bounds.key_bytes_max, message.key.size());
+    detail::require_at_most("placement_request.wait_us", placement_request::wait_us_max, message.wait_us);
+}
+
+void check_placement(const placement_reply& message, const limits& bounds) {
+    detail::require_ascending("placement_reply.nodes", message.nodes);
+    detail::require_ascending("placement_reply.missing", message.missing);
+    detail::require_at_most("placement_reply.error", bounds.text_bytes_max, message.error.size());
+}
+
+} // namespace
+
+frame encode(const placement_copies& message, const limits& bounds) {
+    check_placement(message);
+    std::vector<wire::PlacementCopy> rows;
+    rows.reserve(message.copies.size());
+    for (const placement_copy& each : message.copies) {
+        rows.emplace_back(each.incarnation, each.offer, each.group, static_cast<std::uint8_t>(each.stage),
+                          each.is_holder ? 1 : 0, each.serves ? 1 : 0);
+    }
+    detail::message_builder out(placement_copies::kind, bounds, std::span(rows).size_bytes());
+    const auto copies = out.rows<wire::PlacementCopy, wire::PlacementCopy>(rows);
+    return out.finish(wire::CreatePlacementCopies(out.flat(), message.space, message.groups, message.factor,
+                                                  message.view, copies));
+}
+
+template <>
+placement_copies decode<placement_copies>(std::span<const std::byte> payload, const limits& bounds) {
+    const auto& flat = detail::verified<wire::PlacementCopies>(placement_copies::kind, payload, bounds);
+    placement_copies message{flat.space(), flat.groups(), flat.factor(), flat.view()};
+    for (const auto& row : detail::rows<wire::PlacementCopy>("placement_copies.copies", flat.copies())) {
+        message.copies.push_back({row.group(),
+                                  checked_enum("placement_copies.stage", row.stage(), copy_stage::loaded),
+                                  row.is_holder() != 0, row.serves() != 0, row.incarnation(), row.offer()});
+    }
+    check_placement(message);
+    return message;
+}
+
+frame encode(const placement_request& message, const limits& bounds) {
+    check_placement(message, bounds);
+    detail::message_builder out(placement_request::kind, bounds,
+                                message.key.size() + message.argument.size());
+    const auto key = out.column(std::as_bytes(std::span(message.key)));
+    const auto argument = out.column(std::span(message.argument));
+    return out.finish(wire::CreatePlacementRequest(out.flat(), message.id, message.space,
+                                                   static_cast<std::uint8_t>(message.action), message.target,
+                                                   key, argument, message.copies, message.wait_us));
+}
+
+template <>
+placement_request decode<placement_request>(std::span<const std::byte> payload, const limits& bounds) {
+    const auto& flat = detail::verified<wire::PlacementRequest>(placement_request::kind, payload, bounds);
+    const auto key = detail::bytes(flat.key());
+    const auto argument = detail::bytes(flat.argument());
+    placement_request message{
+        .id = flat.id(),
+        .space = flat.space(),
+        .action = checked_enum("placement_request.action", flat.action(), placement_action::remove),
+        .target = flat.target(),
+        .key = std::string(std::string_view(reinterpret_cast<const char*>(key.data()), key.size())),
+        .argument = {argument.begin(), argument.end()},
+        .copies = flat.copies(),
+        .wait_us = flat.wait_us()};
+    check_placement(message, bounds);
+    return message;
+}
+
+frame encode(const placement_reply& message, const limits& bounds) {
+    check_placement(message, bounds);
+    const std::span nodes(message.nodes);
+    const std::span missing(message.missing);
+    detail::message_builder out(placement_reply::kind, bounds,
+                                nodes.size_bytes() + missing.size_bytes() + message.state.size() +
+                                    message.error.size());
+    const auto flat_nodes = out.column(nodes);
+    const auto flat_missing = out.column(missing);
+    const auto state = out.column(std::span(message.state));
+    const auto error = out.text(message.error);
+    return out.finish(wire::CreatePlacementReply(out.flat(), message.id,
+                                                 static_cast<std::uint8_t>(message.status), flat_nodes,
+                                                 flat_missing, state, error));
+}
+
+template <>
+placement_reply decode<placement_reply>(std::span<const std::byte> payload, const limits& bounds) {
+    const auto& flat = detail::verified<wire::PlacementReply>(placement_reply::kind, payload, bounds);
+    const auto nodes = detail::column("placement_reply.nodes", flat.nodes());
+    const auto missing = detail::column("placement_reply.missing", flat.missing());
+    const auto state = detail::bytes(flat.state());
+    placement_reply message{.id = flat.id(),
+                            .status =
+                                checked_enum("placement_reply.status", flat.status(), reply_status::failed),
+                            .nodes = {nodes.begin(), nodes.end()},
+                            .missing = {missing.begin(), missing.end()},
+                            .state = {state.begin(), state.end()},
+                            .error = std::string(detail::text(flat.error()))};
+    check_placement(message, bounds);
+    return message;
+}
+
+frame encode_envelope(const channel_address& address, std::span<const frame> frames, const limits& bounds) {
+    PHOENIX_ASSERT(!frames.empty(), "an envelope contains at least one frame");
+    std::size_t length = sizeof(address);
+    for (const frame& each : frames) {
+        PHOENIX_ASSERT(each.on() == frames.front().on(), "the frames of an envelope have one lane",
+                       each.kind());
+        length += each.bytes().size();
+    }
+    detail::require_at_most("placement_frames in bytes", bounds.frame_bytes_max, length);
+    auto words = std::make_shared_for_overwrite<std::uint64_t[]>(frame_bytes(length) / sizeof(std::uint64_t));
+    std::byte* next = reinterpret_cast<std::byte*>(words.get()) + frame_header::size;
+    next = std::ranges::copy(std::as_bytes(std::span(&address, 1)), next).out;
+    for (const frame& each : frames) {
+        next = std::ranges::copy(each.bytes(), next).out;
+    }
+    return frame::seal(std::move(words), frame_kind::placement_frames, frames.front().on(),
+                       static_cast<std::uint32_t>(length));
+}
+
+placement_envelope read_envelope(std::span<const std::byte> payload) {
+    placement_envelope opened;
+    if (payload.size() < sizeof(channel_address) + frame_header::size) {
+        detail::refuse("placement_frames", "an address and a frame, at least 48 bytes", payload.size());
+    }
+    std::memcpy(&opened.address, payload.data(), sizeof(channel_address));
+    opened.frames = payload.subspan(sizeof(channel_address));
+    return opened;
+}
+
+} // namespace phoenix::codec

@@ -1,0 +1,143 @@
+// The messages of placement: which node has which key group, the frames of a group, and forwarded reads and writes.
+//
+//   const frame told = encode(placement_copies{.space = id, .groups = 64, .factor = 3, .view = view});
+//   const frame wrapped = encode_envelope(address, frames_of_one_lane, bounds);
+//   const placement_envelope opened = read_envelope(received.payload());
+//
+// Send the other messages only to a peer that has announced a copy of the group.
+#pragma once
+
+#include <phoenix/codec/message.hpp>
+
+#include <cstddef>
+#include <cstdint>
+#include <span>
+#include <string>
+#include <vector>
+
+namespace phoenix::codec {
+
+/// The progress of a node's copy of a key group.
+enum class copy_stage : std::uint8_t {
+    absent,  ///< the node has no copy
+    empty,   ///< the copy waits for its first data, or is receiving that data from a single node
+    loading, ///< the copy is catching up with all other copies
+    loaded,  ///< the copy has caught up
+};
+
+/// One node's copy of one key group.
+struct placement_copy {
+    std::uint32_t group = 0;
+    copy_stage stage = copy_stage::absent;
+    /// True if the sender's member list assigns the group to the sender, and the sender intends to keep it.
+    bool is_holder = false;
+    /// True if the copy accepts requests.
+    bool serves = false;
+    /// The incarnation in which the copy writes.
+    std::uint64_t incarnation = 0;
+    /// Not 0 if the sender wants a channel to the receiver's copy. The sender never uses a number twice.
+    std::uint64_t offer = 0;
+
+    friend bool operator==(const placement_copy&, const placement_copy&) = default;
+};
+
+/// The sender's copies in one key space that have changed since the previous message on this connection.
+struct placement_copies {
+    static constexpr frame_kind kind = frame_kind::placement_copies;
+    /// The number of copies that fit into a frame of the smallest permitted size.
+    static constexpr std::size_t page_size = 32;
+
+    std::uint64_t space = 0;
+    std::uint32_t groups = 0;
+    std::uint32_t factor = 0;
+    /// A hash of the sender's member list; 0 if further messages follow at once.
+    std::uint64_t view = 0;
+    /// Each group is below `groups`.
+    std::vector<placement_copy> copies = {};
+
+    friend bool operator==(const placement_copies&, const placement_copies&) = default;
+};
+
+/// Identifies a channel: the link between two copies of a group.
+struct channel_address {
+    std::uint64_t space = 0;
+    std::uint64_t group = 0;
+    std::uint64_t sender_offer = 0;
+    std::uint64_t receiver_offer = 0;
+
+    friend bool operator==(const channel_address&, const channel_address&) = default;
+};
+
+/// A view of the payload of a `placement_frames` frame.
+struct placement_envelope {
+    /// An upper bound for the difference between the payload sizes of an envelope and of the only frame in it.
+    static constexpr std::uint32_t overhead_bytes = 64;
+
+    channel_address address;
+    /// Whole frames, not verified yet: pass them to a frame_reader.
+    std::span<const std::byte> frames;
+};
+
+enum class placement_action : std::uint8_t { read, operate, remove };
+
+struct placement_request {
+    static constexpr frame_kind kind = frame_kind::placement_request;
+    static constexpr std::uint64_t wait_us_max = std::uint64_t{1} << 40;
+
+    std::uint64_t id = 0;
+    std::uint64_t space = 0;
+    placement_action action = placement_action::read;
+    /// The id of the operation for `operate`; otherwise the id of the object's type.
+    std::uint64_t target = 0;
+    std::string key = {};
+    std::vector<std::byte> argument = {};
+    /// The number of holders that must acknowledge the request.
+    std::uint32_t copies = 0;
+    /// The longest time that the receiver waits for these acknowledgements.
+    std::uint64_t wait_us = 0;
+
+    friend bool operator==(const placement_request&, const placement_request&) = default;
+};
+
+enum class reply_status : std::uint8_t {
+    done,      ///< the request was carried out, whether enough holders have acknowledged it or not
+    elsewhere, ///< nothing was done; another node may accept the request
+    refused,   ///< nothing was done, because the request is invalid
+    failed,    ///< a write may have been applied, wholly or in part
+};
+
+struct placement_reply {
+    static constexpr frame_kind kind = frame_kind::placement_reply;
+
+    std::uint64_t id = 0;
+    reply_status status = reply_status::done;
+    /// Ids of the holders that have acknowledged the request, and of those that have not; both ascending.
+    std::vector<std::uint64_t> nodes = {};
+    std::vector<std::uint64_t> missing = {};
+    /// The encoded object that was read; empty if there is no such object.
+    std::vector<std::byte> state = {};
+    std::string error = {};
+
+    friend bool operator==(const placement_reply&, const placement_reply&) = default;
+};
+
+[[nodiscard]] frame encode(const placement_copies& message, const limits& bounds = {});
+[[nodiscard]] frame encode(const placement_request& message, const limits& bounds = {});
+[[nodiscard]] frame encode(const placement_reply& message, const limits& bounds = {});
+
+template <>
+placement_copies decode<placement_copies>(std::span<const std::byte> payload, const limits& bounds);
+template <>
+placement_request decode<placement_request>(std::span<const std::byte> payload, const limits& bounds);
+template <>
+placement_reply decode<placement_reply>(std::span<const std::byte> payload, const limits& bounds);
+
+/// Returns a `placement_frames` frame that contains `frames`, and travels in their lane. Throws errc::limit_exceeded.
+/// Precondition: there is at least one frame, and all have the same lane.
+[[nodiscard]] frame encode_envelope(const channel_address& address, std::span<const frame> frames,
+                                    const limits& bounds = {});
+
+/// The result refers to `payload`. Throws errc::malformed_message.
+[[nodiscard]] placement_envelope read_envelope(std::span<const std::byte> payload);
+
+} // namespace phoenix::codec
