@@ -12,7 +12,6 @@
 #include <phoenix/replication/detail/node_metrics.hpp>
 #include <phoenix/replication/detail/status_rows.hpp>
 #include <phoenix/replication/membership/membership_client.hpp>
-#include <phoenix/replication/session/mac.hpp>
 
 #include <algorithm>
 #include <chrono>
@@ -72,9 +71,8 @@ private:
 node_impl::node_impl(net::loop& owner, type_registry types, const node_options& how)
     : loop_(owner), cluster_(how.cluster), types_(std::move(types)),
       objects_(types_, begin_life(owner, how), how.store),
-      delta_(objects_, delta_options_of(how), how.members),
-      repair_(objects_, delta_.reports(), how.repair, how.delta.frames,
-              hmac_sha256(how.secret, "state index", std::as_bytes(std::span(how.cluster)))),
+      delta_(objects_, delta_options_of(how), how.members), domains_(domain_settings_of(how)),
+      repair_(objects_, delta_.reports(), how.repair, how.delta.frames, domains_.repair_key),
       timed_repair_(owner, repair_), durable_(objects_.self(), how.delta.frames),
       quorum_(delta_.reports(), [this] { return expects_peers(); }),
       writes_(owner, delta_, durable_, quorum_), tokens_(owner, delta_, how.cluster),
@@ -130,6 +128,7 @@ node_impl::~node_impl() {
 
 void node_impl::add(protocol& added) {
     PHOENIX_ASSERT(!is_running_, "protocols are added before run()");
+    share_settings(added);
     protocols_.add(added);
     added.set_host([this] { work_.set(); });
     if (auto* const client = dynamic_cast<membership_client*>(&added)) {

@@ -24,6 +24,7 @@
 #include <phoenix/replication/membership/member_exchange.hpp>
 #include <phoenix/replication/node.hpp>
 #include <phoenix/replication/node_status.hpp>
+#include <phoenix/replication/placement/domain_settings.hpp>
 #include <phoenix/replication/session/mesh.hpp>
 #include <phoenix/replication/store/object_store.hpp>
 #include <phoenix/replication/telemetry/registry.hpp>
@@ -151,6 +152,10 @@ private:
     void begin_stop();
     void stop_writing(std::uint64_t later);
     void trace(const session& from, const codec::received_frame& frame);
+    /// Returns the settings for the key groups of placement.
+    [[nodiscard]] placement::domain_settings domain_settings_of(const node_options& how);
+    /// Configures a protocol if it is a placement::domain_host.
+    void share_settings(protocol& added) const;
     void publish_abilities();
     void members_changed();
     void write_metrics(telemetry::metric_writer& out) const;
@@ -194,6 +199,7 @@ private:
     const type_registry types_;
     object_store objects_;
     delta_machine delta_;
+    const placement::domain_settings domains_;
     anti_entropy repair_;
     timed_protocol timed_repair_;
     durable_vectors durable_;

@@ -24,10 +24,12 @@ REPLICATION = (
     ("delta", "anti_entropy", "causal", "events"),
     ("durability",),
     ("forgetting",),
-    ("raft",),
+    ("raft", "placement"),
     ("state",),
 )
 TOP = len(REPLICATION)
+# Headers beside node.hpp that every layer may include. They count as a part of core/.
+VOCABULARY = ("replication/level.hpp",)
 DRIVERS = ("uring", "asio", "sim")
 DRIVER_FACTORY = "net/default_driver.cpp"
 # Headers of other libraries, each with the only folder that may include them.
@@ -41,6 +43,8 @@ INCLUDE = re.compile(r"^[ \t]*#[ \t]*(?:include|import)[ \t]*([<\"])([^>\"\n]+)[
 
 def replication_layer(path):
     parts = path.split("/")
+    if path in VOCABULARY:
+        return 0, "core"
     if len(parts) == 2 or parts[1] == "detail":
         return TOP, "node"
     for layer, names in enumerate(REPLICATION):

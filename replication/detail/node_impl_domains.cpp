@@ -1,0 +1,28 @@
+// The settings that the node's own replication domain shares with those of placement.
+#include <phoenix/replication/detail/node_impl.hpp>
+#include <phoenix/replication/session/mac.hpp>
+
+#include <span>
+
+namespace phoenix::replication::detail {
+
+placement::domain_settings node_impl::domain_settings_of(const node_options& how) {
+    const auto key = hmac_sha256(how.secret, "state index", std::as_bytes(std::span(how.cluster)));
+    placement::domain_settings made{&loop_, types_, how.store, delta_.options(), how.repair};
+    made.repair_key.assign(key.begin(), key.end());
+    made.cluster_time = [this] {
+        return cluster_time();
+    };
+    made.is_overtaken = [this] {
+        return is_overtaken_;
+    };
+    return made;
+}
+
+void node_impl::share_settings(protocol& added) const {
+    if (auto* const host = dynamic_cast<placement::domain_host*>(&added)) {
+        host->configure(domains_);
+    }
+}
+
+} // namespace phoenix::replication::detail

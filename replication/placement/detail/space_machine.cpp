@@ -1,0 +1,221 @@
+#include <phoenix/replication/placement/detail/space_machine.hpp>
+
+#include <phoenix/config.hpp>
+#include <phoenix/replication/placement/rendezvous.hpp>
+
+#include <algorithm>
+#include <chrono>
+#include <exception>
+#include <span>
+#include <string>
+#include <vector>
+
+namespace phoenix::replication::placement::detail {
+
+namespace {
+
+constexpr net::monotonic_time at_once{};
+
+[[nodiscard]] std::string describe_layout(std::uint32_t groups, std::uint32_t factor) {
+    return std::to_string(groups) + " groups with factor " + std::to_string(factor);
+}
+
+} // namespace
+
+space_machine::space_machine(service_state& shared, const space_options& how)
+    : space_{shared, how, space_id(how.name)} {
+    for (std::uint32_t number = 0; number < how.groups; ++number) {
+        slots_.emplace_back(space_, number);
+    }
+}
+
+// --- Input.
+
+void space_machine::reassign(net::monotonic_time now, bool was_alone) {
+    is_census_due_ = true;
+    for (slot& each : slots_) {
+        each.group.reassign(now, was_alone);
+    }
+}
+
+void space_machine::link_up(link_id link) {
+    is_census_due_ = true;
+    links_[link] = {};
+    for (slot& each : slots_) {
+        each.group.link_up(link);
+    }
+}
+
+void space_machine::link_down(net::monotonic_time now, link_id link) noexcept {
+    is_census_due_ = true;
+    links_.erase(link);
+    news_.erase(link);
+    for (slot& each : slots_) {
+        each.group.link_down(now, link);
+        each.requests.link_down(link);
+    }
+}
+
+void space_machine::receive(net::monotonic_time now, link_id link, const codec::placement_copies& message) {
+    space_link& from = links_.at(link);
+    if (message.groups != options().groups || message.factor != options().factor) {
+        if (!std::exchange(from.is_mismatched, true)) {
+            const std::uint64_t peer = shared().links.at(link).process.replica.node;
+            space_.shared.out.log(net::log_level::error, "space_mismatch",
+                                  "key space '" + options().name + "' is not shared with node " +
+                                      std::to_string(peer) + ": expected " +
+                                      describe_layout(options().groups, options().factor) + ", found " +
+                                      describe_layout(message.groups, message.factor) +
+                                      "; use the same space_options on all members",
+                                  {{"space", options().name}, {"peer", peer}});
+        }
+        return;
+    }
+    for (const codec::placement_copy& each : message.copies) {
+        schedule(each.group, at_once);
+        slots_[each.group].group.receive(now, link, each);
+    }
+    if (message.view != 0 && std::exchange(from.view, message.view) != message.view) {
+        is_census_due_ = true;
+    }
+}
+
+void space_machine::receive(net::monotonic_time now, link_id link,
+                            const codec::placement_envelope& envelope) {
+    if (envelope.address.group >= slots_.size()) {
+        throw_error(errc::protocol_violation, "expected a group below " + std::to_string(slots_.size()) +
+                                                  ", found " + std::to_string(envelope.address.group));
+    }
+    const auto group = static_cast<std::uint32_t>(envelope.address.group);
+    schedule(group, at_once);
+    slots_[group].group.receive(now, link, envelope);
+}
+
+void space_machine::accept(net::monotonic_time now, link_id from, codec::placement_request request) {
+    const std::uint32_t group = group_of(request.key, options().groups);
+    schedule(group, at_once);
+    slots_[group].requests.accept(now, from, std::move(request));
+}
+
+// --- Ticks.
+
+void space_machine::schedule(std::uint32_t group, net::monotonic_time due) {
+    net::monotonic_time& scheduled = slots_[group].due;
+    if (due == scheduled) {
+        return;
+    }
+    if (due != net::no_deadline) {
+        timers_.emplace(due, group);
+    }
+    timers_.erase({std::exchange(scheduled, due), group});
+}
+
+void space_machine::take_census() {
+    space_.awaited.clear();
+    space_.unreachable = 0;
+    std::map<std::uint64_t, std::uint64_t> views;
+    for (const auto& [link, peer] : links_) {
+        // An overtaken process has the earlier link, so the view of its successor prevails.
+        if (peer.view != 0) {
+            views[shared().links.at(link).process.replica.node] = peer.view;
+        }
+    }
+    for (const std::uint64_t node : shared().members) {
+        if (node != shared().self.node && views[node] != shared().view) {
+            space_.awaited.push_back(node);
+            space_.unreachable += views[node] == 0 ? 1 : 0;
+        }
+    }
+    for (std::uint32_t group = 0; group < slots_.size(); ++group) {
+        schedule(group, at_once);
+    }
+    is_census_due_ = false;
+}
+
+void space_machine::tick(net::monotonic_time now, protocol_output& out) {
+    const bool has_changed = is_census_due_;
+    if (has_changed) {
+        take_census();
+    }
+    std::vector<std::uint32_t> due;
+    for (auto each = timers_.begin(); each != timers_.end() && each->first <= now; ++each) {
+        due.push_back(each->second);
+    }
+    bool has_move_ended = false;
+    for (const std::uint32_t group : due) {
+        const std::size_t moves = space_.moves;
+        tick_group(now, group);
+        has_move_ended = has_move_ended || space_.moves < moves;
+    }
+    for (std::uint32_t group = 0; has_move_ended && group < slots_.size(); ++group) {
+        if (slots_[group].group.needs_source()) {
+            schedule(group, at_once);
+        }
+    }
+    if (has_changed || !news_.empty()) {
+        send_announcements(out);
+    }
+    PHOENIX_ASSERT(space_.moves <= shared().options.moves_max, "the number of moves is bounded",
+                   space_.moves);
+}
+
+void space_machine::tick_group(net::monotonic_time now, std::uint32_t group) {
+    slot& due = slots_[group];
+    try {
+        const net::monotonic_time requests_due = due.requests.serve(now);
+        schedule(group, std::min(requests_due, due.group.tick(now, !due.requests.empty(), news_)));
+    } catch (const std::exception& e) {
+        schedule(group, net::later(now, std::chrono::seconds(1)));
+        space_.shared.out.log(net::log_level::error, "group_failed",
+                              "group " + std::to_string(group) + " of '" + options().name +
+                                  "' failed, and is tried again within a second: " + e.what(),
+                              {{"space", options().name}, {"group", std::uint64_t{group}}});
+    }
+}
+
+void space_machine::send_announcements(protocol_output& out) {
+    for (auto& [link, peer] : links_) {
+        std::span<const codec::placement_copy> rest = news_[link];
+        while (!rest.empty() || peer.told_view != shared().view) {
+            const auto page = rest.first(std::min(rest.size(), codec::placement_copies::page_size));
+            rest = rest.subspan(page.size());
+            peer.told_view = rest.empty() ? shared().view : 0;
+            out.send(
+                link,
+                codec::encode(codec::placement_copies{
+                    id(), options().groups, options().factor, peer.told_view, {page.begin(), page.end()}}));
+        }
+    }
+    news_.clear();
+}
+
+net::monotonic_time space_machine::next_tick() const noexcept {
+    if (is_census_due_) {
+        return at_once;
+    }
+    return timers_.empty() ? net::no_deadline : timers_.begin()->first;
+}
+
+// --- Status.
+
+bool space_machine::delays_stop() const noexcept {
+    return std::ranges::any_of(
+        slots_, [](const slot& each) { return each.group.is_handing_over() || !each.requests.empty(); });
+}
+
+space_status space_machine::status() const {
+    space_status now{.name = options().name,
+                     .has_started = shared().has_started,
+                     .awaited = space_.awaited,
+                     .counters = space_.counters};
+    for (const slot& each : slots_) {
+        const group_status group = each.group.status();
+        now.loading += group.role == group_role::loading ? 1 : 0;
+        now.holding += group.role == group_role::holding ? 1 : 0;
+        now.leaving += group.role == group_role::leaving ? 1 : 0;
+        now.objects += group.objects;
+    }
+    return now;
+}
+
+} // namespace phoenix::replication::placement::detail

@@ -1,0 +1,87 @@
+// One key space on one node, as a pure state machine: it passes input to the groups, ticks those that are due, and
+// announces this node's copies to the peers. Not thread-safe.
+#pragma once
+
+#include <phoenix/replication/placement/detail/key_group.hpp>
+#include <phoenix/replication/placement/detail/request_server.hpp>
+#include <phoenix/replication/placement/detail/service_state.hpp>
+
+#include <cstdint>
+#include <deque>
+#include <map>
+#include <set>
+#include <utility>
+
+namespace phoenix::replication::placement::detail {
+
+class space_machine {
+public:
+    /// `shared` must outlive the machine.
+    space_machine(service_state& shared, const space_options& how);
+
+    space_machine(const space_machine&) = delete;
+    space_machine& operator=(const space_machine&) = delete;
+
+    /// Must be called when the node's condition in service_state has changed. For `was_alone`, see key_group.
+    void reassign(net::monotonic_time now, bool was_alone);
+
+    void link_up(link_id link);
+    void link_down(net::monotonic_time now, link_id link) noexcept;
+    void receive(net::monotonic_time now, link_id link, const codec::placement_copies& message);
+    void receive(net::monotonic_time now, link_id link, const codec::placement_envelope& envelope);
+    void accept(net::monotonic_time now, link_id from, codec::placement_request request);
+
+    /// Appends announcements to `out`. All other output goes to service_state::out.
+    void tick(net::monotonic_time now, protocol_output& out);
+
+    [[nodiscard]] net::monotonic_time next_tick() const noexcept;
+
+    [[nodiscard]] bool delays_stop() const noexcept;
+
+    [[nodiscard]] const service_state& shared() const noexcept { return space_.shared; }
+
+    [[nodiscard]] const space_options& options() const noexcept { return space_.options; }
+
+    [[nodiscard]] std::uint64_t id() const noexcept { return space_.id; }
+
+    [[nodiscard]] space_counters& counters() noexcept { return space_.counters; }
+
+    [[nodiscard]] const key_group& group(std::uint32_t number) const { return slots_.at(number).group; }
+
+    [[nodiscard]] space_status status() const;
+
+private:
+    struct slot {
+        slot(space_state& space, std::uint32_t number)
+            : group(space, number), requests(space.shared, group) {}
+
+        key_group group;
+        request_server requests;
+        net::monotonic_time due = net::no_deadline;
+    };
+
+    struct space_link {
+        /// The last view that was announced in each direction; 0 before the first.
+        std::uint64_t view = 0;
+        std::uint64_t told_view = 0;
+        /// True if the peer has other options for this key space. Its announcements are then ignored.
+        bool is_mismatched = false;
+    };
+
+    void schedule(std::uint32_t group, net::monotonic_time due);
+    /// Recounts the awaited members, and makes all groups due.
+    void take_census();
+    void tick_group(net::monotonic_time now, std::uint32_t group);
+    void send_announcements(protocol_output& out);
+
+    space_state space_;
+    std::deque<slot> slots_;
+    /// An entry for each slot whose `due` is not net::no_deadline.
+    std::set<std::pair<net::monotonic_time, std::uint32_t>> timers_;
+    std::map<link_id, space_link> links_;
+    announcements news_;
+    /// True if a link, a view or the member list has changed since the last tick.
+    bool is_census_due_ = false;
+};
+
+} // namespace phoenix::replication::placement::detail

@@ -1,0 +1,46 @@
+// Options of placement: the layout of a key space, and the limits and timeouts of a node.
+#pragma once
+
+#include <phoenix/net/time.hpp>
+
+#include <chrono>
+#include <cstddef>
+#include <cstdint>
+#include <string>
+
+namespace phoenix::replication::placement {
+
+/// All fields must be equal on all nodes. To change `groups` or `factor`, add a key space with a new name.
+struct space_options {
+    /// 1 to 200 bytes.
+    std::string name = {};
+    /// The number of key groups, 1 to 4096. With about ten groups for each node, the nodes get similar amounts of data.
+    std::uint32_t groups = 64;
+    /// The replication factor: the number of nodes that hold each group, 1 to 64.
+    std::uint32_t factor = 3;
+
+    /// Throws errc::invalid_options with the name of the invalid field.
+    void validate() const;
+};
+
+struct placement_options {
+    /// The time that a new copy waits for members that are unreachable, or that have a different member list.
+    net::nanoseconds load_timeout = std::chrono::seconds(3);
+
+    /// Maximum number of groups of one key space that this node receives at the same time.
+    std::size_t moves_max = 4;
+
+    /// Maximum size of each group's log of batches (delta_options::buffer_bytes_max). It is raised to the size of a frame.
+    std::size_t log_bytes_max = 1024UL * 1024;
+
+    /// Maximum number of unanswered requests on one link. Further requests wait, or go to another holder.
+    std::size_t requests_max = 256;
+
+    /// A read without a result after this time is repeated at another holder. The time doubles with each attempt.
+    net::nanoseconds read_retry_interval = std::chrono::milliseconds(250);
+
+    /// Throws errc::invalid_options with the name of the invalid field.
+    void validate() const;
+};
+
+} // namespace phoenix::replication::placement

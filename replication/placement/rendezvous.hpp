@@ -1,0 +1,34 @@
+// Assigns keys to key groups, and key groups to nodes.
+//
+//   const std::uint32_t group = group_of("cart:17", 64);
+//   const std::vector<std::uint64_t> nodes = holders_of(space_id("carts"), group, members, 3);
+//
+// Each node has a pseudo-random score for each group, and the nodes with the highest scores hold the group. So a new
+// member only takes groups over, and a departing member only gives groups away: no group moves between two other nodes.
+// All releases and machines calculate the same results (codec/WIRE.md). Source: D. Thaler, C. Ravishankar, Using
+// Name-Based Mappings to Increase Hit Rates (1998).
+#pragma once
+
+#include <cstddef>
+#include <cstdint>
+#include <span>
+#include <string>
+#include <string_view>
+#include <vector>
+
+namespace phoenix::replication::placement {
+
+/// Returns the number that identifies a key space on the wire.
+[[nodiscard]] std::uint64_t space_id(const std::string& name);
+
+/// Returns a number below `groups`, which must not be 0.
+[[nodiscard]] std::uint32_t group_of(std::string_view key, std::uint32_t groups) noexcept;
+
+[[nodiscard]] std::uint64_t score_of(std::uint64_t space, std::uint32_t group, std::uint64_t node) noexcept;
+
+/// Returns the `factor` members with the highest scores, or all members if there are fewer. The ids ascend.
+[[nodiscard]] std::vector<std::uint64_t> holders_of(std::uint64_t space, std::uint32_t group,
+                                                    std::span<const std::uint64_t> members,
+                                                    std::size_t factor);
+
+} // namespace phoenix::replication::placement
