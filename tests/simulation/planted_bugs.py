@@ -52,6 +52,7 @@ BUGS = {
     "stale_node_feeds_others": ("a node that has missed forgotten deletions keeps its state, and gives it to others", "forgetting"),
     "token_without_reads": ("a token names only the writes of the node that made it", "sessions"),
     "old_reports_trusted": ("a majority read trusts reports that are older than the read", "sessions"),
+    "dropped_before_handover": ("a former holder drops a key group before the new holders have it", "placement"),
     "read_before_no_op": ("a new leader answers reads before it knows what is committed", "raft"),
     "vote_not_durable": ("votes are sent before they are on disk", "raft"),
     "older_term_committed": ("a leader commits entries of earlier terms as soon as a majority has them", "raft"),

@@ -1,0 +1,56 @@
+#include "placed_machine.hpp"
+
+#include <phoenix/replication/core/scope_exit.hpp>
+
+#include <algorithm>
+#include <chrono>
+
+namespace phoenix::simulation {
+
+namespace {
+
+[[nodiscard]] net::task<> run_placed(net::sim::node* on, placed_machine* self) {
+    replication::type_registry types;
+    types.add<crdt::pn_counter>("counter");
+    types.add<placed_text>("text");
+    self->placed.emplace(self->limits, self->layout);
+    replication::node peer(on->here(), types, self->how);
+    peer.add(self->placed->service);
+    self->running = &peer;
+    const replication::scope_exit guard([self] {
+        if (self->on_end) {
+            self->on_end();
+        }
+        self->running = nullptr;
+    });
+    co_await peer.run();
+}
+
+} // namespace
+
+placed_service::placed_service(const placement::placement_options& how,
+                               const placement::space_options& layout)
+    : service(how), space(service.add_space(layout)),
+      increment(service.define<crdt::pn_counter, std::int64_t>(
+          "increment", [](auto counter, std::int64_t amount) { counter.increment(amount); })),
+      set(service.define<placed_text, std::string>(
+          "set", [](auto text, const std::string& value, crdt::timestamp now) { text.set(value, now); })) {}
+
+placed_machine::placed_machine(std::uint64_t id, std::uint64_t founders) {
+    how.id = id;
+    how.cluster = "placement";
+    how.secret = "a secret of some length";
+    how.listen = net::endpoint::any_v4(7000);
+    how.clock_skew_max = std::chrono::hours(24);
+    for (std::uint64_t other = 1; other <= std::max(id, founders); ++other) {
+        if (other != id) {
+            how.peers.push_back("10.0.0." + std::to_string(other) + ":7000");
+        }
+    }
+}
+
+void placed_machine::start_in(net::sim::world& world) {
+    node = &world.add_node([this](net::sim::node& on) { return run_placed(&on, this); });
+}
+
+} // namespace phoenix::simulation

@@ -1,0 +1,50 @@
+// A simulated machine whose node has one key space, with counters and registers.
+#pragma once
+
+#include <phoenix/crdt/lww_register.hpp>
+#include <phoenix/crdt/pn_counter.hpp>
+#include <phoenix/net/sim/world.hpp>
+#include <phoenix/replication/node.hpp>
+#include <phoenix/replication/placement/placement_service.hpp>
+
+#include <cstdint>
+#include <functional>
+#include <optional>
+#include <string>
+
+namespace phoenix::simulation {
+
+namespace placement = replication::placement;
+
+using placed_text = crdt::lww_register<std::string>;
+
+struct placed_service {
+    placed_service(const placement::placement_options& how, const placement::space_options& layout);
+
+    placement::placement_service service;
+    placement::key_space& space;
+    placement::operation<crdt::pn_counter, std::int64_t> increment;
+    placement::operation<placed_text, std::string> set;
+};
+
+struct placed_machine {
+    /// The machine dials all of the first `founders` nodes, and all nodes with a lower id.
+    placed_machine(std::uint64_t id, std::uint64_t founders);
+
+    /// Adds the machine to a world, which must be destroyed first. Ids must follow the order of the calls.
+    void start_in(net::sim::world& world);
+
+    replication::node_options how;
+    placement::placement_options limits;
+    placement::space_options layout{.name = "placed"};
+    /// Called when a process ends, while its copies still exist. May be empty.
+    std::function<void()> on_end;
+
+    net::sim::node* node = nullptr;
+    /// Null while no process runs.
+    replication::node* running = nullptr;
+    /// The service of the latest process. It outlives the tasks that use it.
+    std::optional<placed_service> placed;
+};
+
+} // namespace phoenix::simulation

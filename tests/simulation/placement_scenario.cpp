@@ -1,0 +1,332 @@
+// Clients on all nodes increment counters in a key space, and wait for a majority. Meanwhile, networks, processes and
+// clocks fail, nodes join, and nodes are removed: one for good, and others while they are cut off.
+//
+// Each write adds 1 to a digit of its own in a counter, in base 4. So a counter shows which writes it contains, and
+// whether one was applied twice. The promise for an acknowledged write is judged throughout the run: its copies, plus
+// the processes that ended with it since it was last on a majority of holders, are always at least a majority.
+#include <phoenix/net/sim/random.hpp>
+
+#include "placed_machine.hpp"
+#include "scenarios.hpp"
+
+#include <algorithm>
+#include <array>
+#include <chrono>
+#include <deque>
+#include <string>
+#include <vector>
+
+namespace phoenix::simulation {
+
+using namespace std::chrono_literals;
+
+namespace {
+
+constexpr net::nanoseconds placement_faulty = 8s;
+/// Longer than any recovery: nodes need up to 10 s to load, and 30 s to give up on the batches of a broken transfer.
+constexpr net::nanoseconds placement_healing_max = 60s;
+constexpr std::size_t placed_keys = 24;
+constexpr std::size_t digits_per_key = 30;
+
+struct placed_write {
+    /// `unknown` until the result has arrived.
+    placement::write_outcome outcome = placement::write_outcome::unknown;
+    bool is_acknowledged = false;
+    /// The processes that ended with this write since it was last on a majority of holders.
+    std::size_t crashes = 0;
+};
+
+[[nodiscard]] std::int64_t digit_of(std::int64_t value, std::size_t digit) noexcept {
+    return (value >> (2 * digit)) & 3;
+}
+
+[[nodiscard]] std::string placed_key(std::size_t key) {
+    return "key:" + std::to_string(key);
+}
+
+[[nodiscard]] std::string describe_write(std::size_t key, std::size_t digit) {
+    return "write " + std::to_string(digit) + " of " + placed_key(key);
+}
+
+class placement_cluster {
+public:
+    explicit placement_cluster(const net::sim::run_options& how)
+        : random_(how.seed, "placement scenario"), founders_(random_.between(3, 5)),
+          keeps_members_(random_.below(3) == 0),
+          size_(founders_ + (keeps_members_ ? 1 : random_.between(1, 3))),
+          layout_{"placed", static_cast<std::uint32_t>(random_.between(1, 8)),
+                  random_.below(2) == 0 ? 3 : static_cast<std::uint32_t>(random_.between(1, 4))},
+          has_small_frames_(random_.below(2) == 0), world_(how.make_world(draw_plan(how.seed))) {
+        while (machines_.size() < founders_) {
+            add_machine();
+        }
+    }
+
+    [[nodiscard]] net::sim::outcome run() {
+        use_under_faults();
+        world_.calm();
+        converge();
+        // All nodes must be able to write again, and these writes must spread, too.
+        is_calm_ = true;
+        for (placed_machine& each : machines_) {
+            submit(each);
+        }
+        world_.run_for(1s);
+        converge();
+        net::sim::outcome found = net::sim::conclude(world_, violation_);
+        found.about = std::to_string(founders_) + " to " + std::to_string(size_) + " nodes, " +
+                      std::to_string(layout_.groups) + " groups with factor " +
+                      std::to_string(layout_.factor) + (keeps_members_ ? ", no crashes" : "");
+        found.operations = acknowledged_;
+        return found;
+    }
+
+private:
+    [[nodiscard]] net::sim::plan draw_plan(std::uint64_t seed) {
+        net::sim::plan plan = net::sim::plan::drawn_from(seed, placement_faulty);
+        plan.faults.down_max = static_cast<std::uint32_t>(random_.between(1, 2));
+        if (keeps_members_) {
+            plan.faults.kills = plan.faults.power_losses = {};
+        }
+        return plan;
+    }
+
+    [[nodiscard]] std::size_t majority() const noexcept { return layout_.factor / 2 + 1; }
+
+    void blame(const std::string& wrong) { violation_ = violation_.empty() ? wrong : violation_; }
+
+    void add_machine() {
+        placed_machine& made = machines_.emplace_back(machines_.size() + 1, founders_);
+        made.layout = layout_;
+        made.limits.moves_max = random_.between(1, 4);
+        made.limits.requests_max = random_.between(1, 16);
+        made.limits.load_timeout = std::chrono::milliseconds(random_.below(2'000));
+        made.how.life.handover_max = 100ms;
+        made.how.repair.interval = 2s;
+        if (has_small_frames_) {
+            made.how.delta.frames.frame_bytes_max = 2048;
+            made.how.store.key_bytes_max = made.how.delta.frames.key_bytes_max = 64;
+            made.limits.log_bytes_max = 0;
+        }
+        if (keeps_members_) {
+            made.limits.load_timeout = 1h;
+            made.how.life.loading.links_max = made.how.life.loading.links_max_beside_open = 1h;
+        }
+        made.on_end = [this, &made] {
+            count_crash(made);
+        };
+        made.start_in(world_);
+    }
+
+    [[nodiscard]] placed_machine& any_machine() { return machines_[random_.below(machines_.size())]; }
+
+    // --- The workload.
+
+    void use_under_faults() {
+        const std::uint64_t pause_max_us = random_.between(20'000, 80'000);
+        const bool has_orderly_stops = !keeps_members_ && random_.below(4) == 0;
+        while (world_.elapsed() < placement_faulty && violation_.empty()) {
+            world_.run_for(std::chrono::microseconds(random_.between(1, pause_max_us)));
+            judge_copies();
+            submit(any_machine());
+            if (machines_.size() < size_ && random_.below(40) == 0) {
+                add_machine();
+            }
+            if (!keeps_members_) {
+                remove_members(has_orderly_stops);
+            }
+        }
+        while (machines_.size() < size_) {
+            add_machine();
+        }
+    }
+
+    void remove_members(bool has_orderly_stops) {
+        if (leaver_ == nullptr && random_.below(150) == 0) {
+            leaver_ = &any_machine();
+            world_.kill(*leaver_->node);
+        }
+        // This succeeds only for a node that is down or cut off. The member lists then differ.
+        if (const placed_machine& by = any_machine(); by.running != nullptr && random_.below(4) == 0) {
+            by.running->forget(any_machine().how.id);
+        }
+        if (placed_machine& chosen = any_machine(); has_orderly_stops && &chosen != leaver_) {
+            random_.below(50) == 0 ? world_.stop(*chosen.node) : world_.start(*chosen.node);
+        }
+    }
+
+    void submit(placed_machine& on) {
+        const std::size_t key = random_.below(placed_keys);
+        if (on.running == nullptr || !violation_.empty()) {
+            return;
+        }
+        const net::nanoseconds timeout =
+            is_calm_ ? 10s : std::chrono::milliseconds(random_.between(5, 1'000));
+        if (!is_calm_ && random_.below(4) == 0) {
+            on.node->here().spawn(read(&*on.placed, key, timeout));
+        } else if (writes_[key].size() < digits_per_key) {
+            writes_[key].emplace_back();
+            on.node->here().spawn(write(&*on.placed, key, writes_[key].size() - 1, timeout));
+        }
+    }
+
+    [[nodiscard]] net::task<> write(placed_service* on, std::size_t key, std::size_t digit,
+                                    net::nanoseconds timeout) {
+        const bool must_succeed = is_calm_ && machines_.size() - (leaver_ != nullptr ? 1 : 0) >= majority();
+        const std::int64_t amount = std::int64_t{1} << (2 * digit);
+        const placement::write_result result = co_await on->space.write(
+            on->increment, placed_key(key), amount, replication::level::majority, timeout);
+        writes_[key][digit].outcome = result.outcome;
+        writes_[key][digit].is_acknowledged = static_cast<bool>(result);
+        acknowledged_ += result ? 1 : 0;
+        if (result && world_.keeps_journal()) {
+            world_.note(describe_write(key, digit) + " in group " +
+                        std::to_string(on->space.group_of(placed_key(key))) + ": " +
+                        to_text(result.acknowledged));
+        } else if (!result && must_succeed) {
+            blame("a write fails after all faults have ended: " + result.reason);
+        }
+    }
+
+    [[nodiscard]] net::task<> read(placed_service* on, std::size_t key, net::nanoseconds timeout) {
+        const std::vector<placed_write> before = writes_[key];
+        const auto result =
+            co_await on->space.read<crdt::pn_counter>(placed_key(key), replication::level::majority, timeout);
+        for (std::size_t digit = 0; result && keeps_members_ && digit < before.size(); ++digit) {
+            if (before[digit].is_acknowledged && digit_of(result.value->value(), digit) == 0) {
+                blame("a majority read misses the acknowledged " + describe_write(key, digit));
+            }
+        }
+    }
+
+    // --- The judge.
+
+    [[nodiscard]] static std::int64_t value_at(const placed_machine& each, std::size_t key) {
+        const auto* const found = each.running != nullptr
+                                      ? each.placed->space.find_here<crdt::pn_counter>(placed_key(key))
+                                      : nullptr;
+        return found != nullptr ? found->value() : 0;
+    }
+
+    [[nodiscard]] static placement::group_status status_at(const placed_machine& each, std::size_t key) {
+        return each.placed->space.status(each.placed->space.group_of(placed_key(key)));
+    }
+
+    void count_crash(const placed_machine& ended) {
+        for (std::size_t key = 0; key < placed_keys; ++key) {
+            const std::int64_t value = value_at(ended, key);
+            for (std::size_t digit = 0; digit < writes_[key].size(); ++digit) {
+                writes_[key][digit].crashes += digit_of(value, digit) != 0 ? 1 : 0;
+            }
+        }
+    }
+
+    void judge_copies() {
+        for (std::size_t key = 0; key < placed_keys; ++key) {
+            std::array<std::size_t, digits_per_key> copies{};
+            std::array<std::size_t, digits_per_key> held{};
+            for (const placed_machine& each : machines_) {
+                const std::int64_t value = value_at(each, key);
+                const bool holds = value != 0 && status_at(each, key).role == placement::group_role::holding;
+                for (std::size_t digit = 0; value != 0 && digit < digits_per_key; ++digit) {
+                    if (digit_of(value, digit) > 1) {
+                        blame(describe_write(key, digit) + " was applied twice");
+                    }
+                    copies[digit] += digit_of(value, digit) != 0 ? 1 : 0;
+                    held[digit] += digit_of(value, digit) != 0 && holds ? 1 : 0;
+                }
+            }
+            for (std::size_t digit = 0; digit < writes_[key].size(); ++digit) {
+                placed_write& each = writes_[key][digit];
+                each.crashes = held[digit] >= majority() ? 0 : each.crashes;
+                if (each.is_acknowledged && copies[digit] + each.crashes < majority()) {
+                    blame("the acknowledged " + describe_write(key, digit) + " has too few copies");
+                } else if (each.outcome == placement::write_outcome::rejected && copies[digit] > 0) {
+                    blame("the rejected " + describe_write(key, digit) + " was applied");
+                }
+            }
+        }
+    }
+
+    void converge() {
+        const net::nanoseconds deadline = world_.elapsed() + placement_healing_max;
+        std::string wrong = "not started";
+        while (!wrong.empty() && violation_.empty() && world_.elapsed() < deadline) {
+            for (const placed_machine& each : machines_) {
+                maintain(each);
+            }
+            world_.run_for(100ms);
+            judge_copies();
+            wrong = find_unfinished();
+        }
+        blame(wrong);
+    }
+
+    /// Does an operator's work.
+    void maintain(const placed_machine& each) {
+        if (&each == leaver_) {
+            return;
+        }
+        if (each.running != nullptr && each.running->is_overtaken()) {
+            world_.kill(*each.node); // it started with a clock that was behind
+        } else if (each.running != nullptr && leaver_ != nullptr) {
+            each.running->forget(leaver_->how.id);
+        }
+        world_.start(*each.node);
+    }
+
+    [[nodiscard]] std::string find_unfinished() const {
+        std::vector<const placed_machine*> members;
+        for (const placed_machine& each : machines_) {
+            if (&each == leaver_) {
+                continue;
+            }
+            if (each.running == nullptr || each.running->is_overtaken() ||
+                !each.placed->space.status().is_settled()) {
+                return "node " + std::to_string(each.how.id) + " does not settle";
+            }
+            members.push_back(&each);
+        }
+        for (std::size_t key = 0; key < placed_keys; ++key) {
+            const std::vector<std::uint64_t> holders = status_at(*members.front(), key).holders;
+            if (holders.size() != std::min<std::size_t>(layout_.factor, members.size())) {
+                return placed_key(key) + " has the wrong number of holders";
+            }
+            for (const placed_machine* const each : members) {
+                const std::string node = "node " + std::to_string(each->how.id);
+                if (!std::ranges::binary_search(holders, each->how.id)) {
+                    if (status_at(*each, key).role != placement::group_role::none ||
+                        value_at(*each, key) != 0) {
+                        return node + " has not freed its copy of " + placed_key(key);
+                    }
+                } else if (value_at(*each, key) != value_at(machines_[holders.front() - 1], key)) {
+                    return node + " differs from another holder in " + placed_key(key);
+                }
+            }
+        }
+        return {};
+    }
+
+    net::sim::random_source random_;
+    const std::size_t founders_;
+    /// If true, no process ends, no member is removed, and nothing loads after a timeout. Majority reads are judged then.
+    const bool keeps_members_;
+    const std::size_t size_;
+    const placement::space_options layout_;
+    const bool has_small_frames_;
+    std::array<std::vector<placed_write>, placed_keys> writes_;
+    std::uint64_t acknowledged_ = 0;
+    std::string violation_;
+    bool is_calm_ = false;
+    std::deque<placed_machine> machines_;
+    const placed_machine* leaver_ = nullptr;
+    net::sim::world world_;
+};
+
+} // namespace
+
+net::sim::outcome run_placement(const net::sim::run_options& how) {
+    return placement_cluster(how).run();
+}
+
+} // namespace phoenix::simulation

@@ -1,0 +1,197 @@
+// Five nodes hold a key space with factor 3, and a sixth joins while all five write. A single seed prints the figures.
+//
+// The *bytes that had to move* are the keys and encoded states of the objects that existed when the node started, in the
+// groups that it holds afterwards. The *traffic* is every byte on every connection from that start until shortly after
+// all nodes have settled, minus the bytes of a control run: the same seed, load and time, but no new node. So
+// handshakes, announcements, frame headers, duplicates and the additional forwarding of the load all count as traffic.
+// Links are not compressed.
+#include <phoenix/net/sim/random.hpp>
+#include <phoenix/net/sleep.hpp>
+
+#include "placed_machine.hpp"
+#include "scenarios.hpp"
+
+#include <algorithm>
+#include <chrono>
+#include <deque>
+#include <iomanip>
+#include <sstream>
+#include <string>
+#include <vector>
+
+namespace phoenix::simulation {
+
+using namespace std::chrono_literals;
+
+namespace {
+
+constexpr std::size_t rebalance_founders = 5;
+constexpr std::size_t preloaded_keys = 10'000;
+constexpr std::size_t rebalance_value_bytes = 1'000;
+/// The time between two writes of one node.
+constexpr net::nanoseconds load_interval = 5ms;
+constexpr double traffic_ratio_max = 1.3;
+
+[[nodiscard]] net::sim::plan rebalance_plan() {
+    net::sim::plan plan;
+    // 50 Mbit/s, so that the move lasts long enough for hundreds of writes to overlap with it.
+    plan.bytes_per_second = 6'250'000;
+    return plan;
+}
+
+class rebalance_cluster {
+public:
+    explicit rebalance_cluster(const net::sim::run_options& how) : world_(how.make_world(rebalance_plan())) {
+        while (machines_.size() < rebalance_founders) {
+            add_machine();
+        }
+        settle();
+        preload();
+        for (placed_machine& each : machines_) {
+            each.node->here().spawn(keep_writing(&each));
+        }
+        world_.run_for(200ms);
+    }
+
+    void add_machine() {
+        placed_machine& made = machines_.emplace_back(machines_.size() + 1, rebalance_founders);
+        made.how.session.compression = replication::link_compression::none;
+        made.start_in(world_);
+    }
+
+    /// Runs until all nodes have settled, or for a minute. Returns false in the latter case.
+    bool settle() {
+        const auto is_settled = [](const placed_machine& each) {
+            return each.running != nullptr && each.placed->space.status().is_settled();
+        };
+        for (const net::nanoseconds deadline = world_.elapsed() + 60s; world_.elapsed() < deadline;) {
+            world_.run_for(10ms);
+            if (std::ranges::all_of(machines_, is_settled)) {
+                return true;
+            }
+        }
+        return false;
+    }
+
+    /// Returns the size of those of the first `count` acknowledged objects that the last node has.
+    [[nodiscard]] std::size_t bytes_at_last_node(std::size_t count) const {
+        std::size_t bytes = 0;
+        for (const std::string& key : std::span(acknowledged_).first(count)) {
+            const auto* const found = machines_.back().placed->space.find_here<placed_text>(key);
+            bytes += found != nullptr ? key.size() + crdt::encode(*found).size() : 0;
+        }
+        return bytes;
+    }
+
+    /// Ends the load, and returns the number of acknowledged writes that are not on exactly three nodes.
+    [[nodiscard]] std::size_t count_misplaced() {
+        is_loaded_ = false;
+        world_.run_for(500ms);
+        return static_cast<std::size_t>(std::ranges::count_if(acknowledged_, [&](const std::string& key) {
+            return std::ranges::count_if(machines_, [&](const placed_machine& each) {
+                       const auto* const found = each.placed->space.find_here<placed_text>(key);
+                       return found != nullptr && found->value() == value_for(key);
+                   }) != 3;
+        }));
+    }
+
+    [[nodiscard]] net::sim::world& world() noexcept { return world_; }
+
+    [[nodiscard]] std::size_t acknowledged() const noexcept { return acknowledged_.size(); }
+
+    [[nodiscard]] std::size_t failures() const noexcept { return failures_; }
+
+private:
+    [[nodiscard]] static std::string value_for(std::string key) {
+        key.resize(rebalance_value_bytes, '.');
+        return key;
+    }
+
+    [[nodiscard]] std::string next_key() { return "key:" + std::to_string(started_++); }
+
+    [[nodiscard]] net::task<> write(placed_service* on, std::string key) {
+        const std::string value = value_for(key);
+        const placement::write_result result =
+            co_await on->space.write(on->set, key, value, replication::level::majority, 2s);
+        if (result) {
+            acknowledged_.push_back(key);
+        } else {
+            ++failures_;
+        }
+    }
+
+    /// Writes on the holders themselves, which saves most of the simulator's work.
+    void preload() {
+        const placement::key_space& space = machines_.front().placed->space;
+        while (started_ < preloaded_keys) {
+            std::string key = next_key();
+            placed_machine& holder = machines_[space.status(space.group_of(key)).holders[started_ % 3] - 1];
+            holder.node->here().spawn(write(&*holder.placed, std::move(key)));
+        }
+        while (acknowledged_.size() + failures_ < preloaded_keys) {
+            world_.run_for(100ms);
+        }
+    }
+
+    /// Starts writes at a fixed rate, so that both runs have the same load however long a write takes.
+    [[nodiscard]] net::task<> keep_writing(placed_machine* on) {
+        while (is_loaded_) {
+            on->node->here().spawn(write(&*on->placed, next_key()));
+            co_await net::sleep_for(load_interval);
+        }
+    }
+
+    std::size_t started_ = 0;
+    std::size_t failures_ = 0;
+    std::vector<std::string> acknowledged_;
+    bool is_loaded_ = true;
+    std::deque<placed_machine> machines_;
+    net::sim::world world_;
+};
+
+[[nodiscard]] std::uint64_t measure_control_run(net::sim::run_options how, net::nanoseconds time) {
+    how.journal = {};
+    rebalance_cluster control(how);
+    const std::uint64_t before = control.world().counted().bytes;
+    control.world().run_for(time);
+    return control.world().counted().bytes - before;
+}
+
+} // namespace
+
+net::sim::outcome run_rebalance(const net::sim::run_options& how) {
+    rebalance_cluster cluster(how);
+    net::sim::world& world = cluster.world();
+    const net::nanoseconds began = world.elapsed();
+    const std::uint64_t bytes_before = world.counted().bytes;
+    const std::size_t existing = cluster.acknowledged();
+    cluster.add_machine();
+    const bool has_settled = cluster.settle();
+    const net::nanoseconds took = world.elapsed() - began;
+    world.run_for(100ms);
+    const std::uint64_t total = world.counted().bytes - bytes_before;
+    const std::size_t written = cluster.acknowledged() - existing;
+    const std::uint64_t control = measure_control_run(how, world.elapsed() - began);
+    const std::size_t misplaced = cluster.count_misplaced();
+    const std::size_t moved = cluster.bytes_at_last_node(existing);
+    const double ratio =
+        (static_cast<double>(total) - static_cast<double>(control)) / static_cast<double>(moved);
+
+    std::ostringstream figures;
+    figures << existing << " objects on 5 nodes; a sixth has its groups after " << took / 1ms << " ms\n"
+            << "writes meanwhile: " << written << "; failed: " << cluster.failures()
+            << "; acknowledged, but not on exactly 3 nodes: " << misplaced << '\n'
+            << "bytes that had to move: " << moved << "; on the wire: " << total
+            << "; in the control run: " << control << '\n'
+            << "traffic: " << std::fixed << std::setprecision(3) << ratio
+            << " times the bytes that had to move";
+    const bool is_green =
+        has_settled && misplaced == 0 && cluster.failures() == 0 && ratio <= traffic_ratio_max;
+    net::sim::outcome found =
+        net::sim::conclude(world, is_green ? "" : "the move misses its aim: " + figures.str());
+    found.about = figures.str();
+    found.operations = cluster.acknowledged();
+    return found;
+}
+
+} // namespace phoenix::simulation
