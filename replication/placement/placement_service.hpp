@@ -30,8 +30,8 @@
 
 namespace phoenix::replication::placement {
 
-/// Carries out an operation, given the object's key and the encoded argument.
-using operation_body = std::function<void(object_store&, std::string_view, std::span<const std::byte>)>;
+/// Carries out an operation, given the object's key and the encoded argument. Returns false if it may have changed nothing.
+using operation_body = std::function<bool(object_store&, std::string_view, std::span<const std::byte>)>;
 
 class placement_service final : public protocol,
                                 public domain_host,
@@ -83,12 +83,21 @@ private:
         }
     }
 
+    /// True if the object has local changes that are not in a batch yet.
+    template <class T>
+    [[nodiscard]] static bool has_delta(const object_store& objects, std::string_view key) {
+        const stored_object* const found = objects.find_object(objects.types().at<T>(), key);
+        return found != nullptr && static_cast<const typed_object<T>*>(found)->has_delta();
+    }
+
     template <class T, class Argument, class Body>
     [[nodiscard]] operation<T, Argument> add_operation(const std::string& name, Body body) {
         static_assert(!expirable<T>, "placed objects do not expire: use the type without crdt::expiring");
         return operation<T, Argument>(add_operation(
             name, [body](object_store& objects, std::string_view key, std::span<const std::byte> argument) {
+                const bool had_delta = has_delta<T>(objects, key);
                 body(objects, key, crdt::decode<Argument>(argument));
+                return !had_delta && has_delta<T>(objects, key);
             }));
     }
 

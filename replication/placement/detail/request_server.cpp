@@ -30,7 +30,7 @@ void request_server::link_down(link_id link) noexcept {
 net::monotonic_time request_server::serve(net::monotonic_time now) {
     // All new writes are applied before a batch is closed, so that they share it.
     requests_.remove_if([this](open_request& each) {
-        auto failure = std::exchange(each.has_begun, true) ? std::nullopt : begin(each.request);
+        auto failure = std::exchange(each.has_begun, true) ? std::nullopt : begin(each);
         if (failure) {
             send(each.from, each.request.id, *std::move(failure));
             return true;
@@ -54,7 +54,8 @@ net::monotonic_time request_server::serve(net::monotonic_time now) {
     return due;
 }
 
-std::optional<codec::placement_reply> request_server::begin(const codec::placement_request& request) {
+std::optional<codec::placement_reply> request_server::begin(open_request& open) {
+    const codec::placement_request& request = open.request;
     if (!group_.serves()) {
         return codec::placement_reply{.status = reply_status::elsewhere, .error = "the group is moving"};
     }
@@ -65,7 +66,7 @@ std::optional<codec::placement_reply> request_server::begin(const codec::placeme
             static_cast<void>(type_of(request));
         } else {
             group_.restart_handover();
-            write(request);
+            open.has_own_delta = write(request);
         }
         return std::nullopt;
     } catch (const std::exception& e) {
@@ -75,14 +76,15 @@ std::optional<codec::placement_reply> request_server::begin(const codec::placeme
     }
 }
 
-void request_server::write(const codec::placement_request& request) {
+bool request_server::write(const codec::placement_request& request) {
     object_store& objects = group_.domain()->objects();
     if (request.action == placement_action::remove) {
         const stored_object* const found = objects.find_object(type_of(request), request.key);
-        if (found != nullptr && !found->is_removed()) {
-            objects.remove(found->place());
+        if (found == nullptr || found->is_removed()) {
+            return false;
         }
-        return;
+        objects.remove(found->place());
+        return true;
     }
     const auto found = shared_.operations.find(request.target);
     if (found == shared_.operations.end()) {
@@ -90,7 +92,7 @@ void request_server::write(const codec::placement_request& request) {
                     "node " + std::to_string(shared_.self.node) +
                         " does not know the operation: expected define() on every member");
     }
-    found->second(objects, request.key, request.argument);
+    return found->second(objects, request.key, request.argument);
 }
 
 const object_type& request_server::type_of(const codec::placement_request& request) const {
@@ -108,9 +110,12 @@ codec::placement_reply request_server::count(net::monotonic_time now, open_reque
     delta_machine& delta = domain.delta();
     const bool is_read = open.request.action == placement_action::read;
     const bool needs_peers = open.request.copies > (group_.counts_here() ? 1U : 0U);
-    if (needs_peers && !is_read && !open.batch) {
+    if (needs_peers && !is_read && !open.batches) {
         const std::uint64_t last = delta.close_batch(now);
-        open.batch = delta.has_unsendable_changes() ? std::numeric_limits<std::uint64_t>::max() : last;
+        open.batches = open.has_own_delta ? crdt::version_vector() : delta.joined();
+        // No node ever reports the highest number, so a change that cannot be sent is never acknowledged.
+        open.batches->advance(
+            delta.self(), delta.has_unsendable_changes() ? std::numeric_limits<std::uint64_t>::max() : last);
         delta.request_reports();
     }
     const auto has_acknowledged = [&](link_id link, const group_peer& peer) {
@@ -118,7 +123,7 @@ codec::placement_reply request_server::count(net::monotonic_time now, open_reque
             return false;
         }
         return is_read ? open.probe.has_caught_up(domain, link, peer)
-                       : delta.reports().link(link).has.at(delta.self()) >= open.batch;
+                       : open.batches && open.batches->leq(delta.reports().link(link).has);
     };
     codec::placement_reply reply;
     for (const std::uint64_t node : group_.holders()) {

@@ -32,15 +32,18 @@ private:
         codec::placement_request request;
         net::monotonic_time deadline;
         bool has_begun = false;
-        /// The batch that contains a write; empty until it is closed.
-        std::optional<std::uint64_t> batch = {};
+        /// False if a write may have changed nothing. It then relies on an earlier write, which any node may have made.
+        bool has_own_delta = false;
+        /// The batches that a holder needs to acknowledge a write; empty until the write is in a batch.
+        std::optional<crdt::version_vector> batches = {};
         /// The questions of a read.
         vector_probe probe = {};
     };
 
     /// Checks a request, and applies it if it is a write. Returns a reply if the request has failed.
-    [[nodiscard]] std::optional<codec::placement_reply> begin(const codec::placement_request& request);
-    void write(const codec::placement_request& request);
+    [[nodiscard]] std::optional<codec::placement_reply> begin(open_request& open);
+    /// Returns false if the write may have changed nothing.
+    [[nodiscard]] bool write(const codec::placement_request& request);
     [[nodiscard]] const object_type& type_of(const codec::placement_request& request) const;
     /// Returns the holders that have acknowledged the request so far.
     [[nodiscard]] codec::placement_reply count(net::monotonic_time now, open_request& open);

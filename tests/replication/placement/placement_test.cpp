@@ -276,6 +276,22 @@ BOOST_AUTO_TEST_CASE(a_write_stays_if_its_level_is_not_met_and_the_result_names_
     here.run_until([&] { return here.nodes_with("hits", 2).size() == 3; });
 }
 
+BOOST_AUTO_TEST_CASE(a_write_that_changes_nothing_waits_for_the_write_that_it_repeats) {
+    placement_lab here(3, 3);
+    const auto erase = here[2].service.define<word_set, std::string>(
+        "erase", [](auto set, const std::string& word) { set.remove(word); });
+    here.settle();
+    BOOST_TEST(
+        static_cast<bool>(here.finish(1, here[1].space.write(here[1].add, "key", "tea", level::all, 1s))));
+    here.world().isolate(here.machine(3));
+    BOOST_TEST(static_cast<bool>(here.finish(1, here[1].space.remove<word_set>("key", level::majority, 1s))));
+    key_space& space = here[2].space;
+    BOOST_TEST(here.finish(2, space.remove<word_set>("key", level::all, 1s)).acknowledged.missing == ids{3});
+    BOOST_TEST(here.finish(2, space.write(erase, "key", "tea", level::all, 1s)).acknowledged.missing ==
+               ids{3});
+    BOOST_TEST(static_cast<bool>(here.finish(2, space.write(erase, "key", "tea", level::majority, 1s))));
+}
+
 BOOST_AUTO_TEST_CASE(a_write_whose_reply_is_lost_is_unknown_and_later_requests_go_to_another_holder) {
     placement_lab here(4, 3);
     here.settle();
