@@ -65,6 +65,8 @@ public:
     [[nodiscard]] net::sim::outcome run() {
         use_under_faults();
         world_.calm();
+        // Connections that the faults have broken silently take this long to be noticed.
+        world_.run_for(7s);
         converge();
         // All nodes must be able to write again, and these writes must spread, too.
         is_calm_ = true;
