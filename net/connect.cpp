@@ -1,41 +1,19 @@
 #include <phoenix/net/connect.hpp>
 
 #include <phoenix/net/deadline.hpp>
+#include <phoenix/net/detail/look_up.hpp>
 #include <phoenix/net/detail/op_awaiter.hpp>
 #include <phoenix/net/detail/socket.hpp>
 #include <phoenix/net/error.hpp>
+#include <phoenix/net/service.hpp>
 
 #include <cerrno>
 #include <charconv>
+#include <exception>
 #include <string_view>
 #include <utility>
 
-#include <netdb.h>
-
 namespace phoenix::net {
-
-namespace {
-
-std::error_code resolve_error(int result) noexcept {
-    switch (result) {
-    case EAI_NONAME:
-    case EAI_NODATA:
-    case EAI_ADDRFAMILY:
-        return errc::host_not_found;
-    case EAI_AGAIN:
-    case EAI_SYSTEM:
-        return errc::resolve_try_again;
-    case EAI_MEMORY:
-        return make_error(ENOMEM);
-    case -EMFILE:
-    case -ENFILE:
-        return make_error(-result);
-    default:
-        return errc::resolve_failed;
-    }
-}
-
-} // namespace
 
 task<stream> connect(endpoint peer, stream_options options) {
     options.validate();
@@ -55,22 +33,10 @@ task<stream> connect(endpoint peer, stream_options options) {
 }
 
 task<std::vector<endpoint>> resolve(std::string host, std::uint16_t port) {
-    if (const std::size_t zero = host.find('\0'); zero != std::string::npos) {
-        // getaddrinfo would ignore everything after the zero byte, and could resolve the wrong host.
-        throw_error(errc::invalid_endpoint,
-                    "resolve " + host.substr(0, zero) + ": the name contains a zero byte");
-    }
+    detail::check_host_name(host);
     detail::op_awaiter<resolve_op> resolving(host, port);
     const int result = co_await resolving;
-    if (result == -ECANCELED) {
-        throw_error(errc::canceled, "resolve " + host);
-    }
-    if (result == -EMFILE || result == -ENFILE) {
-        throw_error(resolve_error(result), "resolve " + host);
-    }
-    if (result != 0) {
-        throw_error(resolve_error(result), "resolve " + host + ": " + ::gai_strerror(result));
-    }
+    detail::check_lookup_result(host, result);
     co_return std::move(resolving.endpoints);
 }
 
@@ -97,6 +63,36 @@ host_and_port host_and_port::parse(std::string_view text) {
     return found;
 }
 
+namespace {
+
+/// Returns the addresses of a service's targets. Throws only if no target has an address.
+task<std::vector<endpoint>> resolve_targets(std::string service) {
+    const std::vector<service_record> records = co_await resolve_service(service);
+    if (records.empty()) {
+        throw_error(errc::host_not_found, "resolve " + service + ": the domain does not offer this service");
+    }
+    std::vector<endpoint> all;
+    std::exception_ptr failure;
+    for (const service_record& each : records) {
+        try {
+            const std::vector<endpoint> found = co_await resolve(each.target, each.port);
+            all.insert(all.end(), found.begin(), found.end());
+        } catch (const std::system_error& e) {
+            if (is_canceled(e.code())) {
+                throw;
+            }
+            // Prefers an error that is worth a retry.
+            failure = !failure || e.code() != errc::host_not_found ? std::current_exception() : failure;
+        }
+    }
+    if (all.empty() && failure) {
+        std::rethrow_exception(failure);
+    }
+    co_return all;
+}
+
+} // namespace
+
 task<std::vector<endpoint>> resolve_address(std::string text) {
     if (const auto address = endpoint::try_parse(text)) {
         co_return std::vector<endpoint>(1, *address);
@@ -104,6 +100,9 @@ task<std::vector<endpoint>> resolve_address(std::string text) {
     if (text.starts_with('[') && text.find('%') != std::string::npos) {
         // Probably an IPv6 address with an unknown interface. DNS cannot help, so let parse() throw its error.
         co_return std::vector<endpoint>(1, endpoint::parse(text));
+    }
+    if (is_service_name(text)) {
+        co_return co_await resolve_targets(std::move(text));
     }
     const host_and_port wanted = host_and_port::parse(text);
     co_return co_await resolve(wanted.host, wanted.port);

@@ -13,7 +13,7 @@ endforeach
 net_sources += configure_file(input: 'sim/page/page.cpp.in', output: 'sim_page.cpp', configuration: page)
 
 phoenix_net = library('phoenix_net', net_sources,
-  dependencies: [phoenix_options, asio, liburing, threads],
+  dependencies: [phoenix_options, asio, liburing, threads, cxx.find_library('resolv')],
   version: meson.project_version(), soversion: soversion,
   install: true)
 phoenix_net_dep = declare_dependency(link_with: phoenix_net, dependencies: [phoenix_options, asio, threads])

@@ -23,6 +23,8 @@
 
 namespace phoenix::net {
 
+struct service_record;
+
 /// A function that can be put into a run_queue.
 class runnable {
 public:
@@ -237,6 +239,8 @@ public:
     const std::string_view host;
     const std::uint16_t port;
     std::vector<endpoint> endpoints;
+    /// If not null, the SRV records of `host` are looked up instead of its addresses, and stored here.
+    std::vector<service_record>* services = nullptr;
     /// Set by the resolver.
     void* request = nullptr;
 };

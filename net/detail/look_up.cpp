@@ -1,10 +1,37 @@
 #include <phoenix/net/detail/look_up.hpp>
 
+#include <phoenix/net/error.hpp>
+
+#include <cerrno>
 #include <string>
+#include <system_error>
 
 #include <netdb.h>
 
 namespace phoenix::net::detail {
+
+namespace {
+
+std::error_code resolve_error(int result) noexcept {
+    switch (result) {
+    case EAI_NONAME:
+    case EAI_NODATA:
+    case EAI_ADDRFAMILY:
+        return errc::host_not_found;
+    case EAI_AGAIN:
+    case EAI_SYSTEM:
+        return errc::resolve_try_again;
+    case EAI_MEMORY:
+        return make_error(ENOMEM);
+    case -EMFILE:
+    case -ENFILE:
+        return make_error(-result);
+    default:
+        return errc::resolve_failed;
+    }
+}
+
+} // namespace
 
 int look_up(const char* host, std::uint16_t port, int flags, std::vector<endpoint>& found) {
     addrinfo hints{};
@@ -23,6 +50,26 @@ int look_up(const char* host, std::uint16_t port, int flags, std::vector<endpoin
     }
     ::freeaddrinfo(list);
     return found.empty() ? EAI_NONAME : 0;
+}
+
+void check_host_name(const std::string& host) {
+    if (const std::size_t zero = host.find('\0'); zero != std::string::npos) {
+        // getaddrinfo would ignore everything after the zero byte, and could resolve the wrong host.
+        throw_error(errc::invalid_endpoint,
+                    "resolve " + host.substr(0, zero) + ": the name contains a zero byte");
+    }
+}
+
+void check_lookup_result(const std::string& host, int result) {
+    if (result == -ECANCELED) {
+        throw_error(errc::canceled, "resolve " + host);
+    }
+    if (result == -EMFILE || result == -ENFILE) {
+        throw_error(resolve_error(result), "resolve " + host);
+    }
+    if (result != 0) {
+        throw_error(resolve_error(result), "resolve " + host + ": " + ::gai_strerror(result));
+    }
 }
 
 } // namespace phoenix::net::detail

@@ -4,6 +4,7 @@
 #include <phoenix/net/endpoint.hpp>
 
 #include <cstdint>
+#include <string>
 #include <vector>
 
 namespace phoenix::net::detail {
@@ -11,5 +12,11 @@ namespace phoenix::net::detail {
 /// Appends the addresses of `host` to `found`. Returns 0 or an error code of getaddrinfo. The call blocks unless
 /// `flags` contains AI_NUMERICHOST, which allows only numeric addresses.
 [[nodiscard]] int look_up(const char* host, std::uint16_t port, int flags, std::vector<endpoint>& found);
+
+/// Throws errc::invalid_endpoint if the name cannot be passed to the C library.
+void check_host_name(const std::string& host);
+
+/// Throws the error that the result of a resolve_op stands for, if any.
+void check_lookup_result(const std::string& host, int result);
 
 } // namespace phoenix::net::detail

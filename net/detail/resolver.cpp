@@ -1,6 +1,7 @@
 #include <phoenix/net/detail/resolver.hpp>
 
 #include <phoenix/net/detail/look_up.hpp>
+#include <phoenix/net/detail/look_up_service.hpp>
 #include <phoenix/net/loop.hpp>
 #include <phoenix/net/without_signals.hpp>
 
@@ -42,6 +43,8 @@ struct request {
     std::uint16_t port = 0;
     int result = 0;
     std::vector<endpoint> found;
+    bool wants_services = false;
+    std::vector<service_record> services;
     std::atomic<bool> abandoned{false};
     // Used only on the loop's thread. `operation` is null once it was cancelled or completed.
     resolve_op* operation = nullptr;
@@ -125,7 +128,9 @@ private:
 
     static void run(request& asked) noexcept {
         try {
-            asked.result = look_up(asked.host.c_str(), asked.port, AI_ADDRCONFIG, asked.found);
+            asked.result = asked.wants_services
+                               ? look_up_service(asked.host.c_str(), asked.services)
+                               : look_up(asked.host.c_str(), asked.port, AI_ADDRCONFIG, asked.found);
             if (asked.result != 0) {
                 asked.result = unless_out_of_descriptors(asked.result);
             }
@@ -140,6 +145,9 @@ private:
             return;
         }
         operation->endpoints = std::move(finished.found);
+        if (finished.wants_services) {
+            *operation->services = std::move(finished.services);
+        }
         operation->result = finished.result;
         finished.owner->complete(*operation);
     }
@@ -178,8 +186,10 @@ bool resolver::submit(resolve_op& operation) noexcept {
         auto asked = std::make_shared<request>();
         asked->host = operation.host;
         asked->port = operation.port;
+        asked->wants_services = operation.services != nullptr;
         operation.state = op_state::in_flight;
-        if (look_up(asked->host.c_str(), asked->port, AI_NUMERICHOST, operation.endpoints) == 0) {
+        if (!asked->wants_services &&
+            look_up(asked->host.c_str(), asked->port, AI_NUMERICHOST, operation.endpoints) == 0) {
             operation.result = 0;
             operation.state = op_state::done;
             return true;

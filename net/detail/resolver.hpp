@@ -1,4 +1,4 @@
-// Resolves names with getaddrinfo, on threads that are started on demand.
+// Resolves names with getaddrinfo, and SRV records with res_nsearch, on threads that are started on demand.
 //
 // Up to eight lookups run at a time, since each may wait many seconds for a server that does not answer. getaddrinfo
 // cannot be interrupted: a cancelled operation completes immediately, but its lookup continues. The destructor waits at

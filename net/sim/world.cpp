@@ -36,6 +36,10 @@ void world::name_host(std::vector<endpoint> addresses, std::string host) {
     core_->name_host(std::move(host), std::move(addresses));
 }
 
+void world::name_service(std::vector<service_record> records, std::string name) {
+    core_->name_service(std::move(name), std::move(records));
+}
+
 nanoseconds world::elapsed() const noexcept {
     return core_->elapsed();
 }

@@ -16,6 +16,7 @@
 #pragma once
 
 #include <phoenix/net/loop_options.hpp>
+#include <phoenix/net/service.hpp>
 #include <phoenix/net/sim/disk_statistics.hpp>
 #include <phoenix/net/sim/journal.hpp>
 #include <phoenix/net/sim/node.hpp>
@@ -54,6 +55,9 @@ public:
 
     /// Makes a name resolve to these addresses, in this order. If `addresses` is empty, the name is unknown.
     void name_host(std::vector<endpoint> addresses, std::string host);
+
+    /// Gives a name like "_db._tcp.internal" these SRV records. If `records` is empty, the name is unknown.
+    void name_service(std::vector<service_record> records, std::string name);
 
     // --- Time.
 

@@ -7,7 +7,8 @@
 namespace phoenix::replication {
 
 struct target_status {
-    /// The name or address that was given to mesh::dial(). A name can stand for several addresses.
+    /// The name or address that was given to mesh::dial(). A name can stand for several addresses. For a
+    /// service name, this is the target of one of its SRV records, with the port.
     std::string name;
     /// Empty if no address of the name is known.
     std::string address;

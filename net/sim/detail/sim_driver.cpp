@@ -401,9 +401,16 @@ int sim_driver::try_now(op& operation) {
         }
         return result;
     }
-    case op_kind::resolve: {
-        auto& asked = static_cast<resolve_op&>(operation);
-        const std::string host(asked.host);
+    case op_kind::resolve:
+        return resolve_now(static_cast<resolve_op&>(operation));
+    default:
+        return -EOPNOTSUPP;
+    }
+}
+
+int sim_driver::resolve_now(resolve_op& asked) {
+    const std::string host(asked.host);
+    if (asked.services == nullptr) {
         if (detail::look_up(host.c_str(), asked.port, AI_NUMERICHOST, asked.endpoints) == 0) {
             return 0;
         }
@@ -411,18 +418,19 @@ int sim_driver::try_now(op& operation) {
             asked.endpoints.push_back(endpoint::loopback_v4(asked.port));
             return 0;
         }
-        if (around_.fails_to_resolve()) {
-            around_.tell({.what = happening::unresolved, .node = number_, .text = host});
-            return EAI_AGAIN;
-        }
-        for (const endpoint& each : around_.named(host)) {
-            asked.endpoints.push_back(each.with_port(asked.port));
-        }
-        return asked.endpoints.empty() ? EAI_NONAME : 0;
     }
-    default:
-        return -EOPNOTSUPP;
+    if (around_.fails_to_resolve()) {
+        around_.tell({.what = happening::unresolved, .node = number_, .text = host});
+        return EAI_AGAIN;
     }
+    if (asked.services != nullptr) {
+        *asked.services = around_.named_service(host);
+        return asked.services->empty() ? EAI_NONAME : 0;
+    }
+    for (const endpoint& each : around_.named(host)) {
+        asked.endpoints.push_back(each.with_port(asked.port));
+    }
+    return asked.endpoints.empty() ? EAI_NONAME : 0;
 }
 
 bool sim_driver::submit(op& operation) noexcept {

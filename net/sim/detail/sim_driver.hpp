@@ -120,6 +120,7 @@ private:
 
     /// Tries the operation and returns its result. On -EAGAIN, the operation waits, unless send_op::eager is set.
     [[nodiscard]] int try_now(op& operation);
+    [[nodiscard]] int resolve_now(resolve_op& asked);
     [[nodiscard]] int begin_connect(connect_op& operation);
     void send_request(const std::weak_ptr<connection_end>& from, monotonic_time give_up);
     static void hear_request(world_core& all, const std::weak_ptr<connection_end>& from, node_number there);

@@ -21,6 +21,8 @@ constexpr nanoseconds first_retransmit = std::chrono::milliseconds(200);
 } // namespace
 
 bool host_name_less::operator()(std::string_view one, std::string_view other) const noexcept {
+    one.remove_suffix(one.ends_with('.') ? 1 : 0);
+    other.remove_suffix(other.ends_with('.') ? 1 : 0);
     const auto lower = [](char each) {
         return each >= 'A' && each <= 'Z' ? static_cast<char>(each - 'A' + 'a') : each;
     };
@@ -104,6 +106,11 @@ machine& world_core::at_machine(node_number number) noexcept {
 std::vector<endpoint> world_core::named(std::string_view host) const {
     const auto found = hosts_.find(host);
     return found != hosts_.end() ? found->second : std::vector<endpoint>();
+}
+
+std::vector<service_record> world_core::named_service(std::string_view name) const {
+    const auto found = services_.find(name);
+    return found != services_.end() ? found->second : std::vector<service_record>();
 }
 
 sim_driver* world_core::find(node_number number) const noexcept {

@@ -2,6 +2,7 @@
 #pragma once
 
 #include <phoenix/net/endpoint.hpp>
+#include <phoenix/net/service.hpp>
 #include <phoenix/net/sim/detail/disk.hpp>
 #include <phoenix/net/sim/detail/link.hpp>
 #include <phoenix/net/sim/detail/machine.hpp>
@@ -31,7 +32,7 @@ namespace phoenix::net::sim {
 class connection_end;
 class sim_driver;
 
-/// Orders host names without regard to case.
+/// Orders host names without regard to case, or to a dot at the end.
 struct host_name_less {
     using is_transparent = void;
     [[nodiscard]] bool operator()(std::string_view one, std::string_view other) const noexcept;
@@ -102,6 +103,13 @@ public:
 
     /// Returns an empty list for an unknown name.
     [[nodiscard]] std::vector<endpoint> named(std::string_view host) const;
+
+    void name_service(std::string name, std::vector<service_record> records) {
+        services_.insert_or_assign(std::move(name), std::move(records));
+    }
+
+    /// Returns an empty list for an unknown name.
+    [[nodiscard]] std::vector<service_record> named_service(std::string_view name) const;
 
     // --- Links.
 
@@ -188,6 +196,7 @@ private:
     std::vector<std::function<void()>> when_over_;
     std::map<node_number, machine> machines_;
     std::map<std::string, std::vector<endpoint>, host_name_less> hosts_;
+    std::map<std::string, std::vector<service_record>, host_name_less> services_;
     std::map<node_number, disk> disks_;
     std::map<std::pair<node_number, node_number>, link> links_;
     /// Sorted, without duplicates.

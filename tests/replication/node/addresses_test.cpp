@@ -149,6 +149,61 @@ BOOST_AUTO_TEST_CASE(a_node_follows_changes_to_the_addresses_of_a_host_name) {
     BOOST_TEST(one->status().targets[0].node == 3U);
 }
 
+BOOST_AUTO_TEST_CASE(a_node_dials_all_targets_of_a_service_and_follows_its_records) {
+    sim_lab here;
+    const std::string service = "_phoenix._tcp.internal";
+    const sim_peer& one = here.add(here.options(1, {service}));
+    const sim_peer& two = here.add(here.options(2));
+    node_options other_port = here.options(3);
+    other_port.listen = net::endpoint::any_v4(7003);
+    const sim_peer& three = here.add(other_port);
+    here.all.name_host(one.machine(), "one.internal");
+    here.all.name_host(two.machine(), "two.internal");
+    here.all.name_host(three.machine(), "three.internal");
+    // As in cockroachdb/cockroach issue 102415, the records appear only after the start.
+    here.all.run_for(3s);
+    BOOST_TEST(target_at(one, "").name == service);
+    here.all.name_service({{0, 0, 7000, "one.internal."}, {9, 0, 7000, "two.internal."}}, service);
+    BOOST_TEST(here.all.run_until([&] { return one.is_linked(2); }, 3s));
+    BOOST_TEST(target_at(one, "10.0.0.2:7000").name == "two.internal.:7000");
+    here.all.name_service({{0, 0, 7003, "three.internal."}}, service);
+    BOOST_TEST(here.all.run_until([&] { return one.is_linked(3); }, 15s));
+    BOOST_TEST(one.is_linked(2));
+    here.all.kill(two.machine());
+    here.all.run_for(2min);
+    BOOST_TEST(one->status().targets.size() == 1U);
+    // The target "." withdraws the service.
+    here.all.name_service({{0, 0, 0, "."}}, service);
+    here.all.kill(three.machine());
+    here.all.run_for(30s);
+    BOOST_TEST(one->status().targets.size() == 1U);
+    BOOST_TEST(target_at(one, "").failure == "the domain does not offer this service");
+}
+
+// cortexproject/cortex issue 7730: failed lookups of the targets cleared all known addresses.
+BOOST_AUTO_TEST_CASE(failed_lookups_of_a_service_or_its_targets_keep_the_last_addresses) {
+    sim_lab here;
+    const std::string service = "_phoenix._tcp.internal";
+    const sim_peer& two = here.add(here.options(2));
+    here.all.name_host(two.machine(), "two.internal");
+    here.all.name_service({{0, 0, 7000, "two.internal."}, {0, 0, 7000, "late.internal."}}, service);
+    const sim_peer& one = here.add(here.options(1, {service}));
+    BOOST_TEST(here.all.run_until([&] { return one.is_linked(2); }, 1s));
+    here.all.run_for(1s);
+    // The target without an address may be a peer with more data.
+    BOOST_TEST(one->is_loading());
+    BOOST_TEST(target_at(one, "").name == "late.internal.:7000");
+    here.all.name_host(std::vector<net::endpoint>(), "two.internal");
+    for (int outage = 0; outage < 2; ++outage) {
+        here.all.kill(two.machine());
+        here.all.run_for(30s);
+        BOOST_TEST(!one.is_linked(2));
+        here.all.start(two.machine());
+        BOOST_TEST(here.all.run_until([&] { return one.is_linked(2); }, 5s));
+        here.all.name_service({}, service);
+    }
+}
+
 BOOST_AUTO_TEST_CASE(an_unreachable_ipv6_address_is_not_reported_missing_if_the_peer_is_linked_over_ipv4) {
     sim_lab here;
     const sim_peer& one = here.add(here.options(1, {everybody}));
