@@ -186,6 +186,16 @@ report decode<report>(std::span<const std::byte> payload, const limits& bounds) 
     return message;
 }
 
+frame encode(const batch_prune& message, const limits& bounds) {
+    message_builder out(batch_prune::kind, bounds, 0);
+    return out.finish(wire::CreateBatchPrune(out.flat(), message.origin));
+}
+
+template <>
+batch_prune decode<batch_prune>(std::span<const std::byte> payload, const limits& bounds) {
+    return {.origin = verified<wire::BatchPrune>(batch_prune::kind, payload, bounds).origin()};
+}
+
 frame encode(const batch_ack& message, const limits& bounds) {
     message_builder out(batch_ack::kind, bounds, 0);
     return out.finish(wire::CreateBatchAck(out.flat(), message.parts));

@@ -56,6 +56,17 @@ struct report {
     friend bool operator==(const report&, const report&) = default;
 };
 
+/// Tells the receiver that the sender gets the batches of a node sooner from another peer. The peer must support
+/// feature::partial_meshes.
+struct batch_prune {
+    static constexpr frame_kind kind = frame_kind::batch_prune;
+
+    /// The id of the node that makes these batches.
+    std::uint64_t origin = 0;
+
+    friend bool operator==(const batch_prune&, const batch_prune&) = default;
+};
+
 /// Acknowledges progress within a batch that arrives in parts, or within a group (batches that become visible
 /// together). Reports acknowledge such a batch or group only when it is complete.
 struct batch_ack {
@@ -207,6 +218,7 @@ struct watermark {
 };
 
 [[nodiscard]] frame encode(const report& message, const limits& bounds = {});
+[[nodiscard]] frame encode(const batch_prune& message, const limits& bounds = {});
 [[nodiscard]] frame encode(const batch_ack& message, const limits& bounds = {});
 [[nodiscard]] frame encode(const barrier& message, const limits& bounds = {});
 [[nodiscard]] frame encode(const watermark& message, const limits& bounds = {});
@@ -222,6 +234,8 @@ struct watermark {
 
 template <>
 report decode<report>(std::span<const std::byte> payload, const limits& bounds);
+template <>
+batch_prune decode<batch_prune>(std::span<const std::byte> payload, const limits& bounds);
 template <>
 batch_ack decode<batch_ack>(std::span<const std::byte> payload, const limits& bounds);
 template <>

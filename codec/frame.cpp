@@ -76,6 +76,10 @@ std::string_view to_text(frame_kind kind) noexcept {
         return "durable_batches";
     case frame_kind::sync_request:
         return "sync_request";
+    case frame_kind::compact_report:
+        return "compact_report";
+    case frame_kind::batch_prune:
+        return "batch_prune";
     case frame_kind::raft_hello:
         return "raft_hello";
     case frame_kind::raft_steps:

@@ -76,6 +76,8 @@ enum class frame_kind : std::uint8_t {
     placement_frames = 171,
     placement_request = 172,
     placement_reply = 173,
+    compact_report = 176,
+    batch_prune = 177,
 };
 
 inline constexpr frame_kind first_optional_kind{128};

@@ -47,6 +47,9 @@ struct lag_status {
     /// and by more in an outage of hours.
     std::uint64_t bytes = 0;
     net::nanoseconds age{0};
+    /// The deltas in these batches: one for each object that a batch changes. Writes to the same object in quick
+    /// succession share a delta. A lower bound if some of the batches are not in the log.
+    std::uint64_t changes = 0;
 };
 
 } // namespace phoenix::replication

@@ -57,6 +57,7 @@ void node_options::validate() const {
     expect(std::ranges::find(members, 0U) == members.end(), "members", "ids above 0");
     constexpr std::size_t memory_min = 16UL * 1024 * 1024;
     expect(memory_max == 0 || memory_max >= memory_min, "memory_max", "0, or at least 16 MiB");
+    expect(updates_kept <= 100'000, "updates_kept", "at most 100,000");
     detail::handshake_of(*this, type_registry(), {id, 1}).validate();
     session.validate();
     delta.validate();
@@ -197,6 +198,18 @@ node_status node::status() const {
 
 node_status node::brief_status() const {
     return impl_->status(detail::status_scope::brief);
+}
+
+cluster_lag node::lag() const {
+    return impl_->lag();
+}
+
+std::vector<logged_update> node::recent_updates(std::size_t count) const {
+    return impl_->recent_updates(count);
+}
+
+update_log& node::updates() noexcept {
+    return impl_->updates();
 }
 
 telemetry::registry& node::metrics() noexcept {

@@ -69,6 +69,9 @@ namespace phoenix::replication {
 class causal_token;
 class protocol;
 class trace_context;
+class update_log;
+struct cluster_lag;
+struct logged_update;
 struct node_status;
 struct trace_event;
 
@@ -105,9 +108,9 @@ struct node_options {
     std::vector<std::string> secret_fallbacks = {};
     /// Addresses at which other nodes can dial this one; may be empty. Port 0 lets the kernel choose.
     listen_addresses listen = {};
-    /// Peers that this node dials, each as "HOST:PORT". All addresses of a host name are dialled, so one name can stand
-    /// for all nodes. List all other nodes, since a starting node waits only for the peers in its list. All nodes may
-    /// have the same list: a node ignores its own addresses.
+    /// Peers that this node dials, each as "HOST:PORT" or as a name with SRV records, "_phoenix._tcp.example.org". All
+    /// addresses of a name are dialled, so one name can stand for all nodes. List all other nodes, since a starting node
+    /// waits only for the peers in its list. All nodes may have the same list: a node ignores its own addresses.
     std::vector<std::string> peers = {};
     /// Ids of all nodes of the cluster, this one included. If the list is empty, every node that becomes known is a
     /// member until forget() removes it. New object types and higher limits are used once all members support them.
@@ -121,6 +124,8 @@ struct node_options {
     /// the objects get the remainder (node_status::memory). The node cannot measure the size of objects, so your
     /// program must stop adding data at the limit, as phoenix-peer does.
     std::size_t memory_max = 0;
+    /// Number of local writes that recent_updates() remembers, at 128 bytes each: 0 for none, at most 100,000.
+    std::size_t updates_kept = 1000;
     /// Name and version of the program, shown in the status of peers.
     std::string software = "phoenix";
 
@@ -333,6 +338,15 @@ public:
     /// peer_status::batches_behind. `peers` has the linked nodes, and a limited number of the other members: first
     /// those whose links ended most recently, then those that started most recently.
     [[nodiscard]] node_status brief_status() const;
+
+    /// Returns how far each member is behind this node, in changes and in seconds. Include cluster_lag.hpp.
+    [[nodiscard]] cluster_lag lag() const;
+
+    /// Returns the last `count` writes of this node, newest first. Include update_log.hpp.
+    [[nodiscard]] std::vector<logged_update> recent_updates(std::size_t count) const;
+
+    /// The log of these writes, in which an operation_label (update_log.hpp) names them.
+    [[nodiscard]] update_log& updates() noexcept;
 
     /// The metrics of this node (telemetry/METRICS.md), to which you can add your own. Include telemetry/registry.hpp.
     [[nodiscard]] telemetry::registry& metrics() noexcept;

@@ -79,6 +79,7 @@ void write(reply_writer& reply, const replication::lag_status& lag) {
     pairs(reply.protocol())
         .add("reason", replication::to_text(lag.reason))
         .add("backlog_batches", lag.batches)
+        .add("backlog_changes", lag.changes)
         .add("backlog_bytes", lag.bytes)
         .add("backlog_age_us", microseconds_of(lag.age))
         .write_to(reply);
@@ -192,6 +193,29 @@ void write(reply_writer& reply, const replication::memory_status& status, std::u
         .write_to(reply);
 }
 
+void write(reply_writer& reply, const replication::member_lag& lag) {
+    pairs(reply.protocol())
+        .add("peer", lag.node)
+        .add("text", std::string_view(replication::to_text(lag)))
+        .add("route", replication::to_text(lag.reached))
+        .add("changes_behind", lag.changes)
+        .add("behind_us", microseconds_of(lag.age))
+        .add("differing_keys", lag.differing_objects)
+        .write_to(reply);
+}
+
+void write(reply_writer& reply, const replication::logged_update& update) {
+    const std::string clock = replication::to_text(update.origin) + ":" + std::to_string(update.batch);
+    pairs(reply.protocol())
+        .add("number", update.number)
+        .add("command", std::string_view(update.operation))
+        .add("key", std::string_view(update.key))
+        .add("key_bytes", std::uint64_t{update.key_bytes})
+        .add("time_us", update.time_us)
+        .add("clock", std::string_view(clock))
+        .write_to(reply);
+}
+
 [[nodiscard]] std::string info_field(std::string_view name, std::uint64_t value) {
     return "," + std::string(name) + "=" + std::to_string(value);
 }
@@ -269,6 +293,27 @@ void run_phoenix_status(call& c) {
     write_all(out.name("refused"), status.refusals);
     write_all(out.name("compared"), status.convergence.peers);
     out.write_to(c.reply);
+}
+
+void run_phoenix_lag(call& c) {
+    const replication::cluster_lag lag = c.owner.peers().lag();
+    pairs out(c.reply.protocol());
+    out.add("converged", lag.has_converged())
+        .add("up_to_date", std::uint64_t{lag.up_to_date()})
+        .add("missing_batches", lag.missing_batches);
+    write_all(out.name("peers"), lag.members);
+    out.write_to(c.reply);
+}
+
+void run_phoenix_updates(call& c) {
+    if (c.count() > 2) {
+        refuse_syntax();
+    }
+    const std::int64_t count = c.count() == 2 ? integer_argument(c[1]) : 10;
+    if (count < 0) {
+        refuse("ERR expected a count of 0 or more, found " + std::to_string(count));
+    }
+    write_all(c.reply, c.owner.peers().recent_updates(static_cast<std::size_t>(count)));
 }
 
 /// Replaces commas and equals signs, which clients treat as separators in the lines of INFO.

@@ -248,6 +248,7 @@ void run_command(call& c);
 void run_config(call& c);
 void run_info(call& c);
 void run_phoenix_forget(call& c);
+void run_phoenix_lag(call& c);
 void run_phoenix_link(call& c);
 void run_phoenix_peer(call& c);
 void run_phoenix_raft(call& c);
@@ -256,6 +257,7 @@ void run_phoenix_repair(call& c);
 void run_phoenix_status(call& c);
 void run_phoenix_token(call& c);
 void run_phoenix_turns(call& c);
+void run_phoenix_updates(call& c);
 void run_wait(call& c);
 void run_waitaof(call& c);
 

@@ -94,6 +94,8 @@ constexpr std::array commands{
             "Returns when a key expires, in milliseconds since 1970."},
     command{"phoenix.forget", -2, administrative, 0, 0, 0, run_phoenix_forget, "cluster",
             "Removes a node from the members after it has left the cluster: id [FOREVER]."},
+    command{"phoenix.lag", 1, administrative, 0, 0, 0, run_phoenix_lag, "cluster",
+            "Returns how far each other peer is behind this one, in changes and in time."},
     command{"phoenix.link", 3, administrative, 0, 0, 0, run_phoenix_link, "cluster",
             "Cuts or heals the link to a peer: DOWN|UP id."},
     command{"phoenix.peer", 3, administrative, 0, 0, 0, run_phoenix_peer, "cluster",
@@ -110,6 +112,8 @@ constexpr std::array commands{
             "Returns a token that names all writes that this peer has."},
     command{"phoenix.turns", 2, administrative, 0, 0, 0, run_phoenix_turns, "cluster",
             "Measures the CPU time of each turn of the event loop: START|STOP."},
+    command{"phoenix.updates", -1, administrative, 0, 0, 0, run_phoenix_updates, "cluster",
+            "Returns the last writes at this peer, newest first: [count]."},
     command{"ping", -1, quick, 0, 0, 0, run_ping, "connection", "Returns PONG, or its argument."},
     command{"psetex", 4, adding, 1, 1, 1, run_psetex, "string",
             "Sets a key with a time to live in milliseconds."},
@@ -404,6 +408,7 @@ outcome executor::run(client_state& client, const command& what, std::span<const
         client.last = &what;
         client.has_written = client.has_written || what.has(command_flag::write);
         call under_way{*this, client, request, reply, {}};
+        const replication::operation_label label(updates_, what.name);
         what.handler(under_way);
         // A refused command needs no commit, since its handler throws before changing anything. It does not get here.
         client.needs_commit = client.needs_commit || what.has(command_flag::write);
@@ -418,6 +423,7 @@ outcome executor::resume(client_state& client, reply_writer& reply) {
     steps work = std::move(client.under_way);
     return reply_from(client.reply_begin, reply, [&] {
         refuse_if_loading(*client.last);
+        const replication::operation_label label(updates_, client.last->name);
         outcome then;
         if (work.resume()) {
             client.under_way = std::move(work);

@@ -11,9 +11,11 @@
 #include <phoenix/net/semaphore.hpp>
 #include <phoenix/net/time.hpp>
 #include <phoenix/replication/causal_token.hpp>
+#include <phoenix/replication/cluster_lag.hpp>
 #include <phoenix/replication/node.hpp>
 #include <phoenix/replication/node_status.hpp>
 #include <phoenix/replication/store/object_store.hpp>
+#include <phoenix/replication/update_log.hpp>
 
 #include "agreed_request.hpp"
 #include "keyspace.hpp"
@@ -46,6 +48,10 @@ public:
     [[nodiscard]] virtual replication::node_status status() const = 0;
 
     [[nodiscard]] virtual replication::node_status brief_status() const { return status(); }
+
+    [[nodiscard]] virtual replication::cluster_lag lag() const = 0;
+    [[nodiscard]] virtual std::vector<replication::logged_update> recent_updates(std::size_t count) const = 0;
+    [[nodiscard]] virtual replication::update_log& updates() noexcept = 0;
 
     virtual void cut(std::uint64_t node) = 0;
     virtual void heal(std::uint64_t node) = 0;
@@ -144,7 +150,7 @@ class executor {
 public:
     /// `keys` and `peers` must outlive the executor.
     executor(keyspace& keys, cluster& peers, const executor_options& options = {})
-        : keys_(keys), peers_(peers), options_(options) {}
+        : keys_(keys), peers_(peers), updates_(peers.updates()), options_(options) {}
 
     executor(const executor&) = delete;
     executor& operator=(const executor&) = delete;
@@ -207,6 +213,7 @@ private:
 
     keyspace& keys_;
     cluster& peers_;
+    replication::update_log& updates_;
     const executor_options options_;
     std::map<std::uint64_t, client_state*> clients_;
     std::uint64_t connections_ = 0;

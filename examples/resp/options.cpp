@@ -2,6 +2,7 @@
 
 #include <phoenix/config.hpp>
 #include <phoenix/net/connect.hpp>
+#include <phoenix/net/service.hpp>
 #include <phoenix/replication/telemetry/json_log.hpp>
 
 #include "metrics_server.hpp"
@@ -47,8 +48,12 @@ net::endpoint read_address(const std::string& flag, const std::string& text) {
     }
 }
 
-/// Accepts an address or a host name, each with a port. Names are resolved only when the peer is dialled.
+/// Accepts an address or a host name, each with a port, or the name of a service. Names are resolved only when the peer
+/// is dialled.
 void check_peer(const std::string& text) {
+    if (net::is_service_name(text)) {
+        return;
+    }
     try {
         (void)net::endpoint::parse(text);
     } catch (const std::exception&) {
@@ -56,7 +61,7 @@ void check_peer(const std::string& text) {
             (void)net::host_and_port::parse(text);
         } catch (const std::exception& e) {
             throw std::runtime_error("--peer: expected the --listen address of a peer, such as "
-                                     "127.0.0.1:7101 or host:7101, found " +
+                                     "127.0.0.1:7101, host:7101 or _phoenix._tcp.example.org, found " +
                                      text + ": " + e.what());
         }
     }
@@ -80,6 +85,7 @@ phoenix::replication::node_options peer_options::to_node_options() const {
     how.repair.interval = repair_interval;
     how.directory = data;
     how.memory_max = memory_max;
+    how.updates_kept = updates_kept;
     if (delta_buffer_bytes > 0) {
         how.delta.buffer_bytes_max = delta_buffer_bytes;
     }
@@ -130,7 +136,9 @@ parsed_options parse_options(int argc, char** argv) {
         ->capture_default_str();
     app.add_option("--metrics", metrics,
                    "ADDRESS:PORT at which Prometheus can scrape /metrics, without authentication");
-    app.add_option("--peer", made.peers, "HOST:PORT of a peer to dial; may be repeated");
+    app.add_option("--peer", made.peers,
+                   "HOST:PORT of a peer to dial, or a name with SRV records, such as "
+                   "_phoenix._tcp.example.org; may be repeated");
     app.add_option(
            "--member", made.members,
            "The id of a member of the cluster; repeat this option for each member, including this node. By "
@@ -172,6 +180,10 @@ parsed_options parse_options(int argc, char** argv) {
     app.add_option("--delta-buffer-bytes", made.delta_buffer_bytes,
                    "Maximum size of the changes that are kept to be sent to peers, at least 1048576; 0 for "
                    "the library's default")
+        ->capture_default_str();
+    app.add_option("--updates-kept", made.updates_kept,
+                   "Number of writes that PHOENIX.UPDATES remembers; 0 for none")
+        ->check(CLI::Range(0, 100'000))
         ->capture_default_str();
     app.add_option("--memory-max", made.memory_max,
                    "Limit on the memory of this peer, a whole number such as 512MiB; at least 16MiB. Above "

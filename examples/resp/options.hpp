@@ -36,6 +36,7 @@ struct peer_options {
     phoenix::replication::link_compression compression = phoenix::replication::link_compression::automatic;
     std::size_t delta_buffer_bytes = 0; ///< 0: the library's default
     std::size_t memory_max = 0;         ///< 0: no limit
+    std::size_t updates_kept = 1000;
     std::chrono::seconds repair_interval{30};
     std::string data; ///< the directory for the keys; empty to keep them only in memory
     phoenix::replication::durability durability = phoenix::replication::durability::interval;

@@ -51,6 +51,14 @@ public:
 
     [[nodiscard]] replication::node_status brief_status() const override { return self_.brief_status(); }
 
+    [[nodiscard]] replication::cluster_lag lag() const override { return self_.lag(); }
+
+    [[nodiscard]] std::vector<replication::logged_update> recent_updates(std::size_t count) const override {
+        return self_.recent_updates(count);
+    }
+
+    [[nodiscard]] replication::update_log& updates() noexcept override { return self_.updates(); }
+
     void cut(std::uint64_t node) override { self_.cut(node); }
 
     void heal(std::uint64_t node) override { self_.heal(node); }

@@ -13,6 +13,7 @@ void batch_log::append(const crdt::replica_id& origin, logged_batch batch) {
                    "each batch of an origin has a higher number than the one before it", batch.first,
                    batch.last, log.empty() ? 0 : log.back().last);
     batch.offset = log.empty() ? 0 : log.back().offset + log.back().bytes;
+    batch.earlier_changes = log.empty() ? 0 : log.back().earlier_changes + log.back().changes;
     const std::size_t before = log.size();
     try {
         log.push_back(std::move(batch));
@@ -52,7 +53,8 @@ std::optional<batch_log::tail> batch_log::after(const crdt::replica_id& origin, 
     }
     const std::deque<logged_batch>& log = found->second;
     const logged_batch& first = *std::ranges::upper_bound(log, number, {}, &logged_batch::last);
-    return tail{log.back().offset + log.back().bytes - first.offset, first.arrived};
+    return tail{log.back().offset + log.back().bytes - first.offset, first.arrived,
+                log.back().earlier_changes + log.back().changes - first.earlier_changes};
 }
 
 std::optional<net::monotonic_time> batch_log::evicted_after(const crdt::replica_id& origin,
@@ -62,6 +64,14 @@ std::optional<net::monotonic_time> batch_log::evicted_after(const crdt::replica_
     return found != samples_.end() ? std::optional(found->arrived) : std::nullopt;
 }
 
+std::uint64_t batch_log::evicted_changes_after(const crdt::replica_id& origin, std::uint64_t number) const {
+    std::uint64_t changes = 0;
+    for (const evicted_sample& each : samples_) {
+        changes += each.origin == origin && each.first > number ? each.changes : 0;
+    }
+    return changes;
+}
+
 void batch_log::remember(const evicted_sample& latest) {
     const auto second_of = [](const evicted_sample& each) {
         return std::chrono::floor<std::chrono::seconds>(each.arrived);
@@ -69,7 +79,7 @@ void batch_log::remember(const evicted_sample& latest) {
     for (auto each = samples_.rbegin(); each != samples_.rend() && second_of(*each) == second_of(latest);
          ++each) {
         if (each->origin == latest.origin) {
-            *each = latest;
+            *each = {latest.origin, latest.last, latest.arrived, each->first, each->changes + latest.changes};
             return;
         }
     }
@@ -94,7 +104,7 @@ void batch_log::thin_samples() {
 void batch_log::evict_oldest() {
     const auto log = by_origin_.find(arrivals_.front());
     const logged_batch& oldest = log->second.front();
-    remember({log->first, oldest.last, oldest.arrived});
+    remember({log->first, oldest.last, oldest.arrived, oldest.first, oldest.changes});
     bytes_ -= oldest.bytes;
     log->second.pop_front();
     if (log->second.empty()) {

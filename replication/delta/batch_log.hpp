@@ -29,8 +29,12 @@ struct logged_batch {
     std::uint64_t from_node = 0;
     /// If not null, the batch makes its frames on demand, and `frames` is empty.
     std::shared_ptr<large_batch> large = {};
-    /// The total size of the origin's earlier batches, counted from an arbitrary point. Set by batch_log::append().
+    /// Number of deltas: one for each object that the batch changes.
+    std::uint64_t changes = 1;
+    /// The total size and the changes of the origin's earlier batches, counted from an arbitrary point. Set by
+    /// batch_log::append().
     std::uint64_t offset = 0;
+    std::uint64_t earlier_changes = 0;
 };
 
 class batch_log {
@@ -49,6 +53,7 @@ public:
         std::uint64_t bytes = 0;
         /// The arrival time of the first batch.
         net::monotonic_time oldest{};
+        std::uint64_t changes = 0;
     };
 
     /// Describes the logged batches of `origin` whose numbers are above `number`, in logarithmic time. Returns nothing
@@ -60,6 +65,10 @@ public:
     /// forgets every second one, so older times are less precise.
     [[nodiscard]] std::optional<net::monotonic_time> evicted_after(const crdt::replica_id& origin,
                                                                    std::uint64_t number) const;
+
+    /// Returns a lower bound for the changes in the evicted batches of `origin` whose numbers are above `number`.
+    [[nodiscard]] std::uint64_t evicted_changes_after(const crdt::replica_id& origin,
+                                                      std::uint64_t number) const;
 
     /// Evicts the oldest batch repeatedly, as long as the log is larger than `bytes_kept` and
     /// `is_unneeded(origin, last number)` returns true for that batch.
@@ -91,6 +100,9 @@ private:
         crdt::replica_id origin;
         std::uint64_t last;
         net::monotonic_time arrived;
+        /// The first evicted batch of the same second, and the changes in the batches from `first` to `last`.
+        std::uint64_t first;
+        std::uint64_t changes;
     };
 
     void remember(const evicted_sample& latest);

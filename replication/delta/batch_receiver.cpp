@@ -63,7 +63,7 @@ void batch_receiver::join_batch(net::monotonic_time now, const codec::batch_view
         cover_partly_joined(now, batch.head(), touched);
         throw;
     }
-    log(now, batch.head(), {frame});
+    log(now, batch.head(), batch.entries().size(), {frame});
 }
 
 bool batch_receiver::is_new(net::monotonic_time now, const codec::batch_head& head) {
@@ -81,8 +81,25 @@ bool batch_receiver::is_new(net::monotonic_time now, const codec::batch_head& he
     crdt::version_vector has;
     has.advance(origin, head.last);
     sender_.apply_peer_vector(now, has);
-    with_.counters.batches_redundant += head.last <= joined ? 1 : 0;
+    if (head.last <= joined) {
+        ++with_.counters.batches_redundant;
+        prune_sender(now, origin, head.last);
+    }
     return head.last > joined;
+}
+
+void batch_receiver::prune_sender(net::monotonic_time now, const crdt::replica_id& origin,
+                                  std::uint64_t duplicate) {
+    const logged_batch* const first = with_.joined.log.find(origin, duplicate);
+    // If the origin delivers its batches itself, the other peers already delay them.
+    if (!from_.accepts_prunes || first == nullptr || first->from_node == origin.node ||
+        from_.peer.node == origin.node) {
+        return;
+    }
+    if (with_.tree.should_prune(now, origin.node, first->from_node, from_.peer.node)) {
+        with_.out.send(from_.id, codec::encode(codec::batch_prune{origin.node}, with_.lowest));
+        ++with_.counters.prunes_sent;
+    }
 }
 
 void batch_receiver::cover_partly_joined(net::monotonic_time now, const codec::batch_head& head,
@@ -93,11 +110,11 @@ void batch_receiver::cover_partly_joined(net::monotonic_time now, const codec::b
     uncovered_.cover_by(whole, now);
 }
 
-void batch_receiver::log(net::monotonic_time now, const codec::batch_head& head,
+void batch_receiver::log(net::monotonic_time now, const codec::batch_head& head, std::size_t changes,
                          std::vector<codec::frame> frames, std::shared_ptr<large_batch> large) {
     const crdt::replica_id origin = from_wire(head.origin);
-    with_.joined.append(
-        origin, {head.first, head.last, std::move(frames), 0, now, from_.peer.node, std::move(large)});
+    with_.joined.append(origin, {head.first, head.last, std::move(frames), 0, now, from_.peer.node,
+                                 std::move(large), changes});
     ++with_.counters.batches_joined;
     with_.reports.schedule(net::later(now, with_.options.reports.interval));
     if (origin != from_.peer) {
@@ -182,7 +199,7 @@ void batch_receiver::end_parts(net::monotonic_time now) {
             large = std::make_shared<large_batch>(std::vector<batch_piece>{to_large_delta(whole)});
         }
         with_.objects.join(parts.type(), parts.key(), parts.whole());
-        log(now, whole.head, std::move(whole.frames), std::move(large));
+        log(now, whole.head, 1, std::move(whole.frames), std::move(large));
     }
 }
 
@@ -270,7 +287,7 @@ void batch_receiver::join_group(net::monotonic_time now, incoming_group whole) {
     }
     std::vector<codec::frame> frames;
     std::shared_ptr<large_batch> large = to_large_batch(std::move(whole.pieces), frames);
-    log(now, whole.head, std::move(frames), std::move(large));
+    log(now, whole.head, touched.size(), std::move(frames), std::move(large));
 }
 
 void batch_receiver::check() const noexcept {

@@ -80,6 +80,8 @@ private:
 
     /// Records that the peer has the batch. Returns true if this node lacks it.
     [[nodiscard]] bool is_new(net::monotonic_time now, const codec::batch_head& head);
+    /// Tells the peer to delay the batches of `origin`, unless it is this node's parent (forwarding_tree.hpp).
+    void prune_sender(net::monotonic_time now, const crdt::replica_id& origin, std::uint64_t duplicate);
     /// Like is_new(), for a batch that may belong to a group.
     [[nodiscard]] bool begin_batch(net::monotonic_time now, const codec::batch_head& head);
     void receive_whole(net::monotonic_time now, const codec::frame& frame);
@@ -97,8 +99,8 @@ private:
     /// `uncovered_`, so that other nodes get these changes even if the batch never arrives intact.
     void cover_partly_joined(net::monotonic_time now, const codec::batch_head& head,
                              const std::vector<std::size_t>& touched);
-    void log(net::monotonic_time now, const codec::batch_head& head, std::vector<codec::frame> frames,
-             std::shared_ptr<large_batch> large = nullptr);
+    void log(net::monotonic_time now, const codec::batch_head& head, std::size_t changes,
+             std::vector<codec::frame> frames, std::shared_ptr<large_batch> large = nullptr);
     void check() const noexcept;
 
     delta_context& with_;

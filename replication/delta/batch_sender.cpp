@@ -134,6 +134,10 @@ void batch_sender::send(net::monotonic_time now, const crdt::replica_id& origin,
     // A peer without feature::delayed_reports reports at once, so no report is ever requested from it.
     unrequested_bytes_ += to_.requests_reports ? batch.bytes : 0;
     sent_.advance(origin, batch.last);
+    if (!pruned_.empty()) [[unlikely]] {
+        // The peer's parent has not delivered this batch in time, so this link replaces it.
+        pruned_.erase(origin.node);
+    }
     served_last_ = origin;
     served_number_ = batch.last;
     if (to_.awaits_report) {
@@ -189,7 +193,8 @@ net::monotonic_time batch_sender::earliest(const crdt::replica_id& origin, const
     }
     const known_peer* const peer = with_.reports.peers().find(to_.peer);
     const bool comes_anyway =
-        peer != nullptr && (peer->is_neighbour(origin.node) || peer->is_neighbour(batch.from_node));
+        pruned_.contains(origin.node) ||
+        (peer != nullptr && (peer->is_neighbour(origin.node) || peer->is_neighbour(batch.from_node)));
     return comes_anyway ? net::later(batch.arrived, with_.options.forward_delay) : batch.arrived;
 }
 
@@ -261,6 +266,12 @@ void batch_sender::apply_peer_vector(net::monotonic_time now, const crdt::versio
     }
     recheck();
     check();
+}
+
+void batch_sender::prune(std::uint64_t origin) {
+    if (with_.reports.peers().find(origin) != nullptr) {
+        pruned_.insert(origin);
+    }
 }
 
 void batch_sender::acknowledge_parts(net::monotonic_time now, std::uint64_t parts) {

@@ -6,7 +6,8 @@
 //
 // Each batch is sent at most once on a link, and never to its origin (the node that made it) or to the node that
 // delivered it. A peer that is linked to one of these two nodes probably gets the batch from that node. Such a peer is
-// sent the batch only after a delay, and only if it has not reported the batch by then.
+// sent the batch only after a delay, and only if it has not reported the batch by then. The same holds for origins
+// that the peer has pruned (forwarding_tree.hpp).
 //
 // An acknowledgement costs about as much as a small batch, so the peer delays its reports. The sender requests an
 // immediate report if a caller waits for one, or if many bytes are unacknowledged. The ACK frequency extension of QUIC
@@ -25,6 +26,7 @@
 #include <cstddef>
 #include <cstdint>
 #include <optional>
+#include <set>
 #include <vector>
 
 namespace phoenix::replication {
@@ -41,6 +43,9 @@ public:
 
     /// Records that the peer has joined these batches. They are not sent any more, and leave the send window.
     void apply_peer_vector(net::monotonic_time now, const crdt::version_vector& reported);
+
+    /// Delays the batches of the node `origin`, until one of them has to be sent after all. Ignores an unknown node.
+    void prune(std::uint64_t origin);
 
     /// Makes serve() request a report as soon as it has sent all batches that are due.
     void request_report() noexcept {
@@ -115,6 +120,8 @@ private:
     crdt::version_vector sent_;
     /// The origins of batches that still have to be sent, sorted.
     std::vector<crdt::replica_id> unsent_;
+    /// Ids of the nodes whose batches the peer gets sooner from another peer. A subset of the known nodes.
+    std::set<std::uint64_t> pruned_;
     /// The revision of this node's vector at the last update of `unsent_`.
     std::uint64_t unsent_revision_ = 0;
     /// The send time of the next delayed batch. Only recheck() or a new batch makes serve() check earlier.

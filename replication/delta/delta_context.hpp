@@ -5,6 +5,7 @@
 #include <phoenix/replication/core/protocol.hpp>
 #include <phoenix/replication/delta/delta_counters.hpp>
 #include <phoenix/replication/delta/delta_options.hpp>
+#include <phoenix/replication/delta/forwarding_tree.hpp>
 #include <phoenix/replication/delta/joined_batches.hpp>
 #include <phoenix/replication/membership/report_exchange.hpp>
 #include <phoenix/replication/membership/watermarks.hpp>
@@ -34,6 +35,7 @@ struct delta_context {
     /// The memory of large deltas and objects that arrive in parts. The log evicts batches in bursts, so the
     /// memory that is kept for reuse is in proportion to the log.
     crdt::buffer_allocator buffers{options.buffer_bytes_max / 2};
+    forwarding_tree tree{options.forward_delay};
 };
 
 } // namespace phoenix::replication

@@ -60,6 +60,7 @@ public:
         batch_sender sender;
         batch_receiver receiver;
         outgoing_transfer transfer;
+        codec::report_expander expander;
     };
 
     /// `objects` must outlive the machine, and only the machine may take the store's pending changes. For
@@ -96,6 +97,9 @@ public:
     // --- Local changes.
 
     std::uint64_t close_batch(net::monotonic_time now) { return own_.close(now); }
+
+    /// The number of the last batch that this incarnation has made; 0 if none. Faster than a lookup in joined().
+    [[nodiscard]] std::uint64_t last_own_batch() const noexcept { return own_.last_number(); }
 
     /// The allocator for large values. tick() releases its unused memory.
     [[nodiscard]] crdt::buffer_allocator& buffers() noexcept { return context_.buffers; }

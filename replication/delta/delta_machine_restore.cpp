@@ -27,7 +27,8 @@ void delta_machine::restore_batch(net::monotonic_time now, std::vector<codec::fr
     std::vector<std::size_t> changed;
     join_frames(objects_, frames, options_.frames, context_.buffers, changed);
     if (head.first <= joined + 1) {
-        joined_.append(origin, {head.first, head.last, std::move(frames), 0, now, objects_.self().node});
+        joined_.append(origin, {head.first, head.last, std::move(frames), 0, now, objects_.self().node,
+                                nullptr, changed.size()});
     } else {
         crdt::version_vector whole;
         whole.advance(origin, head.last);

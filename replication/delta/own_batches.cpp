@@ -130,7 +130,8 @@ void own_batches::end_batch(net::monotonic_time now, closing& run, std::size_t e
         })) {
         with_.joined.shortened.add(head, writer_.entries());
     }
-    log(now, head.first, head.last, {writer_.finish(head)});
+    const std::size_t changes = writer_.size();
+    log(now, head.first, head.last, changes, {writer_.finish(head)});
     settle(run, end);
 }
 
@@ -151,17 +152,17 @@ void own_batches::log_parts(net::monotonic_time now, std::uint64_t type, std::st
     const codec::batch_head head = next_head();
     std::vector<batch_piece> pieces;
     add_parts(pieces, head, type, key, std::move(delta));
-    log_pieces(now, head.first, head.last, std::move(pieces));
+    log_pieces(now, head.first, head.last, 1, std::move(pieces));
 }
 
 void own_batches::log_pieces(net::monotonic_time now, std::uint64_t first, std::uint64_t last,
-                             std::vector<batch_piece> pieces) {
+                             std::size_t changes, std::vector<batch_piece> pieces) {
     std::vector<codec::frame> frames;
     std::shared_ptr<large_batch> large = to_large_batch(std::move(pieces), frames);
     if (large != nullptr) {
         unchecked_.push_back(large);
     }
-    log(now, first, last, std::move(frames), std::move(large));
+    log(now, first, last, changes, std::move(frames), std::move(large));
 }
 
 bool own_batches::checksum_first() {
@@ -188,20 +189,23 @@ void own_batches::end_group(net::monotonic_time now, closing& run) {
     const std::uint64_t first = next_head().first;
     const std::uint64_t last = first + run.group.size() - 1;
     std::vector<batch_piece> pieces;
+    std::size_t changes = 0;
     for (std::size_t index = 0; index < run.group.size(); ++index) {
         codec::batch_head head = next_head(is_group ? index : 0);
         head.group_last = is_group ? last : 0;
         if (group_member& member = run.group[index]; member.entries) {
+            changes += member.entries->size();
             pieces.emplace_back(member.entries->finish(head));
         } else {
+            ++changes;
             add_parts(pieces, head, member.type, member.key, std::move(member.delta));
         }
         if (!is_group) {
-            log_pieces(now, head.first, head.last, std::exchange(pieces, {}));
+            log_pieces(now, head.first, head.last, std::exchange(changes, 0), std::exchange(pieces, {}));
         }
     }
     if (is_group) {
-        log_pieces(now, first, last, std::move(pieces));
+        log_pieces(now, first, last, changes, std::move(pieces));
     }
     run.group.clear();
 }
@@ -246,11 +250,12 @@ void own_batches::add_parts(std::vector<batch_piece>& to, const codec::batch_hea
     }
 }
 
-void own_batches::log(net::monotonic_time now, std::uint64_t first, std::uint64_t last,
+void own_batches::log(net::monotonic_time now, std::uint64_t first, std::uint64_t last, std::size_t changes,
                       std::vector<codec::frame> frames, std::shared_ptr<large_batch> large) {
     const crdt::replica_id& self = with_.objects.self();
-    with_.joined.append(self, {first, last, std::move(frames), 0, now, self.node, std::move(large)});
+    with_.joined.append(self, {first, last, std::move(frames), 0, now, self.node, std::move(large), changes});
     last_made_ = now;
+    last_number_ = last;
     ++with_.counters.batches_made;
     // The next report tells peers that this node has the batch. They also learn that from the batch itself,
     // so the report is not urgent.

@@ -57,6 +57,12 @@ public:
     /// Continues to compute the checksums of large batches. Returns true if there is more to do.
     [[nodiscard]] bool checksum_some() { return !unchecked_.empty() && checksum_first(); }
 
+    /// The number of the last batch that the present incarnation has made; 0 if none.
+    [[nodiscard]] std::uint64_t last_number() const noexcept { return last_number_; }
+
+    /// Must be called when the node continues as a later incarnation.
+    void begin_incarnation() noexcept { last_number_ = 0; }
+
     /// Must be called when delta_context::lowest has changed.
     void update_limits();
 
@@ -106,10 +112,10 @@ private:
                    std::string_view key, crdt::byte_rope delta) const;
     /// Appends a batch with a single change that needs several frames. The batch belongs to no group.
     void log_parts(net::monotonic_time now, std::uint64_t type, std::string_view key, crdt::byte_rope delta);
-    void log_pieces(net::monotonic_time now, std::uint64_t first, std::uint64_t last,
+    void log_pieces(net::monotonic_time now, std::uint64_t first, std::uint64_t last, std::size_t changes,
                     std::vector<batch_piece> pieces);
     [[nodiscard]] bool checksum_first();
-    void log(net::monotonic_time now, std::uint64_t first, std::uint64_t last,
+    void log(net::monotonic_time now, std::uint64_t first, std::uint64_t last, std::size_t changes,
              std::vector<codec::frame> frames, std::shared_ptr<large_batch> large = nullptr);
     void check() const noexcept;
 
@@ -124,6 +130,7 @@ private:
     /// The time at which the first of the pending changes was seen.
     net::monotonic_time open_since_ = net::no_deadline;
     net::monotonic_time last_made_{};
+    std::uint64_t last_number_ = 0;
 };
 
 } // namespace phoenix::replication

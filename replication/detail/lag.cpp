@@ -1,5 +1,7 @@
 #include <phoenix/replication/detail/lag.hpp>
 
+#include <phoenix/replication/membership/holders.hpp>
+
 #include <algorithm>
 #include <optional>
 #include <utility>
@@ -15,13 +17,18 @@ void add_backlog(lag_status& lag, net::monotonic_time now, const batch_log& log,
         return;
     }
     lag.batches += joined - acknowledged;
+    std::uint64_t changes = 0;
     if (const std::optional<batch_log::tail> kept = log.after(origin, acknowledged)) {
         lag.bytes += kept->bytes;
+        changes += kept->changes;
         lag.age = std::max(lag.age, now - kept->oldest);
     }
     if (const std::optional<net::monotonic_time> evicted = log.evicted_after(origin, acknowledged)) {
         lag.age = std::max(lag.age, now - *evicted);
+        changes += log.evicted_changes_after(origin, acknowledged);
     }
+    // Batches that a state transfer has covered were never in the log. Each has at least one change.
+    lag.changes += std::max(changes, joined - acknowledged);
 }
 
 [[nodiscard]] lag_reason reason_of_link(const delta_machine& delta, const delta_machine::link_state& link,
@@ -67,6 +74,20 @@ void add_backlog(lag_status& lag, net::monotonic_time now, const batch_log& log,
     return past.ended.sessions > 0 ? lag_reason::connection_lost : lag_reason::never_linked;
 }
 
+/// Returns the backlog of a member, as far as this node knows the member's vector. `known` may be null.
+[[nodiscard]] lag_status backlog_of(net::monotonic_time now, const delta_machine& delta,
+                                    const known_peer* known) {
+    lag_status lag;
+    for (const auto& [origin, number] : delta.joined()) {
+        if (known == nullptr) {
+            add_backlog(lag, now, delta.log(), origin, 0, number);
+        } else if (known->is_retired ? origin == delta.self() : origin != known->replica) {
+            add_backlog(lag, now, delta.log(), origin, known->has.at(origin), number);
+        }
+    }
+    return lag;
+}
+
 } // namespace
 
 lag_status lag_of_link(net::monotonic_time now, const delta_machine& delta,
@@ -91,6 +112,39 @@ lag_status lag_of_unlinked(net::monotonic_time now, const delta_machine& delta, 
     add_backlog(lag, now, delta.log(), delta.self(), peer.has.at(delta.self()),
                 delta.joined().at(delta.self()));
     return lag;
+}
+
+cluster_lag lag_of_cluster(net::monotonic_time now, const delta_machine& delta, std::size_t unbatched,
+                           const convergence_status& compared) {
+    const report_exchange& reports = delta.reports();
+    cluster_lag all{.self = delta.self().node};
+    crdt::version_vector anywhere;
+    for (const std::uint64_t node : other_members(reports.peers(), reports.members())) {
+        const known_peer* const known = reports.peers().find(node);
+        const lag_status backlog = backlog_of(now, delta, known);
+        member_lag& row = all.members.emplace_back();
+        row.node = node;
+        row.changes = backlog.changes + unbatched;
+        row.age = backlog.age;
+        if (known == nullptr) {
+            continue;
+        }
+        anywhere.merge(known->has.entries());
+        if (std::ranges::any_of(reports.links(),
+                                [&](const auto& each) { return each.second.peer.node == node; })) {
+            row.reached = member_route::linked;
+        } else if (reports.is_present(now, *known)) {
+            row.reached = member_route::relayed;
+        }
+        const auto result = std::ranges::find(compared.peers, known->replica, &peer_convergence::peer);
+        if (result != compared.peers.end() && result->state == agreement::different) {
+            row.differing_objects = std::max<std::uint64_t>(result->differing_objects, 1);
+        }
+    }
+    for (const auto& [origin, number] : anywhere) {
+        all.missing_batches += number - std::min(number, delta.joined().at(origin));
+    }
+    return all;
 }
 
 } // namespace phoenix::replication::detail

@@ -2,9 +2,13 @@
 #pragma once
 
 #include <phoenix/net/time.hpp>
+#include <phoenix/replication/anti_entropy/convergence.hpp>
+#include <phoenix/replication/cluster_lag.hpp>
 #include <phoenix/replication/delta/delta_machine.hpp>
 #include <phoenix/replication/lag_status.hpp>
 #include <phoenix/replication/session/mesh.hpp>
+
+#include <cstddef>
 
 namespace phoenix::replication::detail {
 
@@ -15,5 +19,9 @@ namespace phoenix::replication::detail {
 /// Precondition: there is no link to the peer.
 [[nodiscard]] lag_status lag_of_unlinked(net::monotonic_time now, const delta_machine& delta,
                                          const known_peer& peer, const mesh& sessions);
+
+/// `unbatched` is the number of local changes that are in no batch yet.
+[[nodiscard]] cluster_lag lag_of_cluster(net::monotonic_time now, const delta_machine& delta,
+                                         std::size_t unbatched, const convergence_status& compared);
 
 } // namespace phoenix::replication::detail

@@ -1,6 +1,5 @@
 #include <phoenix/replication/detail/node_impl.hpp>
 
-#include <phoenix/codec/messages.hpp>
 #include <phoenix/config.hpp>
 #include <phoenix/net/error.hpp>
 #include <phoenix/net/shielded.hpp>
@@ -88,7 +87,8 @@ node_impl::node_impl(net::loop& owner, type_registry types, const node_options& 
                   }}),
       tracing_(owner, objects_, delta_, how.tracing), protocols_(owner, how.id),
       subscribers_(owner, objects_, protocols_), next_tick_(owner, work_),
-      reads_(owner, delta_, barriers_, quorum_, work_), memory_(memory_shares_of(how)) {
+      reads_(owner, delta_, barriers_, quorum_, work_), memory_(memory_shares_of(how)),
+      updates_(how.updates_kept) {
     objects_.set_wall_clock([this] { return cluster_time(); });
     delta_.set_corruption_check(
         [this](const stored_object& object) { return repair_.is_corrupt(object.place()); });

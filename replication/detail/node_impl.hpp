@@ -7,6 +7,7 @@
 #include <phoenix/net/scope.hpp>
 #include <phoenix/net/task.hpp>
 #include <phoenix/replication/anti_entropy/anti_entropy.hpp>
+#include <phoenix/replication/cluster_lag.hpp>
 #include <phoenix/replication/delta/delta_machine.hpp>
 #include <phoenix/replication/detail/node_tracing.hpp>
 #include <phoenix/replication/detail/notifier.hpp>
@@ -28,6 +29,7 @@
 #include <phoenix/replication/session/mesh.hpp>
 #include <phoenix/replication/store/object_store.hpp>
 #include <phoenix/replication/telemetry/registry.hpp>
+#include <phoenix/replication/update_log.hpp>
 
 #include <cstdint>
 #include <optional>
@@ -107,6 +109,12 @@ public:
 
     [[nodiscard]] telemetry::registry& metrics() noexcept { return metrics_; }
 
+    [[nodiscard]] cluster_lag lag() const;
+
+    [[nodiscard]] std::vector<logged_update> recent_updates(std::size_t count) const;
+
+    [[nodiscard]] update_log& updates() noexcept { return updates_; }
+
 private:
     /// Restores the node's data from disk.
     [[nodiscard]] net::task<> recover();
@@ -181,6 +189,9 @@ private:
 
     // --- change_observer
     void changed_here(const stored_object& object) noexcept override {
+        if (updates_.is_enabled()) {
+            updates_.add(object, loop_.now(), objects_.self().incarnation, delta_.last_own_batch());
+        }
         if (!is_collecting_ || changes().reports_local(object) ||
             objects_.pending_changes() >= delta_.options().batch_changes_max) {
             work_.set();
@@ -235,6 +246,7 @@ private:
     std::size_t skipped_types_ = 0;
     /// The share of each buffer. The `used` fields stay 0: status() fills them in.
     memory_status memory_;
+    update_log updates_;
     std::uint64_t reloads_ = 0;
     /// True while this node is stale and is waiting for a peer to receive all of this node's changes.
     bool is_handing_over_ = false;

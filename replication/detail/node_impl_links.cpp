@@ -19,7 +19,8 @@ namespace {
 }
 
 [[nodiscard]] bool is_report(codec::frame_kind kind) noexcept {
-    return kind == codec::frame_kind::report || kind == codec::frame_kind::short_report;
+    return kind == codec::frame_kind::report || kind == codec::frame_kind::short_report ||
+           kind == codec::frame_kind::compact_report;
 }
 
 } // namespace

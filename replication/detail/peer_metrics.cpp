@@ -15,6 +15,8 @@ void write_lag(metric_writer& out, const std::string& peer, const lag_status& la
     const telemetry::label_set labels{{"peer", peer}};
     out.gauge("phoenix_peer_backlog_batches", "Batches that the peer has not acknowledged.")
         .add(labels, lag.batches);
+    out.gauge("phoenix_peer_backlog_changes", "Changes of objects in the unacknowledged batches.")
+        .add(labels, lag.changes);
     out.gauge("phoenix_peer_backlog_bytes", "Size of the unacknowledged batches that are still in the log.")
         .add(labels, lag.bytes);
     out.gauge("phoenix_peer_backlog_age_seconds", "Age of the oldest unacknowledged batch.")

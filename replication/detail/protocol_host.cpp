@@ -27,7 +27,8 @@ constexpr net::nanoseconds retry_pause = std::chrono::seconds(1);
 
 [[nodiscard]] bool is_acknowledgement(codec::frame_kind kind) noexcept {
     using enum codec::frame_kind;
-    return kind == report || kind == short_report || kind == batch_ack || kind == transfer_ack;
+    return kind == report || kind == short_report || kind == compact_report || kind == batch_ack ||
+           kind == transfer_ack;
 }
 
 } // namespace

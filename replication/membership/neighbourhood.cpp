@@ -3,17 +3,9 @@
 #include <phoenix/config.hpp>
 
 #include <algorithm>
-#include <chrono>
 #include <utility>
 
 namespace phoenix::replication {
-
-namespace {
-
-/// A node more than two hops away counts as absent once no peer has reported anything new about it for this long.
-constexpr net::nanoseconds absent_after = std::chrono::seconds(30);
-
-} // namespace
 
 void neighbourhood::set_linked(std::vector<crdt::replica_id> processes) {
     processes_ = std::move(processes);

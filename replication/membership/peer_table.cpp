@@ -76,6 +76,11 @@ bool peer_table::raise_times(const crdt::replica_id& replica, std::uint64_t join
 
 void peer_table::set_relayed(const crdt::replica_id& replica, net::monotonic_time now) {
     if (known_peer* const known = meet(replica)) {
+        if (known->relayed && now - *known->relayed >= absent_after) {
+            // Peers may have retired the node in its absence. assign() makes the relays send its whole vector again.
+            known->has.assign(known->has.entries());
+            changes_.note(replica);
+        }
         known->relayed = now;
         known->is_retired = false;
     }

@@ -9,12 +9,16 @@
 #include <phoenix/replication/membership/change_log.hpp>
 #include <phoenix/replication/membership/tracked_vector.hpp>
 
+#include <chrono>
 #include <cstdint>
 #include <map>
 #include <optional>
 #include <vector>
 
 namespace phoenix::replication {
+
+/// A node more than two hops away counts as absent once no peer has reported anything new about it for this long.
+inline constexpr net::nanoseconds absent_after = std::chrono::seconds(30);
 
 struct known_peer {
     crdt::replica_id replica;

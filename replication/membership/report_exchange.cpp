@@ -312,7 +312,7 @@ void report_exchange::receive_relayed_row(net::monotonic_time now, peer_link& fr
     const bool has_news = peers_.raise_vector(about, from_wire(row.has));
     const bool is_settled_further = peers_.raise_times(about, 0, row.settled_us);
     from.others.received(known, row, was_up_to_date);
-    if (has_news || is_settled_further) {
+    if (has_news || is_settled_further || row.joined_us > known.joined_us) {
         peers_.set_relayed(about, now);
     }
     if (is_new || has_news || is_settled_further) {

@@ -14,7 +14,7 @@ std::size_t entries_per_frame(const codec::limits& limits) noexcept {
 }
 
 report_writer::report_writer(codec::report head, const codec::limits& limits, protocol_output& out,
-                             const crdt::replica_id& self, const peer_link& to)
+                             const crdt::replica_id& self, peer_link& to)
     : limits_(limits), out_(out), self_(self), to_(to), message_(std::move(head)),
       asks_(std::exchange(message_.asks, 0)), answers_(std::exchange(message_.answers, 0)),
       room_(entries_per_frame(limits)) {
@@ -54,6 +54,9 @@ void report_writer::send() {
     codec::frame shortened;
     if (to_.reads_short_frames) {
         shortened = codec::shorten(message_, to_wire(self_), to_wire(to_.peer));
+    }
+    if (shortened.empty() && to_.compactor) {
+        shortened = to_.compactor->compact(message_, limits_);
     }
     out_.send(to_.id, shortened.empty() ? codec::encode(message_, limits_) : std::move(shortened));
     message_.peers.clear();

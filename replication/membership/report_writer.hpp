@@ -25,7 +25,7 @@ class report_writer {
 public:
     /// `head` has no rows. Its question and answer (question_log.hpp) are sent in the last frame.
     report_writer(codec::report head, const codec::limits& limits, protocol_output& out,
-                  const crdt::replica_id& self, const peer_link& to);
+                  const crdt::replica_id& self, peer_link& to);
 
     void add(codec::peer_report row);
 
@@ -38,7 +38,7 @@ private:
     const codec::limits& limits_;
     protocol_output& out_;
     crdt::replica_id self_;
-    const peer_link& to_;
+    peer_link& to_;
     codec::report message_;
     std::uint64_t asks_;
     std::uint64_t answers_;

@@ -295,11 +295,11 @@ codec::frame handshake::welcome(const std::vector<codec::type_entry>& types) con
     mine.frame_bytes_max = how_.frames.frame_bytes_max;
     mine.window_bytes = how_.window_bytes;
     mine.types = types;
-    mine.features = how_.is_visitor
-                        ? codec::feature::visitor
-                        : codec::feature::members | codec::feature::repair | codec::feature::durability |
-                              codec::feature::delayed_reports | codec::feature::forgetting |
-                              codec::feature::short_frames | codec::feature::sync_requests;
+    mine.features = how_.is_visitor ? codec::feature::visitor
+                                    : codec::feature::members | codec::feature::repair |
+                                          codec::feature::durability | codec::feature::delayed_reports |
+                                          codec::feature::forgetting | codec::feature::short_frames |
+                                          codec::feature::sync_requests | codec::feature::partial_meshes;
     mine.features |= how_.accepts_traces ? codec::feature::tracing : 0;
     for (const auto* const all : {&how_.types, &how_.previous_types}) {
         for (const codec::type_entry& each : *all) {

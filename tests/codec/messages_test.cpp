@@ -54,6 +54,7 @@ BOOST_AUTO_TEST_CASE(every_message_survives_encoding_and_decoding) {
     expect_same_after_decoding<behind>(from);
     expect_same_after_decoding<durable_batches>(from);
     expect_same_after_decoding<sync_request>(from);
+    expect_same_after_decoding<batch_prune>(from);
     expect_same_after_decoding<transfer_request>(from);
     expect_same_after_decoding<transfer_begin>(from);
     expect_same_after_decoding<transfer_ack>(from);
@@ -266,7 +267,9 @@ BOOST_AUTO_TEST_CASE(kinds_have_the_numbers_of_the_specification) {
     BOOST_TEST(static_cast<int>(frame_kind::sync_request) == 156);
     BOOST_TEST(static_cast<int>(frame_kind::placement_copies) == 170);
     BOOST_TEST(static_cast<int>(frame_kind::placement_reply) == 173);
-    BOOST_TEST(named == 48);
+    BOOST_TEST(static_cast<int>(frame_kind::compact_report) == 176);
+    BOOST_TEST(static_cast<int>(frame_kind::batch_prune) == 177);
+    BOOST_TEST(named == 50);
 }
 
 BOOST_AUTO_TEST_CASE(an_envelope_carries_whole_frames_in_their_lane) {

@@ -212,6 +212,11 @@ inline durable_batches some(random_frames& from) {
 }
 
 template <>
+inline batch_prune some(random_frames& from) {
+    return {from.number()};
+}
+
+template <>
 inline sync_request some(random_frames& from) {
     return {from.number()};
 }

@@ -87,6 +87,8 @@ inline void copy_entries(entries_writer& to, const entries_view& from) {
         return encode(decode<transfer_cancel>(payload, reading), writing);
     case frame_kind::report_request:
         return encode(decode<report_request>(payload, reading), writing);
+    case frame_kind::batch_prune:
+        return encode(decode<batch_prune>(payload, reading), writing);
     case frame_kind::batch_ack:
         return encode(decode<batch_ack>(payload, reading), writing);
     case frame_kind::members:
@@ -117,6 +119,7 @@ inline void copy_entries(entries_writer& to, const entries_view& from) {
     case frame_kind::packed_objects:
     case frame_kind::short_batch:
     case frame_kind::short_report:
+    case frame_kind::compact_report:
         break;
     }
     return frame::of(kind, lane::control, payload, writing);

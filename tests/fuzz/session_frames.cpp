@@ -10,6 +10,7 @@
 // differences that a node cannot detect (see hearsay.hpp and is_alike()). A node cannot detect impersonation either, so
 // the test skips frames in which the stranger poses as an honest node. At exit, the target prints how many frames of
 // each kind were accepted and refused.
+#include <phoenix/codec/compact_report.hpp>
 #include <phoenix/codec/error.hpp>
 #include <phoenix/codec/frame_reader.hpp>
 #include <phoenix/codec/messages.hpp>
@@ -281,8 +282,11 @@ bool speaks_for_others(const codec::frame& frame) {
             const auto message = codec::decode<codec::transfer_part>(frame.payload(), bounds);
             return writes_for_honest(message.part.type, message.part.bytes);
         }
-        case frame_kind::report: {
-            const auto message = codec::decode<codec::report>(frame.payload(), bounds);
+        case frame_kind::report:
+        case frame_kind::compact_report: {
+            const auto message = frame.kind() == frame_kind::report
+                                     ? codec::decode<codec::report>(frame.payload(), bounds)
+                                     : codec::report_expander().expand(frame.payload(), bounds);
             return std::ranges::any_of(message.peers, [&](const codec::peer_report& each) {
                 return is_honest(each.about.node) || names_honest(each.has);
             });
@@ -291,7 +295,8 @@ bool speaks_for_others(const codec::frame& frame) {
             return false;
         }
     } catch (const std::system_error&) {
-        return false;
+        // A `compact_report` may be valid after earlier ones, and then name any node.
+        return frame.kind() == frame_kind::compact_report;
     }
 }
 

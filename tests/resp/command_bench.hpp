@@ -41,6 +41,17 @@ struct fake_cluster final : cluster {
         return made;
     }
 
+    [[nodiscard]] replication::cluster_lag lag() const override {
+        return {.self = 1, .members = {{.node = 2, .changes = 12, .age = std::chrono::milliseconds(3456)}}};
+    }
+
+    [[nodiscard]] std::vector<replication::logged_update>
+    recent_updates(std::size_t /*count*/) const override {
+        return {};
+    }
+
+    [[nodiscard]] replication::update_log& updates() noexcept override { return no_updates; }
+
     void cut(std::uint64_t node) override { cut_nodes.insert(node); }
 
     void heal(std::uint64_t node) override { cut_nodes.erase(node); }
@@ -68,6 +79,7 @@ struct fake_cluster final : cluster {
 
     [[nodiscard]] std::size_t used_memory() override { return memory; }
 
+    replication::update_log no_updates{0};
     bool loads = false;
     std::size_t memory = 0;
     replication::departure last_departure{};

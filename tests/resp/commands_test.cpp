@@ -309,6 +309,17 @@ BOOST_AUTO_TEST_CASE(hello_selects_the_protocol_version) {
     BOOST_TEST(run({"CLIENT", "GETNAME"}) == null);
 }
 
+BOOST_AUTO_TEST_CASE(phoenix_lag_describes_each_peer_in_numbers_and_in_words) {
+    bench run;
+    const std::string said = run({"PHOENIX.LAG"});
+    for (const char* const part :
+         {"converged\r\n:0\r\n", "changes_behind\r\n:12\r\n", "behind_us\r\n:3456000\r\n",
+          "\r\nnode 2 is 12 changes and 3.4 s behind (unreachable)\r\n"}) {
+        BOOST_TEST(said.find(part) != std::string::npos, said);
+    }
+    BOOST_TEST(run({"PHOENIX.UPDATES", "-1"}) == "-ERR expected a count of 0 or more, found -1\r\n");
+}
+
 BOOST_AUTO_TEST_CASE(command_and_config_describe_the_server) {
     bench run;
     BOOST_TEST(run({"COMMAND", "COUNT"}) == ":" + std::to_string(all_commands().size()) + "\r\n");

@@ -31,6 +31,14 @@ public:
 
     [[nodiscard]] replication::node_status status() const override { return self_.status(); }
 
+    [[nodiscard]] replication::cluster_lag lag() const override { return self_.lag(); }
+
+    [[nodiscard]] std::vector<replication::logged_update> recent_updates(std::size_t count) const override {
+        return self_.recent_updates(count);
+    }
+
+    [[nodiscard]] replication::update_log& updates() noexcept override { return self_.updates(); }
+
     void cut(std::uint64_t node) override { self_.cut(node); }
 
     void heal(std::uint64_t node) override { self_.heal(node); }
@@ -456,6 +464,17 @@ net::task<> brings_a_foreign_token(bench& here) {
     BOOST_TEST(said.starts_with("-ERR expected a token of this cluster"), said);
 }
 
+net::task<> lists_its_writes(bench& here) {
+    net::stream peer = co_await net::connect(here.door.local_endpoint());
+    const std::string request =
+        "SET old 1\r\nGET old\r\nMULTI\r\nINCR a\r\nSADD b x\r\nEXEC\r\nPHOENIX.UPDATES 2\r\nPING\r\n";
+    const std::string said = co_await ask(peer, request, "+PONG\r\n");
+    const std::size_t older = said.find(":2\r\n$7\r\ncommand\r\n$4\r\nincr\r\n$3\r\nkey\r\n$1\r\na\r\n");
+    BOOST_TEST(older != std::string::npos, said);
+    BOOST_TEST(said.find(":3\r\n$7\r\ncommand\r\n$4\r\nsadd\r\n$3\r\nkey\r\n$1\r\nb\r\n") < older, said);
+    BOOST_TEST(said.find("old") == std::string::npos, said);
+}
+
 net::task<> send_all(net::stream& peer, std::string_view text) {
     co_await peer.write(text);
     co_await peer.flush();
@@ -652,6 +671,10 @@ BOOST_AUTO_TEST_CASE(a_client_with_a_token_reads_its_write_at_another_peer) {
 
 BOOST_AUTO_TEST_CASE(a_token_of_another_cluster_is_refused_without_waiting) {
     on_a_port(brings_a_foreign_token);
+}
+
+BOOST_AUTO_TEST_CASE(phoenix_updates_lists_the_last_writes_with_their_commands) {
+    on_a_port(&lists_its_writes);
 }
 
 BOOST_AUTO_TEST_CASE(other_clients_are_served_during_a_long_pipeline) {

@@ -175,8 +175,10 @@ struct schedule::world {
     void connect(wire& w) {
         w.queues = {};
         w.is_whole = true;
-        const std::uint64_t features =
-            one_in(4) ? 0 : codec::feature::delayed_reports | codec::feature::short_frames;
+        const std::uint64_t features = one_in(4)
+                                           ? 0
+                                           : codec::feature::delayed_reports | codec::feature::short_frames |
+                                                 codec::feature::partial_meshes;
         for (const std::size_t end : {0U, 1U}) {
             w.names[end] = link_id(++names);
             w.is_up[end] = true;

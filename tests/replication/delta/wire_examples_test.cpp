@@ -172,6 +172,16 @@ void send_short_forms(examples& made) {
     made["short-report"] = copy_of(bench.sent(1, 0, frame_kind::short_report).back().bytes());
 }
 
+void send_a_compact_report(examples& made) {
+    lab bench(2);
+    bench.set_features(codec::feature::delayed_reports | codec::feature::partial_meshes);
+    bench.connect(0, 1);
+    bench.settle();
+    add(bench, 0, "x", "tea");
+    bench.pass(report_options().interval);
+    made["compact-report"] = copy_of(bench.sent(1, 0, frame_kind::compact_report).back().bytes());
+}
+
 /// The `anti_entropy` protocol of one lab node. It is linked to the other node.
 struct comparing_node {
     comparing_node(lab& bench, std::size_t node)
@@ -317,6 +327,7 @@ BOOST_AUTO_TEST_CASE(the_documented_examples_match_the_bytes_that_nodes_send) {
     shake_hands(made);
     acknowledge_a_batch(made);
     send_short_forms(made);
+    send_a_compact_report(made);
     repair_an_object(made);
     remove_elements(made);
     transfer_states(made);

@@ -129,7 +129,7 @@ BOOST_AUTO_TEST_CASE(a_row_larger_than_a_frame_is_sent_in_pieces) {
     protocol_output out;
     codec::report head;
     head.asks = 4;
-    const lone_link link;
+    lone_link link;
     report_writer writer(head, limits, out, {1, 1}, link.to);
     codec::peer_report row{.about = {1, 1}, .joined_us = 99};
     for (std::uint64_t node = 1; node <= 20; ++node) {
@@ -156,7 +156,7 @@ BOOST_AUTO_TEST_CASE(a_row_sent_in_pieces_has_all_neighbours_in_the_last_piece) 
     codec::limits limits;
     limits.vector_entries_max = 10;
     protocol_output out;
-    const lone_link link;
+    lone_link link;
     report_writer writer({}, limits, out, {1, 1}, link.to);
     codec::peer_report row{.about = {1, 1}, .tells_neighbours = true};
     for (std::uint64_t node = 1; node <= 20; ++node) {

@@ -1,0 +1,79 @@
+#include <phoenix/replication/cluster_lag.hpp>
+
+#include <algorithm>
+#include <chrono>
+
+namespace phoenix::replication {
+
+namespace {
+
+[[nodiscard]] std::string count_in_words(std::uint64_t count, const char* one, const char* several) {
+    return std::to_string(count) + " " + (count == 1 ? one : several);
+}
+
+[[nodiscard]] std::string age_in_words(net::nanoseconds age) {
+    const auto milliseconds = age / std::chrono::milliseconds(1);
+    if (milliseconds < 1000) {
+        return std::to_string(milliseconds) + " ms";
+    }
+    return std::to_string(milliseconds / 1000) + "." + std::to_string(milliseconds / 100 % 10) + " s";
+}
+
+} // namespace
+
+std::size_t cluster_lag::up_to_date() const noexcept {
+    return static_cast<std::size_t>(std::ranges::count_if(members, &member_lag::is_up_to_date));
+}
+
+bool cluster_lag::has_converged() const noexcept {
+    return missing_batches == 0 && std::ranges::all_of(members, [](const member_lag& each) {
+               return each.is_up_to_date() && each.reached != member_route::unreachable;
+           });
+}
+
+std::string_view to_text(member_route route) noexcept {
+    switch (route) {
+    case member_route::linked:
+        return "linked";
+    case member_route::relayed:
+        return "relayed";
+    case member_route::unreachable:
+        return "unreachable";
+    }
+    return {};
+}
+
+std::string to_text(const member_lag& lag) {
+    std::string text = "node " + std::to_string(lag.node);
+    if (lag.changes > 0) {
+        text += " is " + count_in_words(lag.changes, "change", "changes") + " and " + age_in_words(lag.age) +
+                " behind";
+    }
+    if (lag.differing_objects > 0) {
+        text += lag.changes > 0 ? ", and" : "";
+        text += " differs in " + count_in_words(lag.differing_objects, "object", "objects");
+    }
+    text += lag.is_up_to_date() ? " is up to date" : "";
+    text += lag.reached == member_route::relayed ? " (no direct link)" : "";
+    text += lag.reached == member_route::unreachable ? " (unreachable)" : "";
+    return text;
+}
+
+std::string to_text(const cluster_lag& lag) {
+    const std::string self = "node " + std::to_string(lag.self);
+    if (lag.members.empty()) {
+        return self + " is the only member\n";
+    }
+    std::string text = std::to_string(lag.up_to_date()) + " of " +
+                       count_in_words(lag.members.size(), "other member", "other members") +
+                       (lag.up_to_date() == 1 ? " has" : " have") + " everything that " + self + " has\n";
+    if (lag.missing_batches > 0) {
+        text += self + " lacks " + count_in_words(lag.missing_batches, "batch", "batches") + " of changes\n";
+    }
+    for (const member_lag& each : lag.members) {
+        text += to_text(each) + "\n";
+    }
+    return text;
+}
+
+} // namespace phoenix::replication

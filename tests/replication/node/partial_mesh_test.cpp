@@ -1,0 +1,312 @@
+// Nodes that reach each other only through other nodes; how far they are behind; and the log of their writes.
+#include <phoenix/replication/cluster_lag.hpp>
+#include <phoenix/replication/level.hpp>
+#include <phoenix/replication/update_log.hpp>
+
+#include "sim_lab.hpp"
+
+#include <boost/test/unit_test.hpp>
+
+#include <algorithm>
+#include <chrono>
+#include <optional>
+#include <string>
+#include <vector>
+
+namespace phoenix::replication::testing {
+
+BOOST_AUTO_TEST_SUITE(partial_mesh_test)
+
+namespace {
+
+using namespace std::chrono_literals;
+
+/// For each node from 1 on, the nodes that it dials.
+using dial_lists = std::vector<std::vector<std::uint64_t>>;
+
+const dial_lists pair_of_nodes{{2}, {1}};
+const dial_lists chain_of_five{{2}, {1, 3}, {2, 4}, {3, 5}, {4}};
+const dial_lists tree_of_seven{{2, 3}, {1, 4, 5}, {1, 6, 7}, {2}, {2}, {3}, {3}};
+/// Node 4 is three hops from node 1, over node 3 and over node 5.
+const dial_lists ring_of_six{{2}, {3}, {4}, {5}, {6}, {1}};
+
+class partial_mesh : public sim_lab {
+public:
+    explicit partial_mesh(const dial_lists& dialled, void (*adjust)(node_options&) = nullptr) {
+        for (const auto& peers : dialled) {
+            node_options made = options(nodes_.size() + 1);
+            for (const std::uint64_t other : peers) {
+                made.peers.push_back("10.0.0." + std::to_string(other) + ":7000");
+            }
+            if (adjust != nullptr) {
+                adjust(made);
+            }
+            nodes_.push_back(&add(made));
+        }
+        all.run_for(3s);
+    }
+
+    [[nodiscard]] sim_peer& operator[](std::uint64_t id) const { return *nodes_.at(id - 1); }
+
+    [[nodiscard]] net::sim::node& machine(std::uint64_t id) const { return (*this)[id].machine(); }
+
+    void count(std::uint64_t id, const std::string& key = "hits") const {
+        (*this)[id]->open<crdt::grow_counter>(key).change(
+            [](auto& state, auto& here) { return state.increment(here, 1); });
+    }
+
+    [[nodiscard]] std::uint64_t hits(std::uint64_t id) const {
+        return (*this)[id]->open<crdt::grow_counter>("hits")->value();
+    }
+
+    /// Returns the time that an increment at one node takes to reach another.
+    net::nanoseconds deliver(std::uint64_t from, std::uint64_t to) {
+        const net::nanoseconds began = all.elapsed();
+        const std::uint64_t before = hits(to);
+        count(from);
+        BOOST_TEST_REQUIRE(all.run_until([&] { return hits(to) > before; }, 10s));
+        const net::nanoseconds took = all.elapsed() - began;
+        all.run_for(200ms);
+        return took;
+    }
+
+    [[nodiscard]] std::uint64_t total(std::uint64_t delta_counters::* counter) const {
+        std::uint64_t sum = 0;
+        for (const sim_peer* const each : nodes_) {
+            sum += (*each)->brief_status().delta.*counter;
+        }
+        return sum;
+    }
+
+    [[nodiscard]] std::string outcome(std::uint64_t id, net::task<acknowledgements> work) {
+        std::optional<std::string> text;
+        machine(id).here().spawn(keep_text(std::move(work), &text));
+        BOOST_TEST_REQUIRE(all.run_until([&] { return text.has_value(); }, 10s));
+        return text.value_or("");
+    }
+
+private:
+    static net::task<> keep_text(net::task<acknowledgements> work, std::optional<std::string>* text) {
+        const acknowledgements found = co_await std::move(work);
+        *text = to_text(found);
+    }
+
+    std::vector<sim_peer*> nodes_;
+};
+
+} // namespace
+
+// --- Forwarding.
+
+BOOST_AUTO_TEST_CASE(each_node_of_a_ring_soon_gets_each_batch_only_once) {
+    partial_mesh lab(ring_of_six);
+    lab.deliver(1, 4);
+    BOOST_TEST(lab.total(&delta_counters::batches_sent) > 5U);
+    BOOST_TEST(lab.total(&delta_counters::prunes_sent) > 0U);
+    lab.deliver(1, 4);
+    const std::uint64_t before = lab.total(&delta_counters::batches_sent);
+    for (int round = 0; round < 10; ++round) {
+        BOOST_TEST((lab.deliver(1, 4) < delta_options().forward_delay));
+    }
+    BOOST_TEST(lab.total(&delta_counters::batches_sent) - before == 10U * 5U);
+}
+
+BOOST_AUTO_TEST_CASE(a_pruned_link_takes_over_after_one_delay_if_the_other_path_stalls) {
+    int delayed = 0;
+    for (const std::uint64_t stalled : {2U, 6U}) {
+        partial_mesh lab(ring_of_six);
+        lab.deliver(1, 4);
+        lab.all.pause(lab.machine(stalled), 2s);
+        const net::nanoseconds first = lab.deliver(1, 4);
+        delayed += first >= delta_options().forward_delay ? 1 : 0;
+        BOOST_TEST((first < 2 * delta_options().forward_delay));
+        BOOST_TEST((lab.deliver(1, 4) < delta_options().forward_delay));
+    }
+    BOOST_TEST(delayed == 1);
+}
+
+BOOST_AUTO_TEST_CASE(a_stream_of_batches_over_two_equally_fast_paths_does_not_get_both_pruned) {
+    partial_mesh lab(ring_of_six);
+    for (std::uint64_t written = 1; written <= 1500; ++written) {
+        lab.count(1);
+        lab.all.run_for(100us);
+        BOOST_TEST_REQUIRE(written - lab.hits(4) < 400U);
+    }
+    BOOST_TEST(lab.total(&delta_counters::prunes_sent) < 10U);
+}
+
+// --- Loading, stopping, levels and forgetting.
+
+BOOST_AUTO_TEST_CASE(the_end_of_a_chain_hands_over_when_it_stops_and_loads_everything_when_it_returns) {
+    partial_mesh lab(chain_of_five);
+    lab.deliver(1, 5);
+    lab.count(5);
+    lab.all.stop(lab.machine(5));
+    BOOST_TEST(lab.all.run_until([&] { return !lab.machine(5).is_up(); }, 1s));
+    BOOST_TEST(!lab[5].has_said("no linked peer has"));
+    lab.deliver(1, 4);
+    BOOST_TEST(lab.hits(1) == 3U);
+    lab.all.start(lab.machine(5));
+    BOOST_TEST_REQUIRE(lab.all.run_until([&] { return lab[5].is_running() && !lab[5]->is_loading(); }, 1s));
+    BOOST_TEST(lab.hits(5) == 3U);
+    BOOST_TEST(lab[5]->lag().members.size() == 4U);
+}
+
+BOOST_AUTO_TEST_CASE(the_root_of_a_tree_loads_from_both_halves_and_joins_them_again) {
+    partial_mesh lab(tree_of_seven);
+    lab.all.kill(lab.machine(1));
+    lab.deliver(4, 5);
+    lab.deliver(7, 6);
+    lab.all.start(lab.machine(1));
+    BOOST_TEST_REQUIRE(lab.all.run_until([&] { return lab[1].is_running() && !lab[1]->is_loading(); }, 1s));
+    BOOST_TEST(lab.hits(1) == 2U);
+    lab.all.run_for(1s);
+    BOOST_TEST(lab.hits(4) == 2U);
+    BOOST_TEST(lab[4]->lag().has_converged(), to_text(lab[4]->lag()));
+}
+
+BOOST_AUTO_TEST_CASE(levels_count_the_far_leaves_of_a_tree) {
+    partial_mesh lab(tree_of_seven);
+    const auto write = [&](const level& wanted) {
+        lab.count(4);
+        return lab.outcome(4, lab[4]->until_acknowledged(lab[4]->mark(), wanted, 200ms));
+    };
+    BOOST_TEST(write(level::all).starts_with("level met"));
+    BOOST_TEST(lab.outcome(7, lab[7]->read_barrier(level::all, 200ms)).starts_with("level met"));
+    lab.all.cut(lab.machine(3), lab.machine(7));
+    BOOST_TEST(write(level::all) == "level not met: acknowledged by 1, 2, 3, 4, 5, 6; missing 7");
+    BOOST_TEST(write(level::majority).starts_with("level met"));
+}
+
+BOOST_AUTO_TEST_CASE(a_removal_is_forgotten_only_once_the_far_end_of_a_chain_has_it) {
+    partial_mesh lab(chain_of_five);
+    auto names = lab[1]->open<crdt::or_set<std::string>>("names");
+    names.edit([](auto set) { set.add("ann"); });
+    lab.all.run_for(1s);
+    lab.all.cut(lab.machine(4), lab.machine(5));
+    names.remove();
+    lab.all.run_for(15s);
+    BOOST_TEST(lab[1]->objects().size() == 1U);
+    BOOST_TEST(lab[1]->status().forgetting.blocked_by == 5U);
+    lab.all.heal(lab.machine(4), lab.machine(5));
+    BOOST_TEST(
+        lab.all.run_until([&] { return lab[1]->objects().size() + lab[5]->objects().size() == 0; }, 30s));
+}
+
+// --- Lag.
+
+BOOST_AUTO_TEST_CASE(the_lag_counts_the_changes_of_all_nodes_and_the_age_of_the_oldest) {
+    partial_mesh lab(chain_of_five);
+    lab.all.clog(lab.machine(4), lab.machine(5));
+    lab[1]->change_together([&] {
+        lab.count(1, "a");
+        lab.count(1, "b");
+    });
+    BOOST_TEST(lab[1]->lag().members.at(0).changes == 2U);
+    lab.all.run_for(1s);
+    for (const char* const key : {"a", "a", "b", "c"}) {
+        lab.count(3, key);
+    }
+    lab.all.run_for(2450ms);
+    BOOST_TEST(to_text(lab[1]->lag()) == "3 of 4 other members have everything that node 1 has\n"
+                                         "node 2 is up to date\n"
+                                         "node 3 is up to date (no direct link)\n"
+                                         "node 4 is up to date (no direct link)\n"
+                                         "node 5 is 5 changes and 3.4 s behind (no direct link)\n");
+    BOOST_TEST(lab[4]->status().peers.back().lag.changes == 5U);
+    BOOST_TEST(!lab[1]->lag().has_converged());
+    lab.all.unclog(lab.machine(4), lab.machine(5));
+    lab.all.run_for(1s);
+    BOOST_TEST(lab[1]->lag().has_converged());
+}
+
+BOOST_AUTO_TEST_CASE(the_lag_includes_evicted_batches_and_members_that_were_never_seen) {
+    partial_mesh lab(pair_of_nodes, [](node_options& how) {
+        how.members = {1, 2, 3};
+        how.delta.buffer_batches_max = 4;
+    });
+    for (int batch = 0; batch < 20; ++batch) {
+        lab.count(2, "a");
+        lab.count(2, "b");
+        lab.all.run_for(100ms);
+    }
+    BOOST_TEST(lab[1]->status().evicted_batches == 16U);
+    const member_lag absent = lab[1]->lag().members.at(1);
+    BOOST_TEST(absent.changes == 40U);
+    BOOST_TEST((absent.age > 1s));
+    BOOST_TEST(to_text(absent).ends_with("behind (unreachable)"));
+}
+
+// cloudnative-pg issue 2003 and tarantool issue 2976: an idle cluster showed a lag.
+BOOST_AUTO_TEST_CASE(idle_nodes_have_no_lag_and_stay_reachable_while_another_member_is_down) {
+    partial_mesh lab(chain_of_five);
+    lab.deliver(3, 5);
+    lab.all.kill(lab.machine(5));
+    lab.all.jump_clock(lab.machine(4), 1h);
+    lab.all.run_for(90s);
+    BOOST_TEST(to_text(lab[1]->lag().members.at(2)) == "node 4 is up to date (no direct link)");
+    BOOST_TEST(to_text(lab[1]->lag().members.at(3)) == "node 5 is up to date (unreachable)");
+    BOOST_TEST(!lab[1]->lag().has_converged());
+}
+
+BOOST_AUTO_TEST_CASE(a_distant_node_has_no_lag_after_a_long_absence) {
+    // Node 6 is a second peer of node 1. When its link ends, node 1 retires the absent node 5, but node 2 does not.
+    partial_mesh lab({{2}, {3}, {4}, {5}, {}, {1}});
+    lab.deliver(3, 5);
+    lab.all.cut(lab.machine(4), lab.machine(5));
+    lab.all.run_for(70s);
+    BOOST_TEST_REQUIRE(lab.all.reset_connection(lab.machine(1), lab.machine(6)));
+    lab.all.run_for(1s);
+    lab.all.heal(lab.machine(4), lab.machine(5));
+    lab.all.run_for(30s);
+    BOOST_TEST(lab[1]->lag().has_converged(), to_text(lab[1]->lag()));
+}
+
+// --- The log of updates.
+
+BOOST_AUTO_TEST_CASE(an_update_has_its_operation_its_time_and_the_batch_that_covers_it) {
+    partial_mesh lab(pair_of_nodes);
+    auto names = lab[1]->open<crdt::or_set<std::string>>("names");
+    const std::uint64_t began = lab[1]->cluster_time();
+    {
+        const operation_label label(lab[1]->updates(), "visit");
+        lab.count(1, std::string(100, 'k'));
+    }
+    names.edit([](auto set) { set.add("ann"); });
+    lab.deliver(2, 1);
+    const std::uint64_t later = lab[1]->cluster_time();
+    names.remove();
+    std::vector<std::string> lines;
+    for (const logged_update& each : lab[1]->recent_updates(10)) {
+        lines.push_back(std::to_string(each.number) + " " + each.operation + " " + each.type + " " +
+                        each.key + " " + std::to_string(each.key_bytes) + " in batch " +
+                        std::to_string(each.batch));
+        const std::uint64_t expected = each.number == 3 ? later : began;
+        BOOST_TEST((each.time_us >= expected && each.time_us <= expected + 1));
+        BOOST_TEST((each.origin == lab[1]->self()));
+    }
+    const std::vector<std::string> expected{
+        "3 remove set names 5 in batch 0", "2 change set names 5 in batch 1",
+        "1 visit counter " + std::string(update_log::key_bytes_max, 'k') + " 100 in batch 1"};
+    BOOST_TEST(lines == expected, boost::test_tools::per_element());
+    const write_mark mark = lab[1]->mark();
+    BOOST_TEST(lab[1]->recent_updates(1).at(0).batch == mark.number);
+    BOOST_TEST(lab[1]->recent_updates(2).at(1).batch == 1U);
+}
+
+BOOST_AUTO_TEST_CASE(the_log_keeps_the_last_thousand_updates_unless_it_is_turned_off) {
+    partial_mesh lab(pair_of_nodes, [](node_options& how) { how.updates_kept *= how.id == 1 ? 1 : 0; });
+    for (int write = 1; write <= 2500; ++write) {
+        lab.count(1, std::to_string(write));
+    }
+    lab.count(2);
+    const std::vector<logged_update> kept = lab[1]->recent_updates(5000);
+    BOOST_TEST_REQUIRE(kept.size() == 1000U);
+    BOOST_TEST(kept.front().key == "2500");
+    BOOST_TEST(kept.back().key == "1501");
+    BOOST_TEST(lab[2]->recent_updates(10).empty());
+}
+
+BOOST_AUTO_TEST_SUITE_END()
+
+} // namespace phoenix::replication::testing
