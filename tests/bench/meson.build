@@ -17,6 +17,7 @@ bench_programs = [
   ['phoenix_bench_raft', ['phoenix_bench_raft.cpp', 'crdt/measure.cpp'], [phoenix_replication_dep], []],
   ['phoenix_bench_latency', ['phoenix_bench_latency.cpp', 'round_trip.cpp', 'crdt/measure.cpp'], [phoenix_replication_dep], []],
   ['phoenix_bench_levels', ['phoenix_bench_levels.cpp', 'round_trip.cpp', 'crdt/measure.cpp'], [phoenix_replication_dep], []],
+  ['phoenix_bench_meshes', ['phoenix_bench_meshes.cpp', 'meshes/rivals.cpp', 'meshes/workloads.cpp', 'crdt/measure.cpp'], [phoenix_replication_dep], []],
   ['phoenix_bench_links', ['phoenix_bench_links.cpp', 'crdt/measure.cpp'], [phoenix_replication_dep], []],
 ]
 if has_uring
