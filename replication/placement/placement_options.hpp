@@ -24,7 +24,8 @@ struct space_options {
 };
 
 struct placement_options {
-    /// The time that a new copy waits for members that are unreachable, or that have a different member list.
+    /// Time from the start of loading after which a copy no longer waits for members that are unreachable, or that
+    /// have a different member list.
     net::nanoseconds load_timeout = std::chrono::seconds(3);
 
     /// Maximum number of groups of one key space that this node receives at the same time.

@@ -149,7 +149,7 @@ void placement_service::receive(net::monotonic_time now, link_id link, const cod
     };
     if (frame.kind() == codec::frame_kind::placement_copies) {
         const auto message = codec::decode<codec::placement_copies>(frame, bounds);
-        // A key space is added to one node after the other, so an unknown one is no error.
+        // During a rolling upgrade, a peer may announce a key space that this node lacks.
         if (detail::space_machine* const space = parts_->find(message.space)) {
             space->receive(now, link, message);
         }

@@ -13,7 +13,7 @@
 namespace phoenix::replication::placement {
 
 enum class write_outcome : std::uint8_t {
-    /// A node has applied the write. It stays and spreads, even if its level was not met in time.
+    /// A node has applied the write. If its level was not met, it still spreads, but can be lost in a crash.
     applied,
     /// No node has applied the write, and none ever will.
     rejected,

@@ -17,7 +17,7 @@ using codec::copy_stage;
 namespace {
 
 /// A new copy may lack the writes of this node's earlier copies, so it must not continue their dots and batch numbers.
-/// Its incarnation is that of the node, times this number, plus the number of the process's earlier copies.
+/// Its incarnation is the node's incarnation * copies_max + the number of the process's earlier copies.
 constexpr std::uint64_t copies_max = 1024;
 
 } // namespace
@@ -207,7 +207,8 @@ void key_group::advance_loading(net::monotonic_time now) {
     std::set<std::uint64_t> loaded;
     for (const auto& [link, peer] : peers_) {
         has_all = (!peer.has_data() || load_probe_.has_caught_up(*domain_, link, peer)) && has_all;
-        if (peer.theirs.stage == copy_stage::loaded) {
+        // Levels do not wait for former holders, so their copies may lack an acknowledged write.
+        if (peer.is_loaded_holder()) {
             loaded.insert(peer.node);
         }
     }

@@ -5,8 +5,8 @@
 //
 // An empty copy has a channel to a single source, so the group is sent only once. A loading copy catches up with all
 // other copies. No step relies on the nodes having equal member lists. In particular, a copy is dropped only for peers
-// that have said, after this node gave up the group, that they keep it. So two nodes never drop a group for each other.
-// Not thread-safe.
+// that have said, after this node gave up the group, that they keep it. So two nodes never both drop a group, each
+// relying on the other's copy. Not thread-safe.
 #pragma once
 
 #include <phoenix/replication/placement/detail/group_channels.hpp>

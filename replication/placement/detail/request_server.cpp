@@ -46,7 +46,11 @@ net::monotonic_time request_server::serve(net::monotonic_time now) {
             return false;
         }
         if (is_met && each.request.action == placement_action::read) {
-            reply.state = read(each.request);
+            try {
+                reply.state = read(each.request);
+            } catch (const std::exception& e) {
+                reply = {.status = reply_status::refused, .error = e.what()};
+            }
         }
         send(each.from, each.request.id, std::move(reply));
         return true;
@@ -112,7 +116,8 @@ codec::placement_reply request_server::count(net::monotonic_time now, open_reque
     const bool needs_peers = open.request.copies > (group_.counts_here() ? 1U : 0U);
     if (needs_peers && !is_read && !open.batches) {
         const std::uint64_t last = delta.close_batch(now);
-        open.batches = open.has_own_delta ? crdt::version_vector() : delta.joined();
+        // A delta leaves out any effect that the object had already, so the write also relies on earlier batches.
+        open.batches = open.has_own_delta ? delta.joined() : delta.covered();
         // No node ever reports the highest number, so a change that cannot be sent is never acknowledged.
         open.batches->advance(
             delta.self(), delta.has_unsendable_changes() ? std::numeric_limits<std::uint64_t>::max() : last);
