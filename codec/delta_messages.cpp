@@ -262,7 +262,8 @@ frame encode(const barrier& message, const limits& bounds) {
     message_builder out(barrier::kind, bounds, 24 * message.answers.size());
     const auto answers = out.rows<wire::VectorEntry>(std::span(message.answers));
     return out.finish(wire::CreateBarrier(out.flat(), message.about.node, message.about.incarnation,
-                                          message.version, message.asks, answers, message.folds));
+                                          message.version, message.asks, answers, message.folds,
+                                          message.list));
 }
 
 template <>
@@ -270,7 +271,12 @@ barrier decode<barrier>(std::span<const std::byte> payload, const limits& bounds
     const auto& flat = verified<wire::Barrier>(barrier::kind, payload, bounds);
     const auto answers = rows<vector_entry>("barrier.answers", flat.answers());
     check_has("barrier.answers", answers, bounds);
-    return {{flat.node(), flat.incarnation()}, flat.version(), flat.asks(), owned(answers), flat.folds()};
+    return {{flat.node(), flat.incarnation()},
+            flat.version(),
+            flat.asks(),
+            owned(answers),
+            flat.folds(),
+            flat.list()};
 }
 
 frame encode(const watermark& message, const limits& bounds) {

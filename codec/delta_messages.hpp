@@ -200,6 +200,8 @@ struct barrier {
     /// The number of times that the node `about` has folded counters, that is, merged the shares of its former
     /// incarnations into one. When this number rises, receivers look for shares that they can forget.
     std::uint64_t folds = 0;
+    /// The number of the agreed member list that the node `about` used when it answered; 0 if it had none.
+    std::uint64_t list = 0;
 
     friend bool operator==(const barrier&, const barrier&) = default;
 };

@@ -80,6 +80,12 @@ std::string_view to_text(frame_kind kind) noexcept {
         return "compact_report";
     case frame_kind::batch_prune:
         return "batch_prune";
+    case frame_kind::agreed_list:
+        return "agreed_list";
+    case frame_kind::list_status:
+        return "list_status";
+    case frame_kind::list_request:
+        return "list_request";
     case frame_kind::raft_hello:
         return "raft_hello";
     case frame_kind::raft_steps:

@@ -55,6 +55,9 @@ BOOST_AUTO_TEST_CASE(every_message_survives_encoding_and_decoding) {
     expect_same_after_decoding<durable_batches>(from);
     expect_same_after_decoding<sync_request>(from);
     expect_same_after_decoding<batch_prune>(from);
+    expect_same_after_decoding<agreed_list>(from);
+    expect_same_after_decoding<list_status>(from);
+    expect_same_after_decoding<list_request>(from);
     expect_same_after_decoding<transfer_request>(from);
     expect_same_after_decoding<transfer_begin>(from);
     expect_same_after_decoding<transfer_ack>(from);
@@ -265,11 +268,13 @@ BOOST_AUTO_TEST_CASE(kinds_have_the_numbers_of_the_specification) {
     BOOST_TEST(static_cast<int>(frame_kind::causal_report) == 150);
     BOOST_TEST(static_cast<int>(frame_kind::causal_state) == 153);
     BOOST_TEST(static_cast<int>(frame_kind::sync_request) == 156);
+    BOOST_TEST(static_cast<int>(frame_kind::agreed_list) == 160);
+    BOOST_TEST(static_cast<int>(frame_kind::list_request) == 162);
     BOOST_TEST(static_cast<int>(frame_kind::placement_copies) == 170);
     BOOST_TEST(static_cast<int>(frame_kind::placement_reply) == 173);
     BOOST_TEST(static_cast<int>(frame_kind::compact_report) == 176);
     BOOST_TEST(static_cast<int>(frame_kind::batch_prune) == 177);
-    BOOST_TEST(named == 50);
+    BOOST_TEST(named == 53);
 }
 
 BOOST_AUTO_TEST_CASE(an_envelope_carries_whole_frames_in_their_lane) {

@@ -223,7 +223,31 @@ inline sync_request some(random_frames& from) {
 
 template <>
 inline barrier some(random_frames& from) {
-    return {from.some_identity(), from.number(), from.number(), from.some_vector(), from.number()};
+    return {from.some_identity(), from.number(), from.number(),
+            from.some_vector(),   from.number(), from.number()};
+}
+
+[[nodiscard]] inline list_row some_list_row(random_frames& from, std::uint64_t node) {
+    return {node, from.number(), from.number(), from.text(from.below(20)), from.coin(), from.coin()};
+}
+
+template <>
+inline agreed_list some(random_frames& from) {
+    agreed_list made{from.number(), from.number(), from.number()};
+    for (std::uint64_t node = 1 + from.below(10); node < 8; node += 1 + from.below(3)) {
+        made.rows.push_back(some_list_row(from, node));
+    }
+    return made;
+}
+
+template <>
+inline list_status some(random_frames& from) {
+    return {from.number(), from.number(), from.coin()};
+}
+
+template <>
+inline list_request some(random_frames& from) {
+    return {from.number(), some_list_row(from, from.number() | 1), from.coin()};
 }
 
 template <>
@@ -499,7 +523,7 @@ inline raft_snapshot_ack some(random_frames& from) {
 }
 
 [[nodiscard]] inline frame some_frame(random_frames& from) {
-    switch (from.below(40)) {
+    switch (from.below(43)) {
     case 0:
         return encode(some<hello>(from));
     case 1:
@@ -578,6 +602,12 @@ inline raft_snapshot_ack some(random_frames& from) {
         return encode(some<placement_request>(from));
     case 38:
         return encode(some<placement_reply>(from));
+    case 39:
+        return encode(some<agreed_list>(from));
+    case 40:
+        return encode(some<list_status>(from));
+    case 41:
+        return encode(some<list_request>(from));
     default:
         return some_batch(from, 20);
     }

@@ -45,6 +45,12 @@ inline void copy_entries(entries_writer& to, const entries_view& from) {
         return encode(decode<durable_batches>(payload, reading), writing);
     case frame_kind::sync_request:
         return encode(decode<sync_request>(payload, reading), writing);
+    case frame_kind::agreed_list:
+        return encode(decode<agreed_list>(payload, reading), writing);
+    case frame_kind::list_status:
+        return encode(decode<list_status>(payload, reading), writing);
+    case frame_kind::list_request:
+        return encode(decode<list_request>(payload, reading), writing);
     case frame_kind::barrier:
         return encode(decode<barrier>(payload, reading), writing);
     case frame_kind::watermark:

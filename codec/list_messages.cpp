@@ -1,0 +1,120 @@
+#include <phoenix/codec/list_messages.hpp>
+
+#include <phoenix/codec/detail/flat.hpp>
+
+#include <cstddef>
+#include <span>
+#include <string_view>
+
+#include <membership_generated.h>
+
+namespace phoenix::codec {
+
+namespace {
+
+/// The wire format of a list_row, without its address.
+struct flat_list_row {
+    std::uint64_t node;
+    std::uint64_t revision;
+    std::uint64_t listing;
+    std::uint64_t flags;
+};
+
+constexpr std::uint64_t dismissed_row_flag = 1;
+constexpr std::uint64_t voting_row_flag = 2;
+
+[[nodiscard]] flat_list_row flatten(const list_row& row) noexcept {
+    return {row.node, row.revision, row.listing,
+            (row.is_dismissed ? dismissed_row_flag : 0) | (row.can_vote ? voting_row_flag : 0)};
+}
+
+[[nodiscard]] list_row expand(const flat_list_row& row, std::string_view address) {
+    return {.node = row.node,
+            .revision = row.revision,
+            .listing = row.listing,
+            .address = std::string(address),
+            .can_vote = (row.flags & voting_row_flag) != 0,
+            .is_dismissed = (row.flags & dismissed_row_flag) != 0};
+}
+
+void check_list_rows(std::string_view place, std::span<const list_row> all, const limits& bounds) {
+    std::uint64_t previous = 0;
+    for (const list_row& each : all) {
+        if (each.node <= previous) {
+            detail::refuse(place, "nodes in ascending order, each once, from 1 on", each.node);
+        }
+        previous = each.node;
+        detail::require_at_most("an address in bytes", bounds.name_bytes_max, each.address.size());
+    }
+}
+
+} // namespace
+
+frame encode(const agreed_list& message, const limits& bounds) {
+    detail::require_at_most("agreed_list.rows", bounds.peers_max, message.rows.size());
+    check_list_rows("agreed_list.rows", message.rows, bounds);
+    std::vector<flat_list_row> flat;
+    std::vector<std::uint32_t> ends;
+    std::string addresses;
+    for (const list_row& each : message.rows) {
+        flat.push_back(flatten(each));
+        addresses += each.address;
+        ends.push_back(static_cast<std::uint32_t>(addresses.size()));
+    }
+    detail::message_builder out(agreed_list::kind, bounds,
+                                (sizeof(flat_list_row) + 4) * flat.size() + addresses.size());
+    const auto flat_rows = out.rows<wire::ListRow>(std::span<const flat_list_row>(flat));
+    const auto flat_ends = out.column(std::span<const std::uint32_t>(ends));
+    const auto flat_addresses = out.text(addresses);
+    return out.finish(wire::CreateAgreedList(out.flat(), message.founding, message.group, message.number,
+                                             flat_rows, flat_ends, flat_addresses));
+}
+
+template <>
+agreed_list decode<agreed_list>(std::span<const std::byte> payload, const limits& bounds) {
+    const auto& flat = detail::verified<wire::AgreedList>(agreed_list::kind, payload, bounds);
+    const auto found = detail::rows<flat_list_row>("agreed_list.rows", flat.rows());
+    const auto ends = detail::column("agreed_list.address_ends", flat.address_ends());
+    const std::string_view addresses = detail::text(flat.addresses());
+    detail::require_at_most("agreed_list.rows", bounds.peers_max, found.size());
+    detail::require_rows("agreed_list.address_ends", found.size(), ends.size());
+    detail::require_ends("agreed_list.address_ends", ends, addresses.size());
+    agreed_list message{flat.founding(), flat.group(), flat.number()};
+    for (std::size_t row = 0; row < found.size(); ++row) {
+        const std::size_t from = row == 0 ? 0 : ends[row - 1];
+        message.rows.push_back(expand(found[row], addresses.substr(from, ends[row] - from)));
+    }
+    check_list_rows("agreed_list.rows", message.rows, bounds);
+    return message;
+}
+
+frame encode(const list_status& message, const limits& bounds) {
+    detail::message_builder out(list_status::kind, bounds, 0);
+    return out.finish(wire::CreateListStatus(out.flat(), message.founding, message.number, message.admits));
+}
+
+template <>
+list_status decode<list_status>(std::span<const std::byte> payload, const limits& bounds) {
+    const auto& flat = detail::verified<wire::ListStatus>(list_status::kind, payload, bounds);
+    return {flat.founding(), flat.number(), flat.admits()};
+}
+
+frame encode(const list_request& message, const limits& bounds) {
+    check_list_rows("list_request.node", {&message.row, 1}, bounds);
+    detail::message_builder out(list_request::kind, bounds, message.row.address.size());
+    const flat_list_row row = flatten(message.row);
+    const auto address = out.text(message.row.address);
+    return out.finish(wire::CreateListRequest(out.flat(), message.founding, row.node, row.revision,
+                                              row.listing, row.flags, address, message.is_relayed));
+}
+
+template <>
+list_request decode<list_request>(std::span<const std::byte> payload, const limits& bounds) {
+    const auto& flat = detail::verified<wire::ListRequest>(list_request::kind, payload, bounds);
+    const flat_list_row row{flat.node(), flat.revision(), flat.listing(), flat.flags()};
+    list_request message{flat.founding(), expand(row, detail::text(flat.address())), flat.is_relayed()};
+    check_list_rows("list_request.node", {&message.row, 1}, bounds);
+    return message;
+}
+
+} // namespace phoenix::codec

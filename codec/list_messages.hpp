@@ -1,0 +1,87 @@
+// The messages with which nodes exchange a member list that a Raft group has agreed on.
+//
+//   agreed_list first{.founding = id, .group = group, .number = 1};
+//   first.rows.push_back({.node = 7, .revision = 1, .address = "10.0.0.7:7001", .can_vote = true});
+//   const frame sent = encode(first, bounds);
+//
+// Send these messages only to peers that support codec::feature::agreed_list.
+#pragma once
+
+#include <phoenix/codec/message.hpp>
+
+#include <cstdint>
+#include <string>
+#include <vector>
+
+namespace phoenix::codec {
+
+/// A member or a former member.
+struct list_row {
+    std::uint64_t node = 0;
+    /// The number of versions that this row has had.
+    std::uint64_t revision = 0;
+    /// As in codec::member: even while the node is a member, and odd after it was removed.
+    std::uint64_t listing = 0;
+    /// The address at which the node can be dialled; empty if there is none.
+    std::string address = {};
+    /// True if the node has a disk for the Raft group.
+    bool can_vote = false;
+    /// True if the node was removed for good.
+    bool is_dismissed = false;
+
+    [[nodiscard]] bool is_member() const noexcept { return listing % 2 == 0; }
+
+    friend bool operator==(const list_row&, const list_row&) = default;
+};
+
+struct agreed_list {
+    static constexpr frame_kind kind = frame_kind::agreed_list;
+
+    /// Identifies the cluster's sequence of lists. Never changes.
+    std::uint64_t founding = 0;
+    /// The founding id of the Raft group that has committed this list. Changes if the group is recovered.
+    std::uint64_t group = 0;
+    /// Increases with each change; 0 if there is no list yet.
+    std::uint64_t number = 0;
+    /// Sorted by node, without duplicates.
+    std::vector<list_row> rows = {};
+
+    friend bool operator==(const agreed_list&, const agreed_list&) = default;
+};
+
+/// Names the list that the sender uses.
+struct list_status {
+    static constexpr frame_kind kind = frame_kind::list_status;
+
+    std::uint64_t founding = 0;
+    std::uint64_t number = 0;
+    /// True if the sender is ready to exchange data with the receiver on this connection.
+    bool admits = false;
+
+    friend bool operator==(const list_status&, const list_status&) = default;
+};
+
+/// Asks the leader of the Raft group to add or replace a row.
+struct list_request {
+    static constexpr frame_kind kind = frame_kind::list_request;
+
+    std::uint64_t founding = 0;
+    list_row row = {};
+    /// False if the receiver must pass the request on to its other peers.
+    bool is_relayed = false;
+
+    friend bool operator==(const list_request&, const list_request&) = default;
+};
+
+[[nodiscard]] frame encode(const agreed_list& message, const limits& bounds = {});
+[[nodiscard]] frame encode(const list_status& message, const limits& bounds = {});
+[[nodiscard]] frame encode(const list_request& message, const limits& bounds = {});
+
+template <>
+agreed_list decode<agreed_list>(std::span<const std::byte> payload, const limits& bounds);
+template <>
+list_status decode<list_status>(std::span<const std::byte> payload, const limits& bounds);
+template <>
+list_request decode<list_request>(std::span<const std::byte> payload, const limits& bounds);
+
+} // namespace phoenix::codec
