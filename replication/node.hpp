@@ -37,6 +37,7 @@
 #include <phoenix/replication/delta/delta_options.hpp>
 #include <phoenix/replication/durability/durability_options.hpp>
 #include <phoenix/replication/forgetting/forgetting_options.hpp>
+#include <phoenix/replication/membership/departure.hpp>
 #include <phoenix/replication/membership/life_cycle_options.hpp>
 #include <phoenix/replication/object.hpp>
 #include <phoenix/replication/peer_feed.hpp>
@@ -146,14 +147,6 @@ struct node_options {
 struct write_mark {
     crdt::replica_id origin;
     std::uint64_t number = 0;
-};
-
-/// Tells node::forget() whether the removed node may return. BEHAVIOUR.md explains the folding of counters.
-enum class departure : std::uint8_t {
-    /// If the node returns, none of its changes are lost. Counters are not folded while it is away.
-    for_now,
-    /// Folding resumes. If the node returns after all, its counter resets miss the counts that were folded meanwhile.
-    for_good,
 };
 
 class node {
@@ -319,7 +312,7 @@ public:
     /// Removes a node from the members after it has left the cluster, so that the others no longer wait for it. If the
     /// node returns, it becomes a member again, and may have to reload its data. Returns false if the node is linked to
     /// this node or to a peer, if it is unknown, if it was already removed with the same `how`, or if
-    /// node_options::members is set.
+    /// node_options::members is set or the list is agreed (member_service.hpp).
     bool forget(std::uint64_t node, departure how = departure::for_now);
 
     /// Ends the link to a node and refuses new ones until heal(). Simulates a partition.

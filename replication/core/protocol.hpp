@@ -153,6 +153,9 @@ public:
     /// objects without joining the cluster.
     [[nodiscard]] virtual bool serves_visitors() const noexcept { return false; }
 
+    /// True if this protocol also gets links to nodes that an agreed member list (member_service.hpp) does not contain.
+    [[nodiscard]] virtual bool serves_outsiders() const noexcept { return false; }
+
     /// True while this protocol still needs its links to finish its work. A stopping node waits up to a second for the
     /// protocol to finish.
     [[nodiscard]] virtual bool delays_stop() const noexcept { return false; }

@@ -134,20 +134,13 @@ void node_impl::add(protocol& added) {
     if (auto* const client = dynamic_cast<membership_client*>(&added)) {
         client->attach(objects_.self(), others());
     }
+    if (auto* const source = dynamic_cast<member_source*>(&added)) {
+        set_source(*source);
+    }
     if (const auto* const source = dynamic_cast<const telemetry::metric_source*>(&added)) {
         collectors_.push_back(
             metrics_.add_collector([source](telemetry::metric_writer& out) { source->write_metrics(out); }));
     }
-}
-
-bool node_impl::forget(std::uint64_t node, departure how) {
-    const report_exchange& reports = delta_.reports();
-    const bool is_linked_elsewhere = std::ranges::any_of(reports.links(), [&](const auto& each) {
-        const known_peer* const peer = reports.peers().find(each.second.peer);
-        return peer != nullptr && peer->is_neighbour(node);
-    });
-    return !is_linked_elsewhere &&
-           members_.forget(node, reports.peers().find(node) != nullptr, how == departure::for_good);
 }
 
 void node_impl::publish_abilities() {
@@ -180,7 +173,9 @@ net::task<> node_impl::run() {
     if (disk_) {
         co_await recover();
     }
-    life_.begin(loop_.now());
+    if (!is_outsider_) {
+        life_.begin(loop_.now());
+    }
     loop_.log(net::log_level::debug, node_component, "loading", "catching up with the peers",
               {{"node", objects_.self().node}, {"incarnation", objects_.self().incarnation}});
     // Triggers the first tick(), which starts the loading timeout. Without peers, nothing else would trigger a tick.
@@ -253,6 +248,9 @@ void node_impl::begin_stop() {
     }
     delta_.request_reports();
     life_.stop(loop_.now());
+    if (source_ != nullptr && source_->has_handed_over()) {
+        is_over_.set();
+    }
     has_loaded_.set();
     work_.set();
     loop_.log(net::log_level::info, node_component, "stopping",
@@ -314,7 +312,7 @@ void node_impl::advance_life() {
     named_peers named;
     for (const target_status& each : targets) {
         if (!each.is_self && !each.is_spare) {
-            named.push_back({each.node, each.is_linked});
+            named.push_back({each.node, each.is_linked && !is_held_back(each.node)});
         }
     }
     if (!life_.advance(loop_.now(), named)) {

@@ -23,6 +23,7 @@
 #include <phoenix/replication/membership/barriers.hpp>
 #include <phoenix/replication/membership/life_cycle.hpp>
 #include <phoenix/replication/membership/member_exchange.hpp>
+#include <phoenix/replication/membership/member_source.hpp>
 #include <phoenix/replication/node.hpp>
 #include <phoenix/replication/node_status.hpp>
 #include <phoenix/replication/placement/domain_settings.hpp>
@@ -33,6 +34,7 @@
 
 #include <cstdint>
 #include <optional>
+#include <set>
 #include <string>
 #include <vector>
 
@@ -44,7 +46,7 @@ namespace phoenix::replication::detail {
 /// Returns the machine's wall time in microseconds since 1970 UTC.
 [[nodiscard]] std::uint64_t wall_us(net::loop& of) noexcept;
 
-class node_impl final : private mesh_handler, private change_observer {
+class node_impl final : private mesh_handler, private change_observer, private member_host {
 public:
     node_impl(net::loop& owner, type_registry types, const node_options& how);
 
@@ -80,7 +82,7 @@ public:
 
     [[nodiscard]] bool is_loading() const noexcept { return life_.phase() == codec::node_phase::loading; }
 
-    [[nodiscard]] bool is_overtaken() const noexcept { return is_overtaken_; }
+    [[nodiscard]] bool is_overtaken() const noexcept override { return is_overtaken_; }
 
     [[nodiscard]] net::task<> caught_up();
 
@@ -187,6 +189,21 @@ private:
     /// Calls overtaken() if a peer reported another process with this node's id and the same or a higher incarnation.
     void check_overtaken();
 
+    // --- member_host
+    void adopt(const codec::agreed_list& list) override;
+    void open_link(link_id link) override;
+    void close_link(link_id link, const std::string& why) override;
+    [[nodiscard]] std::optional<crdt::version_vector> refuse_writes() override;
+
+    bool dial(const std::string& address) override { return mesh_.dial(address); }
+
+    bool stop_dialling(std::string_view address) override { return mesh_.stop_dialling(address); }
+
+    [[nodiscard]] std::string missing_peers() const override { return describe_missing(mesh_.targets()); }
+
+    void set_source(member_source& source);
+    [[nodiscard]] bool is_held_back(std::uint64_t node) const noexcept;
+
     // --- change_observer
     void changed_here(const stored_object& object) noexcept override {
         if (updates_.is_enabled()) {
@@ -248,6 +265,12 @@ private:
     memory_status memory_;
     update_log updates_;
     std::uint64_t reloads_ = 0;
+    /// Null unless the member list is agreed.
+    member_source* source_ = nullptr;
+    /// The links that `source_` has not opened yet.
+    std::set<link_id> held_back_;
+    /// True until `source_` has supplied a list, and while that list does not contain this node.
+    bool is_outsider_ = false;
     /// True while this node is stale and is waiting for a peer to receive all of this node's changes.
     bool is_handing_over_ = false;
     /// True while the open batch waits for more changes, and its timer will soon call tick(). These changes need no

@@ -30,7 +30,7 @@ void node_impl::received(session& from, const codec::received_frame& frame) {
         if (loop_.log_messages().enabled(net::log_level::trace)) {
             trace(from, frame);
         }
-        protocols_.receive(loop_.now(), from, frame);
+        protocols_.receive(loop_.now(), from, frame, held_back_.contains(protocol_host::link_of(from)));
         if (is_part(frame.kind()) && loop_.buggify("replication.breaks_between_parts")) {
             net::throw_error(net::make_error(ECONNRESET), "the simulation breaks the connection here");
         }
@@ -105,8 +105,13 @@ void node_impl::session_up(session& added) {
     if (is_alone() && delta_.reports().has_opened()) {
         life_.correct_clock(loop_.now(), wall_us(loop_));
     }
-    protocols_.link_up(loop_.now(), added);
+    const bool waits = source_ != nullptr && (added.peer().features & codec::feature::agreed_list) != 0;
+    protocols_.link_up(loop_.now(), added, waits);
     try {
+        if (waits) {
+            held_back_.insert(protocol_host::link_of(added));
+            return work_.set();
+        }
         life_.link_up(added.peer().replica.node);
     } catch (...) {
         protocols_.link_down(loop_.now(), added);
@@ -117,7 +122,7 @@ void node_impl::session_up(session& added) {
 }
 
 void node_impl::session_down(session& gone, const std::string& why) noexcept {
-    if (!gone.peer().is_visitor()) {
+    if (held_back_.erase(protocol_host::link_of(gone)) == 0 && !gone.peer().is_visitor()) {
         record_peer(gone.peer().replica, false, why);
     }
     life_.link_down(protocol_host::link_of(gone));

@@ -31,6 +31,13 @@ constexpr net::nanoseconds retry_pause = std::chrono::seconds(1);
            kind == transfer_ack;
 }
 
+[[nodiscard]] link_peer describe_peer(session& with) {
+    const session_peer& peer = with.peer();
+    return {peer.replica, peer.window_bytes, peer.features, peer.abilities, [&with] {
+                return with.queued_control_bytes();
+            }};
+}
+
 } // namespace
 
 protocol_host::~protocol_host() {
@@ -55,22 +62,38 @@ void protocol_host::add(protocol& added) {
     }
 }
 
-void protocol_host::link_up(net::monotonic_time now, session& added) {
+void protocol_host::link_up(net::monotonic_time now, session& added, bool is_held_back) {
     const link_id link = link_of(added);
-    const session_peer& peer = added.peer();
-    const link_peer described{peer.replica, peer.window_bytes, peer.features, peer.abilities, [&added] {
-                                  return added.queued_control_bytes();
-                              }};
+    const link_peer peer = describe_peer(added);
     try {
         for (const hosted& each : protocols_) {
-            if (!peer.is_visitor() || each.self->serves_visitors()) {
-                each.self->link_up(now, link, described);
+            if (peer.is_visitor() ? each.self->serves_visitors()
+                                  : !is_held_back || each.self->serves_outsiders()) {
+                each.self->link_up(now, link, peer);
             }
         }
         links_.emplace(link, &added);
     } catch (...) {
         for (const hosted& each : protocols_) {
             each.self->link_down(now, link);
+        }
+        throw;
+    }
+}
+
+void protocol_host::open(net::monotonic_time now, session& held) {
+    const link_peer peer = describe_peer(held);
+    try {
+        for (const hosted& each : protocols_) {
+            if (!each.self->serves_outsiders()) {
+                each.self->link_up(now, link_of(held), peer);
+            }
+        }
+    } catch (...) {
+        for (const hosted& each : protocols_) {
+            if (!each.self->serves_outsiders()) {
+                each.self->link_down(now, link_of(held));
+            }
         }
         throw;
     }
@@ -85,12 +108,17 @@ void protocol_host::link_down(net::monotonic_time now, const session& gone) noex
     }
 }
 
-void protocol_host::receive(net::monotonic_time now, const session& from,
-                            const codec::received_frame& frame) {
+void protocol_host::receive(net::monotonic_time now, const session& from, const codec::received_frame& frame,
+                            bool is_held_back) {
     protocol* const owner = by_kind_[static_cast<std::uint8_t>(frame.kind())];
     if (owner != nullptr && from.peer().is_visitor() && !owner->serves_visitors()) {
         throw_error(errc::protocol_violation,
                     "expected only questions from a visitor, found a frame of kind " +
+                        std::to_string(static_cast<int>(frame.kind())));
+    }
+    if (is_held_back && owner != nullptr && !owner->serves_outsiders()) {
+        throw_error(errc::protocol_violation,
+                    "expected no data before both nodes have admitted each other, found a frame of kind " +
                         std::to_string(static_cast<int>(frame.kind())));
     }
     if (owner != nullptr) {

@@ -46,15 +46,21 @@ public:
     void add(protocol& added);
 
     /// Adds a session to all protocols. If one of them throws, removes the session from every protocol and rethrows.
-    void link_up(net::monotonic_time now, session& added);
+    /// If `is_held_back` is true, only the protocols that serve outsiders get the session until open() is called.
+    void link_up(net::monotonic_time now, session& added, bool is_held_back = false);
+
+    /// Adds a session that was held back to the remaining protocols. If one of them throws, removes the session from
+    /// these protocols and rethrows.
+    void open(net::monotonic_time now, session& held);
 
     /// Removes a session from all protocols. Does nothing if the session is not up.
     void link_down(net::monotonic_time now, const session& gone) noexcept;
 
     /// Passes a frame to its protocol. Propagates the protocol's exceptions. Throws errc::protocol_violation if a
-    /// visitor (visitor.hpp) may not send this kind of frame, or if the kind is unknown and not optional. Frames of
-    /// unknown optional kinds are skipped.
-    void receive(net::monotonic_time now, const session& from, const codec::received_frame& frame);
+    /// visitor (visitor.hpp) or a session that is held back may not send this kind of frame, or if the kind is unknown
+    /// and not optional. Frames of unknown optional kinds are skipped.
+    void receive(net::monotonic_time now, const session& from, const codec::received_frame& frame,
+                 bool is_held_back = false);
 
     /// Calls tick() of all protocols, and sends their output. Returns true if the output contained frames other than
     /// reports and acknowledgements. An exception of one protocol does not affect the others.

@@ -42,6 +42,11 @@ net::monotonic_time collector::serve(net::monotonic_time now) {
         if (!with_.barrier.has_passed(request_) || !may_erase()) {
             return net::no_deadline;
         }
+        if (list_ != with_.delta.reports().members().number()) {
+            // A new member may have missed one of the barriers.
+            ask_first();
+            return now;
+        }
         with_.delta.marks().raise(std::move(stable_));
         erased_until_ = 0;
         step_ = step::erasing;
@@ -132,6 +137,11 @@ void collector::ask(net::monotonic_time now) {
     }
     changes_ = objects.changes();
     collection_due_ = net::later(began_, with_.options.interval);
+    ask_first();
+}
+
+void collector::ask_first() {
+    list_ = with_.delta.reports().members().number();
     stable_ = with_.delta.joined();
     request_ = with_.barrier.ask();
     step_ = step::first_barrier;

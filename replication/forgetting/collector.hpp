@@ -48,6 +48,8 @@ private:
     /// Returns true once the search has ended, or has copied as much as one collection can hold.
     bool search(net::monotonic_time now);
     void ask(net::monotonic_time now);
+    /// Requests the first barrier.
+    void ask_first();
     /// True once the first barrier has passed: all members have the removals.
     [[nodiscard]] bool is_known_to_all() const;
     /// Returns true once all copies were used and all removed objects were visited.
@@ -62,6 +64,8 @@ private:
     net::monotonic_time began_{};
     net::monotonic_time collection_due_{};
     std::uint64_t request_ = 0;
+    /// The number of the agreed member list at the first barrier. Both barriers must pass under the same list.
+    std::uint64_t list_ = 0;
     /// The number of the last change covered by this collection (`changes_`) and by the previous one (`collected_`).
     std::uint64_t changes_ = 0;
     std::uint64_t collected_ = 0;

@@ -146,6 +146,9 @@ std::uint64_t barriers::answer_of(std::uint64_t node) const noexcept {
     if (known == others_.end() || !is_current(known->second.row.about)) {
         return 0;
     }
+    if (known->second.row.list != reports_.members().number() && !PHOENIX_PLANTED(other_list_counted)) {
+        return 0;
+    }
     const std::vector<codec::vector_entry>& answers = known->second.row.answers;
     const auto own = std::ranges::find(answers, to_wire(self_), &codec::vector_entry::origin);
     return own != answers.end() ? own->number : 0;
@@ -168,7 +171,9 @@ void barriers::update_passed(net::monotonic_time now) {
         changes_seen_ = changes;
         std::uint64_t answered = own_.about == to_wire(self_) ? own_.asks : 0;
         for (const std::uint64_t node : participants()) {
-            answered = std::min(answered, answer_of(node));
+            if (!PHOENIX_PLANTED(collected_below_member) || answer_of(node) != 0) {
+                answered = std::min(answered, answer_of(node));
+            }
         }
         if (answered > passed_) {
             passed_ = answered;
@@ -205,7 +210,12 @@ std::uint64_t barriers::find_blocker(std::uint64_t request) const {
 
 codec::barrier barriers::seal() {
     needs_seal_ = false;
-    codec::barrier row{.about = to_wire(self_), .version = ++versions_, .asks = asked_, .folds = own_folds_};
+    sealed_list_ = reports_.members().number();
+    codec::barrier row{.about = to_wire(self_),
+                       .version = ++versions_,
+                       .asks = asked_,
+                       .folds = own_folds_,
+                       .list = sealed_list_};
     for (const auto& [node, known] : others_) {
         if (known.row.asks > 0 && row.answers.size() < entries_per_frame(frames_)) {
             row.answers.push_back({known.row.about, known.row.asks});

@@ -11,7 +11,8 @@
 //
 // A request passes once two conditions hold. First, every member has joined everything that this node had at the time
 // of the request. Second, this node has joined everything that each member had when that member answered. Any node that
-// is linked to this node counts as a member.
+// is linked to this node counts as a member. With an agreed member list, an answer counts only if it was given under
+// the list that this node uses: a node with a later list may have fed a newcomer that this node does not know.
 //
 // Each node publishes a row: a message with its latest request and its answers to the requests of other nodes. A node
 // accepts a row, and relays it, only after joining all batches that the sending peer had. Rows are not
@@ -76,8 +77,10 @@ public:
     /// A counter that increases after a fold by any node, once this node has joined the changes of that fold.
     [[nodiscard]] std::uint64_t folds_heard() const noexcept { return folds_heard_; }
 
-    /// True if there are requests or answers that seal() has not returned yet.
-    [[nodiscard]] bool needs_seal() const noexcept { return needs_seal_; }
+    /// True if there are requests or answers that seal() has not returned yet, or not under the present list.
+    [[nodiscard]] bool needs_seal() const noexcept {
+        return needs_seal_ || sealed_list_ != reports_.members().number();
+    }
 
     /// Returns the next row of this node. Precondition: the joined batches contain all changes of this node's objects.
     [[nodiscard]] codec::barrier seal();
@@ -127,6 +130,8 @@ private:
     std::uint64_t own_folds_ = 0;
     std::uint64_t folds_heard_ = 0;
     bool needs_seal_ = false;
+    /// The number of the member list at the last seal().
+    std::uint64_t sealed_list_ = 0;
     /// True if rows wait to be accepted or sent.
     bool is_busy_ = false;
     /// `changes_` counts changes to rows and links. `changes_seen_` is the sum of that count and the number of

@@ -1,5 +1,7 @@
 #include <phoenix/replication/membership/holders.hpp>
 
+#include <phoenix/config.hpp>
+
 #include <algorithm>
 #include <iterator>
 #include <limits>
@@ -43,8 +45,10 @@ std::vector<std::uint64_t> other_members(const peer_table& peers, const member_l
     std::vector<std::uint64_t> all = members.configured();
     std::ranges::copy(std::views::keys(members.rows()), std::back_inserter(all));
     std::ranges::copy(std::views::keys(peers.all()), std::back_inserter(all));
-    std::erase_if(all,
-                  [&](std::uint64_t node) { return node == members.self() || !members.is_listed(node); });
+    std::erase_if(all, [&](std::uint64_t node) {
+        return node == members.self() ||
+               (!members.is_listed(node) && !PHOENIX_PLANTED(removed_member_counts));
+    });
     std::ranges::sort(all);
     all.erase(std::ranges::unique(all).begin(), all.end());
     return all;

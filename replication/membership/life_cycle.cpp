@@ -32,12 +32,18 @@ void life_cycle::begin(net::monotonic_time now) {
 }
 
 void life_cycle::load_again(net::monotonic_time now) {
+    suspend();
+    begin(now);
+}
+
+void life_cycle::suspend() {
     if (reports_.has_opened()) {
         peers_ahead_.clear();
         taken_over_ = {};
     }
     reports_.set_phase(node_phase::loading);
-    begin(now);
+    loading_.reset();
+    check();
 }
 
 void life_cycle::check() const noexcept {

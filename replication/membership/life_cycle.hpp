@@ -37,6 +37,9 @@ public:
     /// Enters the phase `loading` again, and restarts the loading timeouts. Precondition: the node is not stopping.
     void load_again(net::monotonic_time now);
 
+    /// Returns to the phase `loading`, and stays there until load_again() is called.
+    void suspend();
+
     /// Applies the cluster time from the last report on a link. `wall_us` is as in the constructor.
     void report_received(link_id link, net::monotonic_time now, std::uint64_t wall_us);
 

@@ -163,7 +163,7 @@ void member_exchange::send_changes(link_id link, link_state& to, protocol_output
 void member_exchange::check() const noexcept {
     for (const auto& [id, link] : links_) {
         const auto row = members_.rows().find(link.node);
-        PHOENIX_ASSERT(row == members_.rows().end() || row->second.listing % 2 == 0,
+        PHOENIX_ASSERT(members_.number() != 0 || row == members_.rows().end() || row->second.listing % 2 == 0,
                        "a linked node is listed", link.node);
     }
 }

@@ -65,6 +65,10 @@ bool member_list::merge(const codec::member& row) {
     codec::member& known = place->second;
     const codec::member before = known;
     join(known, row);
+    if (number_ != 0) {
+        known.listing = is_new ? 0 : before.listing;
+        known.is_dismissed = !is_new && before.is_dismissed;
+    }
     const bool has_changed = is_new || known != before;
     arrivals_ += is_new || known.incarnation != before.incarnation || known.listing != before.listing ? 1 : 0;
     if (has_changed) {
@@ -96,12 +100,37 @@ bool member_list::forget(std::uint64_t node, bool is_for_good) {
 
 void member_list::restore(std::uint64_t node) {
     const auto found = rows_.find(node);
-    if (found != rows_.end() && is_forgotten(found->second)) {
+    if (number_ == 0 && found != rows_.end() && is_forgotten(found->second)) {
         ++found->second.listing;
         found->second.is_dismissed = false;
         ++arrivals_;
         changes_.note(node);
     }
+}
+
+void member_list::adopt(const codec::agreed_list& list) {
+    PHOENIX_ASSERT(list.number >= number_ && list.number != 0, "the number of the list never decreases",
+                   list.number, number_);
+    number_ = list.number;
+    configured_.clear();
+    for (auto& [node, row] : rows_) {
+        row.listing = 0;
+        row.is_dismissed = false;
+    }
+    for (const codec::list_row& each : list.rows) {
+        codec::member& row = rows_[each.node];
+        row.node = each.node;
+        row.listing = each.listing;
+        row.is_dismissed = each.is_dismissed;
+        if (each.is_member()) {
+            configured_.push_back(each.node);
+        }
+    }
+    for (const auto& [node, row] : rows_) {
+        changes_.note(node);
+    }
+    ++arrivals_;
+    check();
 }
 
 bool member_list::is_listed(std::uint64_t node) const noexcept {
@@ -124,7 +153,7 @@ std::uint64_t member_list::find_without(std::uint64_t type) const noexcept {
 std::uint64_t member_list::find_absent() const noexcept {
     const auto found = std::ranges::find_if(
         rows_, [](const auto& each) { return is_forgotten(each.second) && !each.second.is_dismissed; });
-    return configured_.empty() && found != rows_.end() ? found->first : 0;
+    return (configured_.empty() || number_ != 0) && found != rows_.end() ? found->first : 0;
 }
 
 codec::limits member_list::lowest_limits(const codec::limits& own) const noexcept {
@@ -153,8 +182,9 @@ bool member_list::has_all_for(std::uint64_t from, std::uint64_t to) const noexce
 
 void member_list::check() const noexcept {
     const auto own = rows_.find(self_);
-    PHOENIX_ASSERT(own == rows_.end() || !is_forgotten(own->second),
-                   "a node is never forgotten in its own list", self_, own->second.listing);
+    PHOENIX_ASSERT(number_ != 0 || own == rows_.end() || !is_forgotten(own->second),
+                   "only an agreed list can lack the local node", self_, own->second.listing);
+    PHOENIX_ASSERT(number_ == 0 || !configured_.empty(), "an agreed list has a member", number_);
 }
 
 } // namespace phoenix::replication

@@ -9,10 +9,12 @@
 // release announces its types only to its peers; peers of a newer release relay them to the other members.
 //
 // Each row describes one node. Rows form a lattice: nodes that have received the same rows, in any order, have
-// equal lists. A long absence alone never removes a node. Not thread-safe.
+// equal lists. A long absence alone never removes a node. Once an agreed list (list_exchange.hpp) is adopted, it alone
+// decides who is a member. Not thread-safe.
 #pragma once
 
 #include <phoenix/codec/limits.hpp>
+#include <phoenix/codec/list_messages.hpp>
 #include <phoenix/codec/member_messages.hpp>
 #include <phoenix/replication/membership/change_log.hpp>
 
@@ -34,18 +36,24 @@ public:
     /// Joins a row. Returns true if it contained anything new.
     bool merge(const codec::member& row);
 
-    /// Removes a node from the list until it returns. Returns false if the members are configured, or if the node is
-    /// the local one, is unknown, or was already removed with the same `is_for_good`.
+    /// Removes a node from the list until it returns. Returns false if the members are configured or agreed, or if the
+    /// node is the local one, is unknown, or was already removed with the same `is_for_good`.
     bool forget(std::uint64_t node, bool is_for_good = false);
 
     void restore(std::uint64_t node);
+
+    /// Replaces the members by those of an agreed list, which need not contain the local node.
+    void adopt(const codec::agreed_list& list);
+
+    /// The number of the agreed list; 0 if none was adopted.
+    [[nodiscard]] std::uint64_t number() const noexcept { return number_; }
 
     /// The id of the local node.
     [[nodiscard]] std::uint64_t self() const noexcept { return self_; }
 
     [[nodiscard]] bool is_listed(std::uint64_t node) const noexcept;
 
-    /// The ids of all members if they are configured, ascending; otherwise empty.
+    /// The ids of all members if they are configured or agreed, ascending; otherwise empty.
     [[nodiscard]] const std::vector<std::uint64_t>& configured() const noexcept { return configured_; }
 
     /// Returns a listed node that does not know a type; 0 if there is none.
@@ -80,6 +88,7 @@ private:
     std::map<std::uint64_t, codec::member> rows_;
     change_log<std::uint64_t> changes_;
     std::uint64_t arrivals_ = 0;
+    std::uint64_t number_ = 0;
 };
 
 } // namespace phoenix::replication

@@ -30,6 +30,8 @@ std::string to_text(close_reason reason) {
         return "too slow";
     case close_reason::cut:
         return "this link is cut";
+    case close_reason::not_member:
+        return "not a member";
     }
     return "unknown reason";
 }

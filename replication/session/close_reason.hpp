@@ -33,6 +33,7 @@ enum class close_reason : std::uint16_t {
     replaced,     ///< another connection to the same peer is used instead
     too_slow,     ///< the peer missed a deadline, or left too many frames unread
     cut,          ///< an operator has cut the link to this peer
+    not_member, ///< an agreed member list does not contain one of the two nodes
 };
 
 /// Returns a short text; "unknown reason" for values that later releases have added.

@@ -301,6 +301,7 @@ codec::frame handshake::welcome(const std::vector<codec::type_entry>& types) con
                                           codec::feature::forgetting | codec::feature::short_frames |
                                           codec::feature::sync_requests | codec::feature::partial_meshes;
     mine.features |= how_.accepts_traces ? codec::feature::tracing : 0;
+    mine.features |= how_.added_features;
     for (const auto* const all : {&how_.types, &how_.previous_types}) {
         for (const codec::type_entry& each : *all) {
             mine.type_ids.push_back(type_id_of(each.name, each.fingerprint));

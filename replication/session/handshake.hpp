@@ -68,6 +68,8 @@ struct handshake_options {
     bool is_visitor = false;
     /// True if peers may send trace contexts (codec::feature::tracing).
     bool accepts_traces = false;
+    /// The bits of codec::feature that optional protocols of this node have added.
+    std::uint64_t added_features = 0;
 
     /// Throws errc::invalid_options with the name of the invalid field.
     void validate() const;

@@ -94,6 +94,9 @@ public:
 
     [[nodiscard]] bool is_cut(std::uint64_t node) const { return state_.sessions.is_cut(node); }
 
+    /// Announces a bit of codec::feature in all later handshakes.
+    void announce_feature(std::uint64_t bit) noexcept { state_.who.added_features |= bit; }
+
     /// Begins another incarnation of this node. All sessions end and are opened again.
     void set_self(const crdt::replica_id& self);
 

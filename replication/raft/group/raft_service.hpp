@@ -56,6 +56,9 @@ public:
 private:
     [[nodiscard]] std::string_view name() const noexcept override { return "raft"; }
 
+    /// Groups have members of their own, and one of them decides who is a member of the cluster.
+    [[nodiscard]] bool serves_outsiders() const noexcept override { return true; }
+
     [[nodiscard]] std::span<const codec::frame_kind> kinds() const noexcept override;
     void link_up(net::monotonic_time now, link_id link, const link_peer& peer) override;
     void link_down(net::monotonic_time now, link_id link) noexcept override;

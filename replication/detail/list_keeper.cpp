@@ -1,0 +1,212 @@
+#include <phoenix/replication/detail/list_keeper.hpp>
+
+#include <phoenix/net/error.hpp>
+#include <phoenix/replication/detail/protocol_host.hpp>
+#include <phoenix/replication/membership/list_rules.hpp>
+
+#include <algorithm>
+#include <chrono>
+#include <set>
+#include <system_error>
+#include <utility>
+
+namespace phoenix::replication::detail {
+
+namespace {
+
+/// Time limit for each request of the leader, so that a silent node does not hold up other changes for long.
+constexpr net::nanoseconds keeper_timeout = std::chrono::seconds(1);
+
+/// A recovered group skips at least this many numbers. The lost voters may have committed lists that the survivor has
+/// never seen, and no number may be used for two lists.
+constexpr std::uint64_t numbers_skipped = 1'000'000;
+
+} // namespace
+
+codec::agreed_list read_list(std::span<const std::byte> payload) {
+    const codec::frame aligned = codec::frame::of(codec::agreed_list::kind, codec::lane::control, payload);
+    return codec::decode<codec::agreed_list>(aligned.payload(), {});
+}
+
+list_keeper::list_keeper(net::loop& owner, raft::raft_service& service, list_exchange& exchange,
+                         std::size_t voters_max)
+    : loop_(owner), exchange_(exchange), voters_max_(voters_max),
+      group_(service.open("phoenix.members", *this)) {}
+
+// --- The state.
+
+std::vector<std::byte> list_keeper::apply(const raft::command& next) {
+    const codec::agreed_list list = read_list(next.data);
+    if (list.number <= number_) {
+        return {};
+    }
+    number_ = list.number;
+    encoded_.assign(next.data.begin(), next.data.end());
+    exchange_.offer(list);
+    return {std::byte{1}};
+}
+
+void list_keeper::snapshot(crdt::byte_writer& out) const {
+    out.write_varint(encoded_.size());
+    out.write_raw(encoded_);
+}
+
+void list_keeper::restore(crdt::byte_reader& in) {
+    const std::span<const std::byte> saved = in.read_raw(in.read_count(1, "bytes of a member list"));
+    const codec::agreed_list list = saved.empty() ? codec::agreed_list() : read_list(saved);
+    number_ = list.number;
+    encoded_.assign(saved.begin(), saved.end());
+    exchange_.offer(list);
+}
+
+net::task<list_outcome> list_keeper::commit(codec::agreed_list next, net::nanoseconds timeout) {
+    const codec::frame encoded = codec::encode(next);
+    std::vector<std::byte> command(encoded.payload().begin(), encoded.payload().end());
+    const raft::outcome found = co_await group_.propose_if_leading(std::move(command), timeout);
+    if (!found.is_committed()) {
+        co_return found.kind == raft::outcome_kind::rejected ? list_outcome::rejected(found.reason)
+                                                             : list_outcome::unknown(found.reason);
+    }
+    co_return found.result.empty() ? list_outcome::rejected("the list has changed meanwhile")
+                                   : list_outcome::committed(next.number);
+}
+
+// --- Founding and recovering.
+
+net::task<list_outcome> list_keeper::found(net::nanoseconds timeout) {
+    co_await group_.allow_stale_read(timeout);
+    std::string obstacle = exchange_.founding_obstacle();
+    if (obstacle.empty()) {
+        // The group exists already if an earlier founding was interrupted.
+        if (status().members.voters.empty()) {
+            co_await group_.found();
+        }
+        co_await group_.catch_up(timeout);
+        obstacle = exchange_.founding_obstacle();
+    }
+    if (!obstacle.empty()) {
+        co_return list_outcome::rejected(obstacle);
+    }
+    codec::agreed_list first = exchange_.draft_first();
+    first.founding = first.group = status().members.founding;
+    first.number = 1;
+    co_return co_await commit(std::move(first), timeout);
+}
+
+net::task<list_outcome> list_keeper::recover(net::nanoseconds timeout) {
+    // The group has a new founding id already if an earlier recovery was interrupted.
+    if (!status().is_leader() || status().members.founding == exchange_.latest().group) {
+        group_.recover();
+    }
+    co_await group_.catch_up(timeout);
+    codec::agreed_list next = exchange_.latest();
+    next.group = status().members.founding;
+    next.number = (next.number / numbers_skipped + 2) * numbers_skipped;
+    co_return co_await commit(std::move(next), timeout);
+}
+
+// --- The leader.
+
+bool list_keeper::leads() const {
+    const raft::group_status now = status();
+    return now.is_leader() && now.members.founding == exchange_.latest().group;
+}
+
+bool list_keeper::can_vote(std::uint64_t node) const noexcept {
+    const codec::list_row* const row = find_row(exchange_.latest(), node);
+    return row != nullptr && row->is_member() && row->can_vote;
+}
+
+std::uint64_t list_keeper::find_misplaced() const {
+    std::set<std::uint64_t> in_group;
+    for (const raft::member& each : status().members.all()) {
+        if (!can_vote(each.id.node)) {
+            return each.id.node;
+        }
+        in_group.insert(each.id.node);
+    }
+    for (const codec::list_row& each : exchange_.latest().rows) {
+        if (in_group.size() < voters_max_ && can_vote(each.node) && !in_group.contains(each.node) &&
+            exchange_.list_at(each.node)) {
+            return each.node;
+        }
+    }
+    return 0;
+}
+
+net::task<> list_keeper::serve() {
+    list_exchange::requests wanted = exchange_.take_requests();
+    if (!leads() || (wanted.empty() && find_misplaced() == 0)) {
+        co_return;
+    }
+    const bool is_up_to_date = co_await attempt(group_.catch_up(keeper_timeout));
+    if (!is_up_to_date || !leads()) {
+        co_return;
+    }
+    co_await change_list(std::move(wanted));
+    const std::uint64_t node = leads() ? find_misplaced() : 0;
+    if (node != 0 && can_vote(node)) {
+        co_await attempt(group_.add_member(node, raft::member_kind::voter, 0, keeper_timeout));
+    } else if (node != 0) {
+        co_await dismiss_voter(node);
+    }
+}
+
+net::task<> list_keeper::change_list(list_exchange::requests wanted) {
+    codec::agreed_list next = exchange_.latest();
+    bool has_changed = false;
+    for (const auto& [node, row] : wanted) {
+        bool is_ready = is_applicable(next, row);
+        if (is_ready && !row.is_member()) {
+            // A node may stop as soon as it is off the list. The group must not need its vote by then.
+            is_ready = co_await dismiss_voter(node);
+        }
+        if (is_ready) {
+            put_row(next, row);
+            has_changed = true;
+        }
+    }
+    if (has_changed) {
+        ++next.number;
+        const list_outcome made = co_await commit(std::move(next), keeper_timeout);
+        if (!made.is_committed()) {
+            log_delay(made.reason);
+        }
+    }
+}
+
+net::task<bool> list_keeper::dismiss_voter(std::uint64_t node) {
+    if (node != exchange_.self()) {
+        co_return co_await attempt(group_.remove_member(node, keeper_timeout));
+    }
+    // The next leader removes this node.
+    for (const raft::member& each : status().members.voters) {
+        if (exchange_.list_at(each.id.node)) {
+            node = each.id.node;
+        }
+    }
+    if (node != exchange_.self()) {
+        co_await attempt(group_.transfer(node, keeper_timeout));
+    }
+    co_return false;
+}
+
+net::task<bool> list_keeper::attempt(net::task<> request) {
+    try {
+        co_await std::move(request);
+        co_return true;
+    } catch (const std::system_error& e) {
+        if (net::is_canceled(e.code())) {
+            throw;
+        }
+        log_delay(e.what());
+    }
+    co_return false;
+}
+
+void list_keeper::log_delay(const std::string& why) const {
+    loop_.log(net::log_level::warning, node_component, "member_change_delayed",
+              "a change of the members is delayed: " + why, {{"node", exchange_.self()}, {"reason", why}});
+}
+
+} // namespace phoenix::replication::detail

@@ -1,0 +1,70 @@
+// The Raft group that holds the member list, and the work of its leader.
+//
+// The state of the group is the latest list. A command is a whole list, and takes effect only if its number is higher.
+// So of two lists that were derived from the same predecessor, only the first is applied. Use only on the loop's thread.
+#pragma once
+
+#include <phoenix/codec/list_messages.hpp>
+#include <phoenix/net/loop.hpp>
+#include <phoenix/net/task.hpp>
+#include <phoenix/replication/member_service.hpp>
+#include <phoenix/replication/membership/list_exchange.hpp>
+#include <phoenix/replication/raft/group/raft_service.hpp>
+
+#include <cstddef>
+#include <cstdint>
+#include <span>
+#include <string>
+#include <vector>
+
+namespace phoenix::replication::detail {
+
+/// Decodes the payload of an `agreed_list` frame, which need not be aligned. Throws the errors of codec.
+[[nodiscard]] codec::agreed_list read_list(std::span<const std::byte> payload);
+
+class list_keeper final : private raft::state_machine {
+public:
+    /// Opens the group. The first three arguments must outlive the keeper.
+    list_keeper(net::loop& owner, raft::raft_service& service, list_exchange& exchange,
+                std::size_t voters_max);
+
+    /// If this node leads the group, commits the requests that have arrived, and then adds or removes at most one voter.
+    /// Failures are logged; the next call tries again.
+    [[nodiscard]] net::task<> serve();
+
+    /// As in member_service, except that they do not wait until this node has adopted the list. Both throw the errors
+    /// of raft::group.
+    [[nodiscard]] net::task<list_outcome> found(net::nanoseconds timeout);
+    [[nodiscard]] net::task<list_outcome> recover(net::nanoseconds timeout);
+
+    [[nodiscard]] raft::group_status status() const { return group_.status(); }
+
+private:
+    [[nodiscard]] std::vector<std::byte> apply(const raft::command& next) override;
+    void snapshot(crdt::byte_writer& out) const override;
+    void restore(crdt::byte_reader& in) override;
+
+    /// True if this node leads the group that has committed the latest list.
+    [[nodiscard]] bool leads() const;
+    /// Returns a node that must enter or leave the group; 0 if there is none.
+    [[nodiscard]] std::uint64_t find_misplaced() const;
+    [[nodiscard]] bool can_vote(std::uint64_t node) const noexcept;
+    [[nodiscard]] net::task<> change_list(list_exchange::requests wanted);
+    /// Takes a node out of the group. Returns true if it is out.
+    [[nodiscard]] net::task<bool> dismiss_voter(std::uint64_t node);
+    [[nodiscard]] net::task<list_outcome> commit(codec::agreed_list next, net::nanoseconds timeout);
+    /// Runs a request to the group. Logs its failure and returns false.
+    [[nodiscard]] net::task<bool> attempt(net::task<> request);
+    void log_delay(const std::string& why) const;
+
+    net::loop& loop_;
+    list_exchange& exchange_;
+    const std::size_t voters_max_;
+    /// The number and the encoding of the list in the group's state.
+    std::uint64_t number_ = 0;
+    std::vector<std::byte> encoded_;
+    /// Initialized last, since opening the group takes a snapshot of the state.
+    raft::group group_;
+};
+
+} // namespace phoenix::replication::detail

@@ -1,0 +1,81 @@
+// The functions of node_impl that change the members, or serve the source of an agreed member list.
+#include <phoenix/config.hpp>
+#include <phoenix/replication/detail/node_impl.hpp>
+
+#include <algorithm>
+#include <utility>
+
+namespace phoenix::replication::detail {
+
+bool node_impl::forget(std::uint64_t node, departure how) {
+    const report_exchange& reports = delta_.reports();
+    const bool is_linked_elsewhere = std::ranges::any_of(reports.links(), [&](const auto& each) {
+        const known_peer* const peer = reports.peers().find(each.second.peer);
+        return peer != nullptr && peer->is_neighbour(node);
+    });
+    return !is_linked_elsewhere &&
+           members_.forget(node, reports.peers().find(node) != nullptr, how == departure::for_good);
+}
+
+void node_impl::set_source(member_source& source) {
+    source_ = &source;
+    is_outsider_ = true;
+    mesh_.announce_feature(codec::feature::agreed_list);
+    source.set_node(*this);
+}
+
+void node_impl::adopt(const codec::agreed_list& list) {
+    member_list& members = delta_.reports().members();
+    if (list.number != 0) {
+        members.adopt(list);
+        members_changed();
+    }
+    const bool was_outsider = std::exchange(is_outsider_, !members.is_listed(objects_.self().node));
+    if (was_outsider == is_outsider_ || life_.phase() == codec::node_phase::stopping) {
+        return;
+    }
+    if (is_outsider_) {
+        has_loaded_.reset();
+        life_.suspend();
+    } else {
+        life_.load_again(loop_.now());
+    }
+    work_.set();
+}
+
+bool node_impl::is_held_back(std::uint64_t node) const noexcept {
+    const session* const found = mesh_.find(node);
+    return found != nullptr && held_back_.contains(protocol_host::link_of(*found));
+}
+
+void node_impl::open_link(link_id link) {
+    session* const opened = protocols_.find(link);
+    PHOENIX_ASSERT(opened != nullptr && held_back_.contains(link), "only a link that is held back is opened",
+                   link);
+    protocols_.open(loop_.now(), *opened);
+    life_.link_up(opened->peer().replica.node);
+    held_back_.erase(link);
+    record_peer(opened->peer().replica, true, {});
+    work_.set();
+}
+
+void node_impl::close_link(link_id link, const std::string& why) {
+    if (session* const closed = protocols_.find(link)) {
+        mesh_.close(*closed, close_reason::not_member, why);
+    }
+}
+
+std::optional<crdt::version_vector> node_impl::refuse_writes() {
+    if (!objects_.is_frozen()) {
+        objects_.freeze(errc::stopping);
+    }
+    delta_.close_batch(loop_.now());
+    delta_.publish_leftovers(loop_.now());
+    if (delta_.has_unsendable_changes() || delta_.has_unpublished_state()) {
+        return std::nullopt;
+    }
+    work_.set();
+    return delta_.joined();
+}
+
+} // namespace phoenix::replication::detail

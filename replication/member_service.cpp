@@ -1,0 +1,362 @@
+#include <phoenix/replication/member_service.hpp>
+
+#include <phoenix/config.hpp>
+#include <phoenix/net/error.hpp>
+#include <phoenix/net/event.hpp>
+#include <phoenix/net/event_timer.hpp>
+#include <phoenix/net/sleep.hpp>
+#include <phoenix/net/with_scope.hpp>
+#include <phoenix/replication/core/error.hpp>
+#include <phoenix/replication/core/options_check.hpp>
+#include <phoenix/replication/detail/list_keeper.hpp>
+#include <phoenix/replication/detail/protocol_host.hpp>
+#include <phoenix/replication/detail/quorum.hpp>
+#include <phoenix/replication/membership/list_rules.hpp>
+#include <phoenix/replication/raft/log/record_file.hpp>
+
+#include <algorithm>
+#include <functional>
+#include <system_error>
+
+namespace phoenix::replication {
+
+namespace {
+
+constexpr record_kind list_record_kind{1};
+
+/// Returns a list with the number 0 if the file does not exist. Throws errc::unreadable_data if it is damaged.
+[[nodiscard]] net::task<codec::agreed_list> read_list_file(std::string path) {
+    try {
+        raft::file_records from = co_await raft::file_records::open(std::move(path));
+        const std::span<const std::byte> only = co_await from.next();
+        co_return detail::read_list(raft::open_record(only, 0).payload);
+    } catch (const std::system_error& e) {
+        if (e.code() != std::errc::no_such_file_or_directory) {
+            throw;
+        }
+    }
+    co_return codec::agreed_list();
+}
+
+[[nodiscard]] net::task<> write_list_file(std::string path, codec::frame list) {
+    const std::vector<std::byte> only = raft::make_record(list_record_kind, 0, list.payload());
+    raft::record_writer file = co_await raft::record_writer::create(path + ".next");
+    co_await file.add(only);
+    co_await file.commit(path);
+}
+
+} // namespace
+
+void member_options::validate() const {
+    constexpr options_check expect("member_options");
+    expect(is_member_address(address), "address",
+           "empty, or HOST:PORT at which other nodes can dial this one (no wildcard, and not port 0)");
+    expect(voters_max >= 3 && voters_max <= 7, "voters_max", "from 3 to 7");
+}
+
+class member_service::parts {
+public:
+    /// Returns an outcome once there is one.
+    using condition = std::function<std::optional<list_outcome>()>;
+
+    parts(net::loop& owner, const member_options& how, raft::raft_service* voting)
+        : loop(owner), options(how), exchange(how.address, voting != nullptr, [this] { changed(); }) {
+        how.validate();
+        if (voting != nullptr) {
+            constexpr options_check expect("member_options");
+            expect(!how.directory.empty(), "directory", "set on a node that can vote");
+            keeper.emplace(owner, *voting, exchange, how.voters_max);
+        }
+    }
+
+    [[nodiscard]] static net::task<> serve(net::scope& children, parts* self);
+
+    /// Waits until `is_done` returns an outcome. Meanwhile, repeats the request that `wanted` returns, if it is set.
+    [[nodiscard]] net::task<list_outcome> wait(condition is_done, net::nanoseconds timeout,
+                                               std::function<codec::list_row()> wanted = nullptr);
+
+    /// Runs list_keeper::found() or recover(), and waits until this node has adopted the list.
+    [[nodiscard]] net::task<list_outcome> establish(bool recovers, net::nanoseconds timeout);
+
+    net::loop& loop;
+    const member_options options;
+    list_exchange exchange;
+    /// Empty unless this node can vote.
+    std::optional<detail::list_keeper> keeper;
+
+private:
+    void changed();
+    [[nodiscard]] net::task<> restore();
+    [[nodiscard]] net::task<> save_lists();
+    [[nodiscard]] net::task<> keep_list();
+    [[nodiscard]] std::string diagnose() const;
+
+    [[nodiscard]] std::string path() const { return options.directory + "/members"; }
+
+    net::event saving_due_;
+    net::event keeping_due_;
+    detail::change_signal progress_;
+};
+
+void member_service::parts::changed() {
+    // Without a disk, run() is not involved. A stopping node can then still join, and hand over its only copy.
+    if (options.directory.empty() && exchange.latest().number > exchange.current().number) {
+        exchange.use(exchange.latest());
+    }
+    saving_due_.set();
+    keeping_due_.set();
+    progress_.notify();
+}
+
+// --- Running.
+
+net::task<> member_service::parts::serve(net::scope& children, parts* self) {
+    if (self->options.directory.empty()) {
+        self->exchange.use(self->exchange.latest());
+    } else {
+        co_await self->restore();
+        children.spawn(self->save_lists());
+    }
+    if (self->keeper) {
+        children.spawn(self->keep_list());
+    }
+    net::event cancelled;
+    co_await cancelled.wait();
+}
+
+net::task<> member_service::parts::restore() {
+    codec::agreed_list saved;
+    try {
+        saved = co_await read_list_file(path());
+    } catch (const std::system_error& e) {
+        if (e.code() != errc::unreadable_data) {
+            throw;
+        }
+        loop.log(net::log_level::error, detail::node_component, "member_list_damaged",
+                 path() + " is damaged, so this node gets the member list from its peers",
+                 {{"node", exchange.self()}, {"reason", e.what()}});
+    }
+    exchange.offer(saved);
+    // The Raft group may have supplied a list first. If that list has another founding, it replaces the saved one.
+    exchange.use(saved.founding == exchange.latest().founding ? saved : codec::agreed_list());
+}
+
+net::task<> member_service::parts::save_lists() {
+    // A node uses a list only once it is on disk. After a restart, it must not return to a list without a newcomer that
+    // it has fed.
+    for (std::uint64_t saved = 0;;) {
+        co_await saving_due_.wait();
+        saving_due_.reset();
+        if (exchange.latest().number <= std::max(saved, exchange.current().number)) {
+            continue;
+        }
+        const codec::agreed_list list = exchange.latest();
+        try {
+            co_await write_list_file(path(), codec::encode(list));
+            saved = list.number;
+            exchange.use(list);
+            continue;
+        } catch (const std::system_error& e) {
+            if (net::is_canceled(e.code())) {
+                throw;
+            }
+            loop.log(net::log_level::error, detail::node_component, "member_list_unsaved",
+                     std::string("this node cannot use the new member list until it is saved: ") + e.what(),
+                     {{"node", exchange.self()}, {"reason", e.what()}});
+        }
+        co_await net::sleep_for(list_exchange::retry_interval);
+        saving_due_.set();
+    }
+}
+
+net::task<> member_service::parts::keep_list() {
+    // The timer lets a new leader find its work, and lets any leader repeat a change that has failed.
+    net::event_timer timer(loop, keeping_due_);
+    for (;;) {
+        keeping_due_.reset();
+        co_await keeper->serve();
+        timer.set(net::later(loop.now(), list_exchange::retry_interval));
+        co_await keeping_due_.wait();
+    }
+}
+
+// --- Waiting for changes.
+
+std::string member_service::parts::diagnose() const {
+    const codec::agreed_list& list = exchange.current();
+    if (exchange.latest().number > list.number) {
+        return "this node has not saved the latest list yet";
+    }
+    if (list.number == 0) {
+        return "no linked peer has a member list: found one, or check the peers of this node";
+    }
+    std::string missing;
+    for (const codec::list_row& each : list.rows) {
+        if (each.is_member() && each.node != exchange.self() && !exchange.list_at(each.node)) {
+            missing += (missing.empty() ? "; no link to node " : ", ") + std::to_string(each.node);
+        }
+    }
+    if (exchange.is_leaving() && !exchange.has_handed_over()) {
+        return "too few members have all data of this node" + missing;
+    }
+    return "the voters have not agreed on the change" + (has_member(list, exchange.self()) ? missing : "");
+}
+
+net::task<list_outcome> member_service::parts::wait(condition is_done, net::nanoseconds timeout,
+                                                    std::function<codec::list_row()> wanted) {
+    const net::monotonic_time deadline = net::later(loop.now(), timeout);
+    for (net::monotonic_time retry = loop.now();;) {
+        if (std::optional<list_outcome> found = is_done()) {
+            co_return std::move(*found);
+        }
+        if (loop.now() >= deadline) {
+            co_return list_outcome::unknown("timed out: " + diagnose());
+        }
+        if (loop.now() >= retry) {
+            retry = net::later(loop.now(), list_exchange::retry_interval);
+            if (wanted) {
+                exchange.request(wanted());
+            }
+        }
+        co_await progress_.wait_until(std::min(retry, deadline));
+    }
+}
+
+net::task<list_outcome> member_service::parts::establish(bool recovers, net::nanoseconds timeout) {
+    if (!keeper) {
+        co_return list_outcome::rejected("expected a node that can vote, found one without a disk");
+    }
+    if (recovers && exchange.latest().number == 0) {
+        co_return list_outcome::rejected("this node has no member list");
+    }
+    const net::monotonic_time deadline = net::later(loop.now(), timeout);
+    net::task<list_outcome> work = recovers ? keeper->recover(timeout) : keeper->found(timeout);
+    list_outcome made;
+    try {
+        made = co_await std::move(work);
+    } catch (const std::system_error& e) {
+        if (net::is_canceled(e.code())) {
+            throw;
+        }
+        made = list_outcome::rejected(e.what());
+    }
+    const condition is_adopted = [&] {
+        return exchange.current().number >= made.number ? std::optional(made) : std::nullopt;
+    };
+    co_return co_await wait(is_adopted, deadline - loop.now());
+}
+
+// --- The interface.
+
+member_service::member_service(net::loop& owner, const member_options& how, raft::raft_service* voting)
+    : parts_(std::make_unique<parts>(owner, how, voting)) {}
+
+member_service::~member_service() = default;
+
+protocol& member_service::exchange() noexcept {
+    return parts_->exchange;
+}
+
+net::task<> member_service::run() {
+    PHOENIX_ASSERT(parts_->exchange.self() != 0, "the exchange of a member_service is added to a node first");
+    co_await net::with_scope(&parts::serve, parts_.get());
+}
+
+net::task<list_outcome> member_service::found(net::nanoseconds timeout) {
+    return parts_->establish(false, timeout);
+}
+
+net::task<list_outcome> member_service::recover(net::nanoseconds timeout) {
+    return parts_->establish(true, timeout);
+}
+
+net::task<list_outcome> member_service::until_joined(net::nanoseconds timeout) {
+    const auto has_joined = [&with = *parts_]() -> std::optional<list_outcome> {
+        const codec::agreed_list& list = with.exchange.current();
+        const std::uint64_t self = with.exchange.self();
+        if (with.exchange.is_leaving()) {
+            return list_outcome::rejected("this node was told to leave: restart it to join again");
+        }
+        if (!has_room_for(list, self)) {
+            return list_outcome::rejected("the list is full: it holds at most " +
+                                          std::to_string(list_members_max) + " members, and " +
+                                          std::to_string(list_rows_max) + " nodes with the former members");
+        }
+        if (has_member(list, self) && find_row(list, self)->address == with.options.address) {
+            return list_outcome::committed(list.number);
+        }
+        return std::nullopt;
+    };
+    return parts_->wait(has_joined, timeout);
+}
+
+net::task<list_outcome> member_service::leave(net::nanoseconds timeout) {
+    list_exchange& lists = parts_->exchange;
+    if (!lists.is_leaving()) {
+        const auto can_take_over = [&](const codec::list_row& each) {
+            return each.is_member() && each.can_vote && each.node != lists.self();
+        };
+        if (std::ranges::none_of(lists.current().rows, can_take_over)) {
+            co_return list_outcome::rejected(lists.current().number == 0
+                                                 ? "this node has no member list"
+                                                 : "no other member can vote: add one with a disk first");
+        }
+        lists.leave();
+    }
+    const parts::condition has_left = [&]() -> std::optional<list_outcome> {
+        if (lists.has_handed_over() && !has_member(lists.current(), lists.self())) {
+            return list_outcome::committed(lists.current().number);
+        }
+        return std::nullopt;
+    };
+    co_return co_await parts_->wait(has_left, timeout);
+}
+
+net::task<list_outcome> member_service::remove(std::uint64_t node, departure how, net::nanoseconds timeout) {
+    const list_exchange& lists = parts_->exchange;
+    const std::string name = "node " + std::to_string(node);
+    if (node == lists.self() || lists.list_at(node)) {
+        co_return list_outcome::rejected(name +
+                                         " is running, and would join again: let it leave, or stop it");
+    }
+    const codec::list_row* const present = find_row(lists.current(), node);
+    if (present == nullptr) {
+        co_return list_outcome::rejected("expected the id of a member, but " + name + " has never been one");
+    }
+    const codec::list_row removed = removing_row(*present, how);
+    // A higher listing shows that the node was removed, and has joined again since.
+    const parts::condition is_removed = [&]() -> std::optional<list_outcome> {
+        const codec::list_row& now = *find_row(lists.current(), node);
+        if (std::pair(now.listing, now.is_dismissed) >= std::pair(removed.listing, removed.is_dismissed)) {
+            return list_outcome::committed(lists.current().number);
+        }
+        return std::nullopt;
+    };
+    const std::function<codec::list_row()> wanted = [&] {
+        return removing_row(*find_row(lists.current(), node), how);
+    };
+    co_return co_await parts_->wait(is_removed, timeout, wanted);
+}
+
+members_status member_service::status() const {
+    const list_exchange& lists = parts_->exchange;
+    members_status now;
+    now.number = lists.current().number;
+    now.is_member = has_member(lists.current(), lists.self());
+    for (const codec::list_row& each : lists.current().rows) {
+        if (each.is_member()) {
+            now.members.push_back({each.node, each.address, each.can_vote,
+                                   each.node == lists.self() ? now.number : lists.list_at(each.node)});
+        }
+    }
+    const raft::group_status group = parts_->keeper ? parts_->keeper->status() : raft::group_status();
+    if (group.members.is_voter(group.self)) {
+        now.leader = group.leader.node;
+        for (const raft::member& each : group.members.voters) {
+            now.voters.push_back(each.id.node);
+        }
+    }
+    return now;
+}
+
+} // namespace phoenix::replication

@@ -1,0 +1,149 @@
+// A member list on which the nodes agree. Nodes join through any member, leave, and can be removed.
+//
+//   raft::raft_service agreed(here, 1, raft_options);       // with a directory
+//   member_service members(here, {.address = "10.0.0.1:7001", .directory = "/var/lib/tea"}, &agreed);
+//   replication::node self(here, types, how);               // how.peers: the address of any member
+//   self.add(agreed);
+//   self.add(members.exchange());
+//   children.spawn(agreed.run());
+//   children.spawn(members.run());
+//   children.spawn(self.run());
+//   const list_outcome first = co_await members.found();    // once, on one node of the cluster
+//
+// A running node that is not in the list joins by itself, and is loading until it has joined. MEMBERS.md describes the
+// rules. Use the service only on the loop's thread, and only while its node runs. It must outlive the node.
+#pragma once
+
+#include <phoenix/net/task.hpp>
+#include <phoenix/net/time.hpp>
+#include <phoenix/replication/membership/departure.hpp>
+
+#include <chrono>
+#include <cstddef>
+#include <cstdint>
+#include <memory>
+#include <optional>
+#include <string>
+#include <utility>
+#include <vector>
+
+namespace phoenix::net {
+class loop;
+}
+
+namespace phoenix::replication {
+
+class protocol;
+
+namespace raft {
+class raft_service;
+}
+
+struct member_options {
+    /// The address at which the other members dial this node, as "HOST:PORT". Empty if they cannot dial it.
+    std::string address = {};
+    /// An existing directory for the file `members`, which holds the latest list. It may be node_options::directory.
+    /// Without a directory, the node gets the list from its peers after each start.
+    std::string directory = {};
+    /// The leader makes members voters until there are this many: 3 to 7. Use the same value on all nodes.
+    std::size_t voters_max = 5;
+
+    /// Throws errc::invalid_options with the name of the invalid field.
+    void validate() const;
+};
+
+/// The result of a change of the member list.
+struct [[nodiscard]] list_outcome {
+    enum class result : std::uint8_t {
+        committed, ///< this node uses a list that contains the change
+        rejected,  ///< the list was not changed
+        unknown,   ///< the time was up; the change may still be made
+    };
+
+    result kind = result::unknown;
+    /// The number of a list that contains the change; 0 unless the change was committed.
+    std::uint64_t number = 0;
+    /// The reason, unless the change was committed.
+    std::string reason = {};
+
+    static list_outcome committed(std::uint64_t number) { return {result::committed, number}; }
+
+    static list_outcome rejected(std::string reason) { return {result::rejected, 0, std::move(reason)}; }
+
+    static list_outcome unknown(std::string reason) { return {result::unknown, 0, std::move(reason)}; }
+
+    [[nodiscard]] bool is_committed() const noexcept { return kind == result::committed; }
+};
+
+/// The member list, as one node sees it. node_status::forgetting names the member that blocks forgetting.
+struct members_status {
+    struct member {
+        std::uint64_t node = 0;
+        std::string address;
+        /// True if the node has a disk for the Raft group.
+        bool can_vote = false;
+        /// The number of the list that the member uses; empty if it is not linked to this node.
+        std::optional<std::uint64_t> list;
+    };
+
+    /// The number of the list; 0 if this node has none yet.
+    std::uint64_t number = 0;
+    bool is_member = false;
+    /// Sorted by node.
+    std::vector<member> members;
+    /// The voters and their leader. Both are known only to voters; elsewhere, they are empty and 0.
+    std::vector<std::uint64_t> voters;
+    std::uint64_t leader = 0;
+};
+
+class member_service {
+public:
+    static constexpr net::nanoseconds default_timeout = std::chrono::seconds(10);
+
+    /// With `voting`, this node can become a voter; both `voting` and `how` then need a directory. The constructor opens
+    /// a group there, so call it before raft_service::run(), and keep this object until that task has ended. Throws
+    /// errc::invalid_options.
+    member_service(net::loop& owner, const member_options& how, raft::raft_service* voting = nullptr);
+
+    member_service(const member_service&) = delete;
+    member_service& operator=(const member_service&) = delete;
+    ~member_service();
+
+    /// The protocol to pass to node::add().
+    [[nodiscard]] protocol& exchange() noexcept;
+
+    /// Reads the list from disk. Then saves new lists and serves as a voter until the task is cancelled. The node
+    /// exchanges no data before this task runs. Throws the errors of net::file if the list cannot be read. Call once.
+    [[nodiscard]] net::task<> run();
+
+    /// Creates the first list from this node's present members. Rejected if this node cannot vote, if there is a list
+    /// already, or unless all members and dialled peers are linked to this node and have a member_service.
+    [[nodiscard]] net::task<list_outcome> found(net::nanoseconds timeout = default_timeout);
+
+    /// Waits until the list contains this node with its present address. Rejected if the node has left, or if the list
+    /// is full. To wait for the data, too, use node::caught_up().
+    [[nodiscard]] net::task<list_outcome> until_joined(net::nanoseconds timeout = default_timeout);
+
+    /// Refuses further writes with errc::stopping, hands this node's data to a majority of the other members, and takes
+    /// the node off the list for good. Rejected if no other member can vote. If the outcome is unknown, the node still
+    /// refuses writes and goes on leaving; call again to wait. A restarted node joins again.
+    [[nodiscard]] net::task<list_outcome> leave(net::nanoseconds timeout = default_timeout);
+
+    /// Takes an unreachable node off the list, so that the others no longer wait for it. If the node returns, it joins
+    /// again and hands over its changes. Rejected if the node is this one, is linked to it, or was never a member.
+    [[nodiscard]] net::task<list_outcome> remove(std::uint64_t node, departure how = departure::for_now,
+                                                 net::nanoseconds timeout = default_timeout);
+
+    /// Makes this voter the only one, after a majority of the voters has been lost for good; see raft::group::recover().
+    /// The members stay the same, so remove() the lost ones afterwards.
+    [[nodiscard]] net::task<list_outcome> recover(net::nanoseconds timeout = default_timeout);
+
+    [[nodiscard]] members_status status() const;
+
+private:
+    class parts;
+
+    const std::unique_ptr<parts> parts_;
+};
+
+} // namespace phoenix::replication

@@ -1,0 +1,16 @@
+// The two ways to take a node off the member list.
+#pragma once
+
+#include <cstdint>
+
+namespace phoenix::replication {
+
+/// Says whether a removed node may return. BEHAVIOUR.md explains the folding of counters.
+enum class departure : std::uint8_t {
+    /// If the node returns, none of its changes are lost. Counters are not folded while it is away.
+    for_now,
+    /// Folding resumes. If the node returns after all, its counter resets miss the counts that were folded meanwhile.
+    for_good,
+};
+
+} // namespace phoenix::replication

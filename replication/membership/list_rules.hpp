@@ -1,0 +1,57 @@
+// The rules for reading and changing an agreed member list.
+//
+//   const codec::list_row wanted = joining_row(list, 7, "10.0.0.7:7001", true);
+//   if (is_applicable(list, wanted)) { put_row(list, wanted); }
+//
+// A request for a change is the row that the requester wants. It applies only if its revision directly follows that of
+// the present row. So a request can be repeated or delayed without harm: it never undoes a later change.
+#pragma once
+
+#include <phoenix/codec/list_messages.hpp>
+#include <phoenix/replication/membership/departure.hpp>
+#include <phoenix/replication/membership/membership.hpp>
+
+#include <cstddef>
+#include <cstdint>
+#include <string>
+
+namespace phoenix::replication {
+
+/// Maximum number of members. Each member is linked to all others.
+inline constexpr std::size_t list_members_max = 256;
+
+/// Maximum number of members and former members together.
+inline constexpr std::size_t list_rows_max = codec::limits().peers_max;
+
+/// Returns null if the node has never been a member.
+[[nodiscard]] const codec::list_row* find_row(const codec::agreed_list& in, std::uint64_t node) noexcept;
+
+[[nodiscard]] bool has_member(const codec::agreed_list& in, std::uint64_t node) noexcept;
+
+[[nodiscard]] std::size_t count_members(const codec::agreed_list& in) noexcept;
+
+/// True if the list contains the node, or can take it without exceeding a limit.
+[[nodiscard]] bool has_room_for(const codec::agreed_list& in, std::uint64_t node) noexcept;
+
+/// Returns the request that adds a node, or updates its row.
+[[nodiscard]] codec::list_row joining_row(const codec::agreed_list& in, std::uint64_t node,
+                                          std::string address, bool can_vote);
+
+/// Returns the request that removes the node of the row `present`.
+[[nodiscard]] codec::list_row removing_row(const codec::list_row& present, departure how);
+
+[[nodiscard]] bool is_applicable(const codec::agreed_list& to, const codec::list_row& request) noexcept;
+
+/// Adds a row, or replaces the row of the same node.
+void put_row(codec::agreed_list& into, const codec::list_row& row);
+
+/// Returns a list without a number that has the present members and former members of a node, without addresses.
+[[nodiscard]] codec::agreed_list first_list(const membership& known);
+
+/// True if `address` is empty, or if other nodes can dial it: it has a port, and is no wildcard like 0.0.0.0.
+[[nodiscard]] bool is_member_address(const std::string& address);
+
+/// Checks a row from a peer. Throws errc::protocol_violation.
+void check_row(const codec::list_row& row);
+
+} // namespace phoenix::replication

@@ -1,0 +1,403 @@
+#include <phoenix/crdt/or_set.hpp>
+#include <phoenix/net/file_system.hpp>
+#include <phoenix/net/sim/world.hpp>
+#include <phoenix/net/with_scope.hpp>
+#include <phoenix/replication/core/error.hpp>
+#include <phoenix/replication/core/scope_exit.hpp>
+#include <phoenix/replication/durability/data_directory.hpp>
+#include <phoenix/replication/level.hpp>
+#include <phoenix/replication/member_service.hpp>
+#include <phoenix/replication/membership/list_rules.hpp>
+#include <phoenix/replication/node.hpp>
+#include <phoenix/replication/node_status.hpp>
+#include <phoenix/replication/raft/group/raft_service.hpp>
+
+#include <boost/test/unit_test.hpp>
+
+#include <chrono>
+#include <deque>
+#include <optional>
+#include <string>
+#include <system_error>
+#include <vector>
+
+namespace phoenix::replication {
+namespace {
+namespace listed {
+
+using namespace std::chrono_literals;
+using names = crdt::or_set<std::string>;
+using ids = std::vector<std::uint64_t>;
+
+enum class equipment : std::uint8_t { disk, memory, no_service };
+
+/// A simulated machine. Its settings apply from the next start on.
+struct host {
+    std::uint64_t id = 0;
+    equipment has = equipment::disk;
+    std::vector<std::string> peers = {};
+    std::uint16_t port = 7000;
+    /// Changing the directory empties the disk.
+    std::string directory = "/first";
+    net::sim::node* machine = nullptr;
+    node* self = nullptr;
+    member_service* members = nullptr;
+
+    [[nodiscard]] std::string address() const {
+        return "10.0.0." + std::to_string(id) + ":" + std::to_string(port);
+    }
+
+    [[nodiscard]] ids listed() const {
+        ids all;
+        for (const members_status::member& each : members->status().members) {
+            all.push_back(each.node);
+        }
+        return all;
+    }
+
+    void write(const std::string& key) const {
+        self->open<names>(key).edit([](auto set) { set.add("tea"); });
+    }
+
+    [[nodiscard]] bool holds(const std::string& key) const { return self->open<names>(key)->contains("tea"); }
+
+    [[nodiscard]] std::size_t links() const { return self->status().links.size(); }
+};
+
+net::task<> run_parts(net::scope& children, host* own, raft::raft_service* voting) {
+    children.spawn(own->self->run());
+    if (own->has == equipment::disk) {
+        children.spawn(voting->run());
+    }
+    if (own->has != equipment::no_service) {
+        children.spawn(own->members->run());
+    }
+    co_await children.join();
+}
+
+net::task<> run_host(net::loop& here, host* own) {
+    const bool has_disk = own->has == equipment::disk;
+    const bool has_directory = co_await exists(own->directory + "/disk");
+    if (has_disk && !has_directory) {
+        co_await net::create_directory(own->directory);
+    }
+    raft::service_options raft_how{.directory = own->directory};
+    raft_how.log.journal.segment_bytes = 16UL * 1024;
+    raft::raft_service voting(here, own->id, raft_how);
+    member_service members(here, {own->address(), has_disk ? own->directory : "", 3},
+                           has_disk ? &voting : nullptr);
+    type_registry types;
+    types.add<names>("names");
+    node self(here, std::move(types),
+              {.id = own->id,
+               .cluster = "tea",
+               .secret = "a secret of some length",
+               .listen = net::endpoint::any_v4(own->port),
+               .peers = own->peers});
+    if (has_disk) {
+        self.add(voting);
+    }
+    if (own->has != equipment::no_service) {
+        self.add(members.exchange());
+    }
+    own->self = &self;
+    own->members = &members;
+    const scope_exit at_end([own] { own->self = nullptr; });
+    co_await net::with_scope(&run_parts, own, &voting);
+}
+
+net::task<> store_outcome(net::task<list_outcome> change, std::optional<list_outcome>* into) {
+    *into = co_await std::move(change);
+}
+
+struct lab {
+    /// Starts a node that knows at most one address.
+    host& add(equipment has, const host* through = nullptr) {
+        host& added = hosts.emplace_back(host{hosts.size() + 1, has});
+        if (through != nullptr) {
+            added.peers = {through->address()};
+        }
+        added.machine = &all.add_node([&added](net::sim::node& on) { return run_host(on.here(), &added); });
+        all.run_for(1s);
+        return added;
+    }
+
+    /// Founds a list on node 1, and lets further nodes join through it.
+    void found(std::initializer_list<equipment> others) {
+        const host& first = add(equipment::disk);
+        BOOST_REQUIRE(finish(first, first.members->found()).is_committed());
+        for (const equipment has : others) {
+            add(has, &first);
+        }
+        all.run_for(4s);
+    }
+
+    list_outcome finish(const host& on, net::task<list_outcome> change) {
+        std::optional<list_outcome> found;
+        on.machine->here().spawn(store_outcome(std::move(change), &found));
+        BOOST_REQUIRE(all.run_until([&] { return found.has_value(); }, 1min));
+        return found.value_or(list_outcome());
+    }
+
+    void restart(const host& which) {
+        all.kill(*which.machine);
+        all.run_for(10ms);
+        all.start(*which.machine);
+    }
+
+    host& operator[](std::size_t id) { return hosts.at(id - 1); }
+
+    std::deque<host> hosts;
+    net::sim::world all{1};
+};
+
+[[nodiscard]] bool is_outcome(const list_outcome& found, list_outcome::result kind, std::string_view reason) {
+    BOOST_TEST_INFO(found.reason);
+    return found.kind == kind && found.reason.find(reason) != std::string::npos;
+}
+
+using enum equipment;
+using enum list_outcome::result;
+
+BOOST_AUTO_TEST_SUITE(member_service_test)
+
+BOOST_AUTO_TEST_CASE(a_newcomer_needs_only_the_address_of_any_member) {
+    lab here;
+    here.found({disk, memory});
+    here[1].write("old");
+
+    const host& fourth = here.add(disk, &here[3]);
+    const host& fifth = here.add(disk, &fourth);
+
+    BOOST_TEST(here.finish(fifth, fifth.members->until_joined()).is_committed());
+    BOOST_TEST(!fifth.self->is_loading());
+    BOOST_TEST(fifth.holds("old"));
+    for (const host& each : here.hosts) {
+        BOOST_TEST(each.listed() == (ids{1, 2, 3, 4, 5}));
+        BOOST_TEST(each.links() == 4U);
+    }
+    BOOST_TEST(here[1].members->status().voters == (ids{1, 2, 4}));
+}
+
+BOOST_AUTO_TEST_CASE(without_a_quorum_members_replicate_but_a_newcomer_gets_nothing) {
+    lab here;
+    here.found({disk, disk, memory});
+    here.all.kill(*here[2].machine);
+    here.all.kill(*here[3].machine);
+    here.restart(here[1]);
+    here.restart(here[4]);
+    here.all.run_for(11s);
+    here[1].write("secret");
+
+    const host& newcomer = here.add(memory, &here[4]);
+    BOOST_TEST(is_outcome(here.finish(newcomer, newcomer.members->until_joined(20s)), unknown, "the voters"));
+    BOOST_TEST(here[4].holds("secret"));
+    BOOST_TEST(!newcomer.holds("secret"));
+    BOOST_TEST(newcomer.self->is_loading());
+
+    here.all.start(*here[2].machine);
+    here.all.run_for(8s);
+    BOOST_TEST(newcomer.holds("secret"));
+    BOOST_TEST(!newcomer.self->is_loading());
+}
+
+BOOST_AUTO_TEST_CASE(a_running_cluster_changes_to_an_agreed_list_one_node_at_a_time) {
+    lab here;
+    const host& first = here.add(disk);
+    host& second = here.add(no_service, &first);
+    second.write("old");
+    here.all.run_for(4s);
+    BOOST_TEST(first.holds("old"));
+    BOOST_TEST(is_outcome(here.finish(first, first.members->found()), rejected, "node 2 is not linked"));
+
+    second.has = memory;
+    here.restart(second);
+    here.all.run_for(1s);
+    BOOST_TEST(is_outcome(here.finish(second, second.members->found()), rejected, "without a disk"));
+    BOOST_TEST(here.finish(first, first.members->found()).number == 1U);
+    BOOST_TEST(first.listed() == (ids{1, 2}));
+
+    const host& stranger = here.add(no_service, &first);
+    BOOST_TEST(second.holds("old"));
+    BOOST_TEST(!stranger.holds("old"));
+}
+
+BOOST_AUTO_TEST_CASE(a_founder_with_an_emptied_disk_founds_no_second_list) {
+    lab here;
+    here.found({disk, disk});
+    host& first = here[1];
+    first.directory = "/second";
+    first.peers = {here[2].address()};
+    here.all.isolate(*first.machine);
+    here.restart(first);
+    here.all.run_for(11s);
+    BOOST_TEST(is_outcome(here.finish(first, first.members->found()), rejected, "found none to 10.0.0.2"));
+
+    here.all.rejoin(*first.machine);
+    here.all.run_for(10s);
+    BOOST_TEST(is_outcome(here.finish(first, first.members->found()), rejected, "already has member list"));
+    BOOST_TEST(first.members->status().voters == (ids{1, 2, 3}));
+}
+
+BOOST_AUTO_TEST_CASE(nodes_of_separately_founded_lists_exchange_nothing) {
+    lab here;
+    here.found({memory});
+    const host& other = here.add(disk);
+    BOOST_TEST(here.finish(other, other.members->found()).is_committed());
+
+    other.self->dial(here[1].address());
+    here.all.run_for(5s);
+    BOOST_TEST(other.links() == 0U);
+    BOOST_TEST(other.listed() == ids{3});
+    BOOST_TEST(here[1].listed() == (ids{1, 2}));
+}
+
+BOOST_AUTO_TEST_CASE(voters_find_each_other_after_all_of_them_have_moved) {
+    lab here;
+    here.found({disk, disk, memory});
+    for (const std::size_t id : {1, 2, 3}) {
+        here.all.kill(*here[id].machine);
+    }
+    for (const std::size_t id : {1, 2, 3}) {
+        here[id].port = 7001;
+        here[id].peers = {here[4].address()};
+        here.restart(here[id]);
+    }
+    here.all.run_for(5s);
+
+    for (const members_status::member& each : here[4].members->status().members) {
+        BOOST_TEST(each.address == here[each.node].address());
+        BOOST_TEST(here[each.node].links() == 3U);
+    }
+    BOOST_TEST(here[4].self->status().targets.size() == 4U); // the new addresses, and its configured peer
+}
+
+BOOST_AUTO_TEST_CASE(a_leaving_leader_hands_over_its_writes_and_its_vote) {
+    lab here;
+    here.found({disk, memory});
+    const host& first = here[1];
+    here.all.cut(*first.machine, *here[3].machine);
+    first.write("last");
+    first.self->cut(2);
+    BOOST_TEST(is_outcome(here.finish(first, first.members->leave(1s)), unknown, "too few members have"));
+    BOOST_CHECK_THROW(first.write("late"), std::system_error);
+
+    first.self->heal(2);
+    BOOST_TEST(here.finish(first, first.members->leave()).is_committed());
+    BOOST_TEST(here[3].holds("last"));
+    here.all.stop(*first.machine);
+    here.all.run_for(1500ms);
+    BOOST_TEST(!first.machine->is_up());
+
+    BOOST_TEST(
+        is_outcome(here.finish(here[2], here[2].members->leave()), rejected, "no other member can vote"));
+    BOOST_TEST(here.add(memory, &here[3]).listed() == (ids{2, 3, 4}));
+}
+
+BOOST_AUTO_TEST_CASE(a_voter_that_has_left_joins_again_with_its_old_directory) {
+    lab here;
+    here.found({disk, disk});
+    for (int round = 0; round < 2; ++round) {
+        BOOST_TEST(here.finish(here[3], here[3].members->leave()).is_committed());
+        here.all.run_for(5s);
+        BOOST_TEST(here[1].listed() == (ids{1, 2}));
+
+        here.restart(here[3]);
+        here.all.run_for(5s);
+        BOOST_TEST(here[3].members->status().voters == (ids{1, 2, 3}));
+    }
+}
+
+BOOST_AUTO_TEST_CASE(an_absent_member_blocks_forgetting_until_it_is_removed_and_loses_nothing) {
+    lab here;
+    here.found({disk, disk, memory});
+    const host& absent = here[3];
+    const host& asked = here[4];
+    asked.write("deleted");
+    BOOST_TEST(is_outcome(here.finish(asked, asked.members->remove(3)), rejected, "is running"));
+    BOOST_TEST(is_outcome(here.finish(asked, asked.members->remove(9)), rejected, "never been"));
+    here.all.run_for(1s);
+
+    here.all.isolate(*absent.machine);
+    absent.write("unsent");
+    asked.self->open<names>("deleted").remove();
+    here.all.run_for(1min);
+    BOOST_TEST(asked.self->status().forgetting.blocked_by == 3U);
+    BOOST_TEST(asked.self->status().forgetting.pinned_bytes > 0U);
+
+    BOOST_TEST(here.finish(asked, asked.members->remove(3)).is_committed());
+    here.all.run_for(3s);
+    BOOST_TEST(asked.self->status().forgetting.pinned_bytes == 0U);
+    BOOST_TEST(asked.self->acknowledged(asked.self->mark(), level::all).is_met);
+    BOOST_TEST(here[1].members->status().voters == (ids{1, 2}));
+
+    here.all.rejoin(*absent.machine);
+    here.all.run_for(15s);
+    BOOST_TEST(absent.self->status().forgetting.reloads == 1U);
+    for (const host& each : here.hosts) {
+        BOOST_TEST(each.listed() == (ids{1, 2, 3, 4}));
+        BOOST_TEST(each.holds("unsent"));
+        BOOST_TEST(!each.holds("deleted"));
+    }
+}
+
+BOOST_AUTO_TEST_CASE(a_surviving_voter_recovers_the_list) {
+    lab here;
+    here.found({disk, disk, memory});
+    const host& survivor = here[3];
+    here.all.run_for(2s);
+    BOOST_TEST(is_outcome(here.finish(survivor, survivor.members->recover()), rejected, "majority"));
+    here.all.kill(*here[1].machine);
+    here.all.kill(*here[2].machine);
+    here.all.run_for(1s);
+    BOOST_TEST(
+        is_outcome(here.finish(survivor, survivor.members->remove(1)), unknown, "no link to node 1, 2"));
+
+    BOOST_TEST(here.finish(survivor, survivor.members->recover()).number >= 1'000'000U);
+    BOOST_TEST(here.finish(here[4], here[4].members->remove(1, departure::for_good)).is_committed());
+    BOOST_TEST(here.finish(here[4], here[4].members->remove(2, departure::for_good)).is_committed());
+    BOOST_TEST(here.add(disk, &here[4]).listed() == (ids{3, 4, 5}));
+    BOOST_TEST(survivor.members->status().voters == (ids{3, 5}));
+}
+
+BOOST_AUTO_TEST_CASE(a_delayed_request_undoes_no_later_change) {
+    codec::agreed_list list;
+    const codec::list_row joining = joining_row(list, 7, "tea:1", false);
+    put_row(list, joining);
+    const codec::list_row removing = removing_row(joining, departure::for_now);
+    BOOST_TEST(is_applicable(list, removing));
+    put_row(list, removing);
+    BOOST_TEST(!is_applicable(list, joining));
+    put_row(list, joining_row(list, 7, "tea:2", false));
+    BOOST_TEST(has_member(list, 7));
+    BOOST_TEST(!is_applicable(list, removing));
+}
+
+BOOST_AUTO_TEST_CASE(the_largest_list_fits_into_a_command_and_takes_no_further_node) {
+    codec::agreed_list list;
+    for (std::uint64_t node = 1; node <= list_members_max; ++node) {
+        put_row(list, joining_row(list, node, std::string(250, 'a') + ":7000", true));
+    }
+    BOOST_TEST(!is_applicable(list, joining_row(list, 9'999, {}, false)));
+    for (std::uint64_t node = list_members_max + 1; node <= list_rows_max; ++node) {
+        put_row(list, {.node = node, .revision = 2, .listing = 1});
+    }
+    BOOST_TEST(codec::encode(list).payload().size() <= raft::command_bytes_max);
+    put_row(list, removing_row(list.rows.front(), departure::for_good));
+    BOOST_TEST(is_applicable(list, joining_row(list, 1, {}, false)));
+    BOOST_TEST(!is_applicable(list, joining_row(list, 9'999, {}, false)));
+}
+
+BOOST_AUTO_TEST_CASE(an_address_that_others_cannot_dial_is_refused) {
+    for (const char* const address : {"0.0.0.0:7000", "[::]:7000", "10.0.0.1:0", "tea"}) {
+        BOOST_CHECK_THROW(member_options{address}.validate(), std::system_error);
+        BOOST_CHECK_THROW(check_row({.node = 1, .address = address}), std::system_error);
+    }
+    BOOST_CHECK_NO_THROW(member_options{"tea.internal:7000"}.validate());
+}
+
+BOOST_AUTO_TEST_SUITE_END()
+
+} // namespace listed
+} // namespace
+} // namespace phoenix::replication
