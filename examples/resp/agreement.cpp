@@ -5,6 +5,7 @@
 
 #include "agreed_commands.hpp"
 #include "command.hpp"
+#include "member_commands.hpp"
 
 #include <charconv>
 #include <stdexcept>
@@ -111,6 +112,8 @@ net::task<> agreement::answer(client_state& client, std::span<const std::string_
         const command& what = *find_command(request[0]);
         if (what.name == "phoenix.raft" && !is_revision_request(request)) {
             co_await administer(request, reply);
+        } else if (what.name == "phoenix.members") {
+            co_await answer_members(members_, self_, request, reply);
         } else if (what.name == "watch") {
             co_await watch(client, request, reply);
         } else if (what.name == "exec" || what.has(command_flag::write)) {

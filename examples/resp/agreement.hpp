@@ -1,10 +1,11 @@
-// Answers requests on keys that begin with "raft:", and the command PHOENIX.RAFT.
+// Answers requests on keys that begin with "raft:", and the commands PHOENIX.RAFT and PHOENIX.MEMBERS.
 //
 // Clients may use any peer. Writes are passed to the leader of the peers' Raft group. Before a read, this peer catches
 // up with all committed writes, unless the client has sent READONLY.
 #pragma once
 
 #include <phoenix/net/task.hpp>
+#include <phoenix/replication/member_service.hpp>
 #include <phoenix/replication/node.hpp>
 #include <phoenix/replication/raft/group/group.hpp>
 
@@ -20,9 +21,11 @@ namespace resp {
 
 class agreement {
 public:
-    /// `backups` is the directory for backups, or empty if there is none. All other arguments must outlive this object.
-    agreement(const replication::node& self, raft::group agreed, agreed_keys& keys, std::string backups)
-        : self_(self), group_(agreed), keys_(keys), backups_(std::move(backups)) {}
+    /// `backups` is the directory for backups, or empty if there is none. `members` may be null. All other arguments
+    /// must outlive this object.
+    agreement(const replication::node& self, raft::group agreed, agreed_keys& keys, std::string backups,
+              replication::member_service* members)
+        : self_(self), group_(agreed), keys_(keys), backups_(std::move(backups)), members_(members) {}
 
     /// Writes the reply. `request` must stay valid until the task ends.
     [[nodiscard]] net::task<> answer(client_state& client, std::span<const std::string_view> request,
@@ -48,6 +51,7 @@ private:
     raft::group group_;
     agreed_keys& keys_;
     const std::string backups_;
+    replication::member_service* members_;
 };
 
 } // namespace resp

@@ -395,9 +395,17 @@ void run_phoenix_forget(call& c) {
     if (!c.owner.peers().forget(node, c.count() == 3 ? for_good : for_now)) {
         refuse("ERR expected the id of a member that has left the cluster, found " + std::to_string(node) +
                ". It must be known, linked to no peer, and not forgotten yet. If the members are listed with "
-               "--member, restart the peers without this id instead");
+               "--member, restart the peers without this id instead. With an agreed list, use "
+               "PHOENIX.MEMBERS REMOVE");
     }
     c.reply.ok();
+}
+
+void run_phoenix_members(call& c) {
+    if (c.client.runs_block) {
+        refuse("ERR PHOENIX.MEMBERS is not allowed inside MULTI");
+    }
+    c.then.what = outcome::kind::agree;
 }
 
 void run_phoenix_raft(call& c) {

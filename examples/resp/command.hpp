@@ -251,6 +251,7 @@ void run_phoenix_forget(call& c);
 void run_phoenix_lag(call& c);
 void run_phoenix_link(call& c);
 void run_phoenix_peer(call& c);
+void run_phoenix_members(call& c);
 void run_phoenix_raft(call& c);
 void run_phoenix_reach(call& c);
 void run_phoenix_repair(call& c);

@@ -27,4 +27,7 @@ public:
 /// Throws "ERR value is not an integer or out of range" if the text is not an integer.
 [[nodiscard]] std::int64_t integer_argument(std::string_view text);
 
+/// Returns the id of a peer. Throws command_error unless the text is an integer of at least 1.
+[[nodiscard]] std::uint64_t peer_argument(std::string_view text);
+
 } // namespace resp

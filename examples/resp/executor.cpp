@@ -98,6 +98,8 @@ constexpr std::array commands{
             "Returns how far each other peer is behind this one, in changes and in time."},
     command{"phoenix.link", 3, administrative, 0, 0, 0, run_phoenix_link, "cluster",
             "Cuts or heals the link to a peer: DOWN|UP id."},
+    command{"phoenix.members", -2, administrative, 0, 0, 0, run_phoenix_members, "cluster",
+            "Manages the agreed member list: LIST, FOUND, LEAVE, REMOVE id [FOREVER] or RECOVER."},
     command{"phoenix.peer", 3, administrative, 0, 0, 0, run_phoenix_peer, "cluster",
             "Begins or ends dialling a peer: ADD|REMOVE host:port."},
     command{"phoenix.raft", -2, administrative, 0, 0, 0, run_phoenix_raft, "cluster",

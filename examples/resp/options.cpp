@@ -67,6 +67,23 @@ void check_peer(const std::string& text) {
     }
 }
 
+phoenix::replication::member_options complete_member_options(phoenix::replication::member_options given,
+                                                             const peer_options& of) {
+    given.directory = of.data;
+    if (given.address.empty() && !of.listen.empty()) {
+        given.address = of.listen.front().to_string();
+    }
+    try {
+        given.validate();
+    } catch (const std::exception&) {
+        throw std::runtime_error(
+            "--advertise: expected HOST:PORT at which other peers can dial this one, such as "
+            "10.0.0.1:7101, found " +
+            given.address);
+    }
+    return given;
+}
+
 } // namespace
 
 phoenix::replication::node_options peer_options::to_node_options() const {
@@ -144,6 +161,21 @@ parsed_options parse_options(int argc, char** argv) {
            "The id of a member of the cluster; repeat this option for each member, including this node. By "
            "default, every node that this one has heard of is a member, until PHOENIX.FORGET removes it")
         ->check(CLI::PositiveNumber);
+    bool is_agreed = false;
+    phoenix::replication::member_options listed;
+    CLI::Option* const agreed =
+        app.add_flag("--agreed-members", is_agreed,
+                     "Take part in a member list on which the peers agree. PHOENIX.MEMBERS FOUND creates "
+                     "the list; later peers need only one --peer");
+    app.add_option(
+           "--advertise", listed.address,
+           "HOST:PORT at which the other members dial this peer; by default, the first --listen address")
+        ->needs(agreed);
+    app.add_option("--voters", listed.voters_max,
+                   "Maximum number of peers with --data that vote on the member list")
+        ->check(CLI::Range(3, 7))
+        ->capture_default_str()
+        ->needs(agreed);
     app.add_option("--driver", driver, "auto, uring or asio")
         ->check(CLI::IsMember(drivers))
         ->capture_default_str();
@@ -251,6 +283,9 @@ parsed_options parse_options(int argc, char** argv) {
         }
         for (const std::string& each : made.peers) {
             check_peer(each);
+        }
+        if (is_agreed) {
+            made.agreed_members = complete_member_options(std::move(listed), made);
         }
         if (made.memory_max != 0) {
             // A negative number arrives here as a huge one.

@@ -3,6 +3,7 @@
 
 #include <phoenix/net/endpoint.hpp>
 #include <phoenix/net/loop_options.hpp>
+#include <phoenix/replication/member_service.hpp>
 #include <phoenix/replication/node.hpp>
 
 #include "server.hpp"
@@ -24,6 +25,8 @@ struct peer_options {
     std::optional<phoenix::net::endpoint> metrics;
     std::vector<std::string> peers;
     std::vector<std::uint64_t> members;
+    /// Set by --agreed-members.
+    std::optional<phoenix::replication::member_options> agreed_members;
     phoenix::net::driver_kind driver = phoenix::net::driver_kind::automatic;
     /// See net::loop_options.
     std::chrono::microseconds busy_poll{0};

@@ -160,9 +160,12 @@ net::task<> agree(net::loop* here, raft::raft_service* service) {
 
 net::task<> run_all(net::scope& children, replication::node* self, std::vector<net::listener>* doors,
                     executor* run, net::loop* here, raft::raft_service* service, agreement* agreed,
-                    server_options clients) {
+                    replication::member_service* members, server_options clients) {
     children.spawn(self->run());
     children.spawn(agree(here, service));
+    if (members != nullptr) {
+        children.spawn(members->run());
+    }
     children.spawn(release_free_memory(here, &self->objects(), &self->buffers()));
     children.spawn(sweep_expired(&run->keys()));
     children.spawn(serve_until_stopped(doors, run, self, agreed, clients));
@@ -182,12 +185,26 @@ net::task<> serve_metrics(net::loop* here, replication::node* self, const peer_o
     }
 }
 
+/// Creates the directory `data`, and in it the directory of the Raft groups. An empty `data` means no disk.
+raft::service_options prepare_raft(const std::string& data) {
+    raft::service_options how;
+    if (!data.empty()) {
+        how.directory = data + "/raft";
+        std::filesystem::create_directories(how.directory);
+    }
+    return how;
+}
+
 /// `cpus` is the CPU affinity that the process had before --cpu was applied.
 net::task<> peer(net::loop& here, peer_options options, net::cpu_set cpus) {
     replication::type_registry types;
     add_redis_value(types, options.durability);
-    if (!options.data.empty()) {
-        std::filesystem::create_directories(options.data);
+    // The node refers to its protocols, so they are made first.
+    agreed_keys agreed_values;
+    raft::raft_service service(here, options.id, prepare_raft(options.data));
+    std::optional<replication::member_service> members;
+    if (options.agreed_members) {
+        members.emplace(here, *options.agreed_members, options.data.empty() ? nullptr : &service);
     }
     std::optional<replication::node> opened;
     std::vector<net::listener> doors;
@@ -202,15 +219,12 @@ net::task<> peer(net::loop& here, peer_options options, net::cpu_set cpus) {
     };
     co_await net::until_free(open);
     replication::node& self = *opened;
-    agreed_keys agreed_values;
-    raft::service_options raft_how;
-    raft_how.directory = options.data.empty() ? "" : options.data + "/raft";
-    if (!options.data.empty()) {
-        std::filesystem::create_directories(raft_how.directory);
-    }
-    raft::raft_service service(here, options.id, raft_how);
-    agreement agreed(self, service.open("keys", agreed_values), agreed_values, options.data);
+    replication::member_service* const listed = members ? &*members : nullptr;
+    agreement agreed(self, service.open("keys", agreed_values), agreed_values, options.data, listed);
     self.add(service);
+    if (listed != nullptr) {
+        self.add(listed->exchange());
+    }
     node_cluster around(here, self, agreed);
     const node_clock clock(here, self);
     keyspace keys(self.objects(), clock);
@@ -238,7 +252,8 @@ net::task<> peer(net::loop& here, peer_options options, net::cpu_set cpus) {
     const replication::telemetry::registration own_metrics = add_program_metrics(self.metrics(), run);
     std::optional<metrics_server> metrics;
     co_await serve_metrics(&here, &self, &options, cpus, &metrics);
-    co_await net::with_scope(&run_all, &self, &doors, &run, &here, &service, &agreed, options.clients);
+    co_await net::with_scope(&run_all, &self, &doors, &run, &here, &service, &agreed, listed,
+                             options.clients);
 }
 
 /// Opens /dev/null in place of each standard stream that is closed. Otherwise, a socket could become standard error and

@@ -1,0 +1,20 @@
+// The command PHOENIX.MEMBERS, which shows and changes a member list that the peers agree on.
+#pragma once
+
+#include <phoenix/net/task.hpp>
+#include <phoenix/replication/member_service.hpp>
+#include <phoenix/replication/node.hpp>
+
+#include "executor.hpp"
+
+#include <span>
+#include <string_view>
+
+namespace resp {
+
+/// Writes the reply. `members` is null if the peer runs without --agreed-members. Throws command_error. All arguments
+/// must stay valid until the task ends.
+[[nodiscard]] net::task<> answer_members(replication::member_service* members, const replication::node& self,
+                                         std::span<const std::string_view> request, reply_writer& reply);
+
+} // namespace resp

@@ -1,0 +1,99 @@
+#!/usr/bin/env python3
+"""Peers join an agreed member list through one address, move, are removed, return and leave.
+
+  members.py PHOENIX_PEER [--rounds N] [--seed N] [--short]
+
+Three peers have a disk, and one has none. Each is told only the address of the peer that was started before it. A killed
+peer blocks the forgetting of a deleted key until it is removed. It then returns at another address, with a write that
+no other peer has.
+"""
+
+import time
+
+import judge
+from judge import expect
+from peers.processes import HOST, Cluster, free_ports, within
+from peers.resp import ReplyError
+from raft_group import ask, until_served
+
+
+def list_of(peer):
+    with peer.client() as client:
+        client("HELLO", 3)
+        return client("PHOENIX.MEMBERS", "LIST")
+
+
+def until(done, what):
+    within(30, lambda: done() or time.sleep(0.02), what)
+
+
+def until_listed(peers):
+    """Waits until the list of each peer has exactly these peers, and each knows that the others use the same list."""
+    def is_complete(peer):
+        found = list_of(peer)
+        return found["members"] == [f"node={each.number} address={HOST}:{each.listen} can_vote={int(each.has_disk)} "
+                                    f"list={found['number']}" for each in peers]
+
+    until(lambda: all(map(is_complete, peers)), f"all lists to consist of peers {[peer.number for peer in peers]}")
+
+
+def expect_error(peer, words, *command):
+    try:
+        found = ask(peer, *command)
+    except ReplyError as error:
+        found = str(error)
+    expect(words in str(found), f"expected {command} to fail with '{words}', found {found}")
+
+
+def start(cluster, number, through, has_disk=True):
+    disk = ("--data", cluster.folder / f"data{number}", "--durability", "disk") if has_disk else ()
+    peer = cluster.add(number, free_ports(1)[0], [through.listen] if through else [], options=("--agreed-members", *disk))
+    peer.has_disk = has_disk
+    return peer.start().ready()
+
+
+def one_round(cluster):
+    one = start(cluster, 1, None)
+    ask(one, "PHOENIX.MEMBERS", "FOUND")
+    ask(one, "SET", "deleted", "tea")
+    two = start(cluster, 2, one, has_disk=False)
+    three = start(cluster, 3, two)
+    four = start(cluster, 4, three)
+    expect(ask(four, "EXISTS", "deleted") == 1, "expected a newcomer to have all keys as soon as it answers")
+    until_listed([one, two, three, four])
+    until(lambda: list_of(four)["voters"] == [1, 3, 4], "the peers with disks to become voters")
+    expect_error(three, "already has member list", "PHOENIX.MEMBERS", "FOUND")
+    expect_error(two, "is running", "PHOENIX.MEMBERS", "REMOVE", 4)
+    expect_error(two, "expected PHOENIX.MEMBERS LIST", "PHOENIX.MEMBERS", "REMOVE")
+
+    for other in (1, 2, 3):
+        ask(four, "PHOENIX.LINK", "DOWN", other)
+    ask(four, "SET", "unsent", "tea")
+    four.kill()
+    ask(two, "DEL", "deleted")
+    until(lambda: list_of(two)["blocked_by"] == 4 and list_of(two)["pinned_bytes"] > 0, "peer 4 to block forgetting")
+    ask(two, "PHOENIX.MEMBERS", "REMOVE", 4)
+    until(lambda: list_of(two)["pinned_bytes"] == 0, "the deleted key to be forgotten")
+
+    four = start(cluster, 4, two)
+    until_listed([one, two, three, four])
+    for peer in (two, four):
+        until(lambda: until_served(peer, "EXISTS", "unsent") == 1, f"the write of the removed peer to reach {peer.name}")
+        expect(until_served(peer, "EXISTS", "deleted") == 0, f"expected the deleted key not to return at {peer.name}")
+
+    ask(one, "SET", "last", "tea")
+    ask(one, "PHOENIX.MEMBERS", "LEAVE")
+    expect_error(one, "LOADING", "SET", "late", "tea")
+    expect(one.stop() == 0, "expected a peer that has left to stop without an error")
+    until_listed([two, three, four])
+    until(lambda: ask(three, "EXISTS", "last") == 1, "the last write of the peer that has left")
+
+
+def main(given, _):
+    for _ in range(given.rounds):
+        with Cluster(given.program) as cluster:
+            one_round(cluster)
+
+
+if __name__ == "__main__":
+    judge.run(main, __doc__, rounds=10, short_rounds=1)
