@@ -31,6 +31,10 @@ int main(int count, char** arguments) {
          {"forgetting",
           "nodes restart, leave and return while keys are deleted: none comes back, and all are forgotten",
           &run_forgetting},
+         {"members",
+          "3 to 9 nodes join an agreed list, leave, are removed, return and move: no write is lost or comes "
+          "back",
+          &run_members},
          {"sessions",
           "clients move between nodes with their tokens, and some wait for a majority: none goes back in "
           "time",

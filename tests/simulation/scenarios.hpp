@@ -15,6 +15,7 @@ namespace phoenix::simulation {
 [[nodiscard]] net::sim::outcome run_durable(const net::sim::run_options& how);
 [[nodiscard]] net::sim::outcome run_forgetting(const net::sim::run_options& how);
 [[nodiscard]] net::sim::outcome run_sessions(const net::sim::run_options& how);
+[[nodiscard]] net::sim::outcome run_members(const net::sim::run_options& how);
 [[nodiscard]] net::sim::outcome run_raft(const net::sim::run_options& how);
 [[nodiscard]] net::sim::outcome run_causal(const net::sim::run_options& how);
 [[nodiscard]] net::sim::outcome run_placement(const net::sim::run_options& how);

@@ -1,0 +1,576 @@
+// Nodes join an agreed member list, leave, are removed, return and change their addresses. Meanwhile, clients create and
+// delete keys, and networks, disks, processes and clocks fail. members_judge.hpp checks the contracts of the list all
+// the time. In the end, all nodes must have the same list and the same content, no write may be lost unless all its
+// holders were, no deleted data may have returned, and all deletions must be forgotten.
+//
+// Machine 1 founds the list. It keeps its address, so that nodes can find each other even if all others have moved.
+#include <phoenix/crdt/bytes.hpp>
+#include <phoenix/net/event.hpp>
+#include <phoenix/net/file_system.hpp>
+#include <phoenix/net/sim/world.hpp>
+#include <phoenix/net/sleep.hpp>
+#include <phoenix/net/with_scope.hpp>
+#include <phoenix/replication/core/error.hpp>
+#include <phoenix/replication/core/scope_exit.hpp>
+#include <phoenix/replication/level.hpp>
+#include <phoenix/replication/node_status.hpp>
+#include <phoenix/replication/raft/group/raft_service.hpp>
+
+#include "ledger.hpp"
+#include "members_judge.hpp"
+#include "scenarios.hpp"
+
+#include <algorithm>
+#include <chrono>
+#include <deque>
+#include <functional>
+#include <map>
+#include <memory>
+#include <string>
+#include <system_error>
+#include <utility>
+#include <vector>
+
+namespace phoenix::simulation {
+
+namespace {
+
+using namespace std::chrono_literals;
+using replication::departure;
+using replication::list_outcome;
+
+constexpr net::nanoseconds members_faulty_time = 15s;
+constexpr net::nanoseconds members_healing_max = 45s;
+constexpr std::uint16_t first_member_port = 7000;
+
+struct member_process;
+
+struct member_machine {
+    std::uint64_t id = 0;
+    bool can_vote = false;
+    bool keeps_data = false;
+    std::uint16_t port = first_member_port;
+    /// False until the machine is switched on, and after it has left.
+    bool is_wanted = false;
+    bool is_isolated = false;
+    /// True if the machine was removed and never returns.
+    bool is_gone = false;
+    net::sim::node* runs_on = nullptr;
+    member_process* running = nullptr;
+
+    [[nodiscard]] std::string address() const {
+        return "10.0.0." + std::to_string(id) + ":" + std::to_string(port);
+    }
+};
+
+struct member_process {
+    member_process(net::loop& here, const member_machine& own, const replication::node_options& how,
+                   std::size_t voters_max, members_judge& judge)
+        : voting(own.can_vote
+                     ? std::make_unique<replication::raft::raft_service>(here, own.id, raft_options())
+                     : nullptr),
+          members(here, {own.address(), own.can_vote ? "/" : "", voters_max}, voting.get()),
+          watch(judge, members), peer(here, ledger::types(), how) {
+        if (voting) {
+            peer.add(*voting);
+        }
+        peer.add(members.exchange());
+        peer.add(watch);
+    }
+
+    [[nodiscard]] static replication::raft::service_options raft_options() {
+        replication::raft::service_options how{.directory = "/raft", .snapshot_after_entries = 20};
+        how.log.journal.segment_bytes = 16UL * 1024;
+        how.group.trailing_entries = 5;
+        return how;
+    }
+
+    const std::unique_ptr<replication::raft::raft_service> voting;
+    replication::member_service members;
+    members_judge::observer watch;
+    replication::node peer;
+    net::event stop_wanted;
+    net::event leave_wanted;
+    /// The nodes that this process must remove.
+    std::map<std::uint64_t, departure> removals;
+};
+
+[[nodiscard]] net::task<> ensure_directory(std::string path) {
+    try {
+        co_await net::create_directory(std::move(path));
+    } catch (const std::system_error& e) {
+        if (e.code() != std::errc::file_exists) {
+            throw;
+        }
+    }
+    co_await net::sync_directory("/");
+}
+
+[[nodiscard]] std::map<std::string, std::vector<std::byte>> live_contents(const replication::node& peer) {
+    std::map<std::string, std::vector<std::byte>> all;
+    const replication::object_table& objects = peer.objects().table();
+    for (std::size_t place = 0; place < objects.places(); ++place) {
+        const replication::stored_object* const object = objects.find_at(place);
+        if (crdt::byte_writer content; object != nullptr && object->write_content(content)) {
+            all[std::string(object->key())] = content.take();
+        }
+    }
+    return all;
+}
+
+class agreeing_cluster {
+public:
+    agreeing_cluster(const net::sim::run_options& how, const net::sim::plan& plan)
+        : random_(how.seed, "members"), voters_max_(random_.between(3, 7)),
+          ledger_(how.seed, random_.between(1, 4)), world_(how.seed, plan, how.journal) {
+        const std::uint64_t size = random_.between(3, 9);
+        const std::uint64_t founders = random_.between(1, 3);
+        for (std::uint64_t id = 1; id <= size; ++id) {
+            member_machine& added = machines_.emplace_back(member_machine{id});
+            added.can_vote = id == 1 || random_.below(3) > 0;
+            added.keeps_data = added.can_vote && random_.below(2) == 0;
+            added.is_wanted = id <= founders;
+            added.runs_on = &world_.add_node([this, &added](net::sim::node&) { return serve(added); });
+        }
+    }
+
+    [[nodiscard]] net::sim::world& world() noexcept { return world_; }
+
+    [[nodiscard]] std::uint64_t writes() const noexcept { return ledger_.writes(); }
+
+    [[nodiscard]] const std::string& violation() const noexcept { return judge_.violation(); }
+
+    [[nodiscard]] std::string describe() const {
+        return std::to_string(machines_.size()) + " nodes, " +
+               std::to_string(std::ranges::count(machines_, true, &member_machine::can_vote)) +
+               " with disks, " + std::to_string(judge_.latest()) + " lists" +
+               (has_stale_handover() ? ", a stale handover" : "");
+    }
+
+    /// Causes a random event, and lets some time pass.
+    void disturb() {
+        member_machine& chosen = machines_[random_.below(machines_.size())];
+        const std::uint64_t event = random_.below(20);
+        if (chosen.is_gone) {
+            // Only time passes.
+        } else if (!chosen.is_wanted || !chosen.runs_on->is_up()) {
+            switch_on(chosen);
+        } else if (event < 6) {
+            restart(chosen, event < 2, event % 2 == 0);
+        } else if (event < 9 && chosen.running != nullptr) {
+            inside(chosen, [](member_process& own) { own.leave_wanted.set(); });
+        } else if (event < 14 && !chosen.is_isolated) {
+            send_away(chosen, event == 9 && chosen.id != 1);
+        } else if (event < 17) {
+            delay_list(chosen);
+        } else if (event == 17 && random_.below(3) == 0) {
+            for (member_machine& each : machines_) {
+                restart(each, true, true);
+            }
+        }
+        pass(std::chrono::milliseconds(random_.between(20, 700)));
+    }
+
+    /// Stops the writes and the faults, and waits until the nodes converge. Returns an error, or an empty string.
+    [[nodiscard]] std::string heal() {
+        is_writing_ = false;
+        world_.calm();
+        machines_.front().is_wanted = true;
+        std::string wrong = "not judged yet";
+        while (!wrong.empty() && violation().empty() && world_.calm_for() < members_healing_max) {
+            std::ranges::for_each(machines_, [this](member_machine& each) { attend(each); });
+            if (has_stale_handover()) {
+                inside(machines_.front(), [](member_process& first) { first.peer.repair_now(); });
+            }
+            pass(1s);
+            if (const std::string before = std::exchange(wrong, judge_convergence()); wrong != before) {
+                world_.note(wrong.empty() ? "all nodes hold the same list and content" : wrong);
+            }
+        }
+        wrong = !violation().empty() ? violation() : wrong.empty() ? judge_content() : wrong;
+        for (const member_machine& each : machines_) {
+            if (!wrong.empty() && each.running != nullptr) {
+                each.runs_on->note(ledger_.describe(each.running->peer, wrong));
+            }
+        }
+        return wrong;
+    }
+
+private:
+    // --- Processes.
+
+    [[nodiscard]] replication::node_options options_of(const member_machine& own) {
+        replication::node_options how;
+        how.id = own.id;
+        how.cluster = "members";
+        how.secret = "a secret of some length";
+        how.listen = net::endpoint::any_v4(own.port);
+        const member_machine& any = machines_[random_.below(machines_.size())];
+        const bool has_moved = own.port != first_member_port;
+        how.peers = {(!has_moved && judge_.members().contains(any.id) ? any : machines_.front()).address()};
+        how.session.ping_interval = 400ms;
+        how.session.silence_max = 1200ms;
+        how.session.longest_pause = 500ms;
+        how.delta.reports.repeat_interval = 1s;
+        how.life = {.loading = {.links_max = 3s, .links_max_beside_open = 1s}, .handover_max = 2s};
+        how.forgetting = {.interval = 400ms, .search_interval = 2s};
+        // Repairs would hide bugs.
+        how.repair = {.interval = {}, .scrub_interval = {}};
+        if (own.keeps_data) {
+            how.directory = "/data";
+            how.durability.journal.segment_bytes = 32UL * 1024;
+            how.durability.snapshot_after_bytes = 32UL * 1024;
+        }
+        return how;
+    }
+
+    [[nodiscard]] net::task<> serve(member_machine& own) {
+        if (!own.is_wanted) {
+            co_return;
+        }
+        if (own.can_vote) {
+            co_await ensure_directory("/raft");
+            co_await ensure_directory("/data");
+        }
+        member_process process(own.runs_on->here(), own, options_of(own), voters_max_, judge_);
+        process.watch.start(process.peer);
+        own.running = &process;
+        const replication::scope_exit at_end([this, &own] { process_ends(own); });
+        co_await net::with_scope(&agreeing_cluster::serve_until_stopped, this, &own);
+    }
+
+    [[nodiscard]] static net::task<> serve_until_stopped(net::scope& children, agreeing_cluster* all,
+                                                         member_machine* own) {
+        member_process& process = *own->running;
+        children.spawn(process.peer.run());
+        if (process.voting) {
+            children.spawn(process.voting->run());
+        }
+        children.spawn(process.members.run());
+        children.spawn(all->write(*own));
+        children.spawn(all->administer(*own));
+        children.spawn(leave_when_told(own));
+        co_await process.stop_wanted.wait();
+    }
+
+    [[nodiscard]] net::task<> write(member_machine& own) {
+        replication::node& peer = own.running->peer;
+        while (is_writing_) {
+            if (!peer.is_loading() && peer.objects().can_change(*peer.objects().types().all().front(), {})) {
+                own.runs_on->note(ledger_.write(peer));
+                if (own.keeps_data && random_.below(4) == 0) {
+                    co_await make_durable(peer);
+                }
+            }
+            co_await net::sleep_for(std::chrono::milliseconds(random_.below(80 * machines_.size())));
+        }
+    }
+
+    [[nodiscard]] net::task<> make_durable(replication::node& peer) {
+        const replication::write_mark mark = peer.mark();
+        try {
+            co_await peer.until_durable();
+            durable_.advance(mark.origin, mark.number);
+        } catch (const std::system_error& e) {
+            if (e.code() != replication::errc::not_durable) {
+                throw;
+            }
+        }
+    }
+
+    /// Founds the list, and removes other nodes.
+    [[nodiscard]] net::task<> administer(member_machine& own) {
+        member_process& process = *own.running;
+        for (;;) {
+            co_await net::sleep_for(200ms);
+            if (own.id == 1 && process.members.status().number == 0) {
+                const list_outcome founded = co_await process.members.found();
+                own.runs_on->note("founds the list: " + text_of(founded));
+            } else if (!process.removals.empty()) {
+                const auto next = process.removals.extract(process.removals.begin());
+                const list_outcome removed = co_await process.members.remove(next.key(), next.mapped(), 2s);
+                own.runs_on->note("removes node " + std::to_string(next.key()) + ": " + text_of(removed));
+            }
+        }
+    }
+
+    [[nodiscard]] static net::task<> leave_when_told(member_machine* own) {
+        member_process& process = *own->running;
+        for (;;) {
+            co_await process.leave_wanted.wait();
+            const list_outcome left = co_await process.members.leave(2s);
+            own->runs_on->note("leaves: " + text_of(left));
+            if (left.is_committed()) {
+                own->is_wanted = false;
+                process.stop_wanted.set();
+            }
+            if (left.kind != list_outcome::result::unknown) {
+                process.leave_wanted.reset();
+            }
+        }
+    }
+
+    [[nodiscard]] static std::string text_of(const list_outcome& found) {
+        return found.is_committed() ? "list " + std::to_string(found.number) : found.reason;
+    }
+
+    /// Notes which writes may be lost with a process. A node that has left has no such excuse.
+    void process_ends(member_machine& own) {
+        member_process& process = *std::exchange(own.running, nullptr);
+        process.watch.stop();
+        const replication::node_status last = process.peer.status();
+        stale_handovers_ += last.delta.stale_handovers;
+        if (!own.is_wanted && !own.is_gone) {
+            return;
+        }
+        crdt::version_vector elsewhere;
+        for (const member_machine& each : machines_) {
+            // A node that leaves or reloads relies on the reports of this process, and may be about to drop its data.
+            if (each.running != nullptr && each.is_wanted && !each.running->leave_wanted.is_set() &&
+                !each.running->peer.is_loading()) {
+                elsewhere.merge(each.running->peer.status().has);
+            }
+        }
+        crdt::version_vector had = last.has;
+        had.advance(last.self, ledger_.written().at(last.self));
+        for (const auto& [origin, number] : had) {
+            if (number > elsewhere.at(origin)) {
+                std::uint64_t& kept = surviving_.try_emplace(origin, number).first->second;
+                kept = std::min(kept, elsewhere.at(origin));
+            }
+        }
+    }
+
+    // --- Events.
+
+    void pass(net::nanoseconds time) {
+        world_.run_for(time);
+        judge_.check_watermarks();
+    }
+
+    static void inside(member_machine& own, std::function<void(member_process&)> what) {
+        if (own.running != nullptr) {
+            own.runs_on->here().post([&own, what = std::move(what)] {
+                if (own.running != nullptr) {
+                    what(*own.running);
+                }
+            });
+        }
+    }
+
+    void switch_on(member_machine& own) {
+        // A process that has left may still be stopping.
+        if (!own.runs_on->is_up()) {
+            own.is_wanted = true;
+            world_.start(*own.runs_on);
+        }
+    }
+
+    void restart(member_machine& own, bool crashes, bool moves) {
+        if (!own.is_wanted) {
+            return;
+        }
+        if (crashes) {
+            world_.lose_power(*own.runs_on);
+        } else {
+            inside(own, [](member_process& process) { process.stop_wanted.set(); });
+        }
+        world_.after(std::chrono::milliseconds(random_.between(50, 1'000)), [this, &own, moves] {
+            if (own.is_wanted && !own.runs_on->is_up()) {
+                if (moves && own.id != 1) {
+                    ++own.port;
+                }
+                world_.start(*own.runs_on);
+            }
+        });
+    }
+
+    /// Changes the list while a node cannot save it. Unless that node keeps its data on disk, it still answers barriers.
+    void delay_list(const member_machine& late) {
+        world_.stall_disk(*late.runs_on, 2500ms);
+        member_machine& other = machines_[(late.id + random_.below(machines_.size() - 1)) % machines_.size()];
+        if (other.is_wanted) {
+            inside(other, [](member_process& own) { own.leave_wanted.set(); });
+        } else if (!other.is_gone) {
+            switch_on(other);
+        }
+        pass(1500ms);
+    }
+
+    /// Isolates a node, whose clients go on writing, and tries to remove it.
+    void send_away(member_machine& own, bool is_for_good) {
+        own.is_isolated = true;
+        world_.isolate(*own.runs_on);
+        world_.after(1500ms, [this, &own] { ask_to_remove(own, departure::for_now); });
+        world_.after(std::chrono::milliseconds(random_.between(1'600, 5'000)), [this, &own, is_for_good] {
+            if (is_for_good && judge_.latest() != 0 && !judge_.members().contains(own.id)) {
+                own.is_gone = true;
+                own.is_wanted = false;
+                world_.lose_power(*own.runs_on);
+            }
+            own.is_isolated = false;
+            world_.rejoin(*own.runs_on);
+        });
+    }
+
+    void ask_to_remove(const member_machine& removed, departure how) {
+        const std::size_t first = random_.below(machines_.size());
+        for (std::size_t step = 0; step < machines_.size(); ++step) {
+            member_machine& asked = machines_[(first + step) % machines_.size()];
+            if (asked.running != nullptr && !asked.is_isolated && judge_.members().contains(asked.id)) {
+                asked.running->removals[removed.id] = how;
+                return;
+            }
+        }
+    }
+
+    /// Does what an operator must do once the faults have ended.
+    void attend(member_machine& own) {
+        if (own.is_gone) {
+            return ask_to_remove(own, departure::for_good);
+        }
+        if (own.is_wanted || own.id == 1) {
+            switch_on(own);
+        }
+        if (own.running == nullptr) {
+            return;
+        }
+        const bool is_last_voter = std::ranges::none_of(machines_, [&](const member_machine& each) {
+            return each.id != own.id && each.can_vote && judge_.members().contains(each.id);
+        });
+        if (own.running->peer.is_overtaken() || (own.running->leave_wanted.is_set() && is_last_voter)) {
+            // Its clock was set back, or all other voters have left while it was leaving.
+            restart(own, false, false);
+        } else if (!judge_.members().contains(own.id)) {
+            // The member whose address it was given may be gone.
+            inside(own, [address = machines_.front().address()](member_process& process) {
+                process.peer.dial(address);
+            });
+        }
+    }
+
+    // --- The final checks.
+
+    [[nodiscard]] std::string judge_convergence() {
+        std::map<std::uint64_t, std::string> wanted;
+        std::size_t disks = 0;
+        for (const member_machine& each : machines_) {
+            if (!each.is_wanted && each.id != 1) {
+                continue;
+            }
+            if (each.running == nullptr || each.is_isolated || each.running->peer.is_loading() ||
+                each.running->stop_wanted.is_set() || each.running->leave_wanted.is_set()) {
+                return "node " + std::to_string(each.id) + " is not open";
+            }
+            wanted[each.id] = each.address();
+            disks += each.can_vote ? 1 : 0;
+        }
+        if (wanted != judge_.members()) {
+            return "the latest list does not consist of the running nodes and their addresses";
+        }
+        std::size_t voters = 0;
+        for (const auto& [id, address] : wanted) {
+            member_process& process = *machines_[id - 1].running;
+            if (const std::string wrong = judge_member(process); !wrong.empty()) {
+                return "node " + std::to_string(id) + " " + wrong;
+            }
+            if (const replication::members_status status = process.members.status(); status.leader == id) {
+                voters = status.voters.size();
+            }
+        }
+        return voters == std::min(disks, voters_max_)
+                   ? ""
+                   : "the group has " + std::to_string(voters) + " voters, with " + std::to_string(disks) +
+                         " disks and a limit of " + std::to_string(voters_max_);
+    }
+
+    [[nodiscard]] std::string judge_member(member_process& process) {
+        const replication::node& first = machines_.front().running->peer;
+        const replication::node_status status = process.peer.status();
+        if (process.members.status().number != judge_.latest()) {
+            return "does not use the latest list";
+        }
+        if (status.links.size() + 1 != judge_.members().size()) {
+            return "is not linked to all members";
+        }
+        if (status.has != first.status().has) {
+            return "has other batches than node 1";
+        }
+        if (status.forgetting.removed_objects != 0) {
+            return "has not forgotten all deleted keys, and waits for node " +
+                   std::to_string(status.forgetting.blocked_by);
+        }
+        const replication::acknowledgements all = process.peer.acknowledged({}, replication::level::all);
+        if (all.nodes.size() + all.missing.size() != judge_.members().size()) {
+            return "counts a node that is not a member";
+        }
+        const auto ours = live_contents(process.peer);
+        const auto theirs = live_contents(first);
+        const auto [a, b] = std::ranges::mismatch(ours, theirs);
+        if (a == ours.end() && b == theirs.end()) {
+            return {};
+        }
+        return "differs from node 1 in " + (b == theirs.end() || (a != ours.end() && *a < *b) ? a : b)->first;
+    }
+
+    [[nodiscard]] std::string judge_content() {
+        replication::node& first = machines_.front().running->peer;
+        const crdt::version_vector joined = first.status().has;
+        for (const auto& [origin, number] : ledger_.written()) {
+            const auto excused = surviving_.find(origin);
+            const std::uint64_t on_disk = machines_[origin.node - 1].is_wanted ? durable_.at(origin) : 0;
+            const std::uint64_t held =
+                excused != surviving_.end() ? std::min(excused->second, number) : number;
+            if (joined.at(origin) < std::max(held, on_disk)) {
+                return "a write of node " + std::to_string(origin.node) + " is lost, although it was " +
+                       (joined.at(origin) < on_disk ? "durable" : "never without a running holder");
+            }
+        }
+        const bool is_exact = !has_stale_handover();
+        world_.note(is_exact ? "the content must be exact" : "a stale node has sent whole objects");
+        return ledger_.judge(first, joined, is_exact);
+    }
+
+    /// True if a returning node had to send whole objects. Removed data may then reappear, and nodes may differ until
+    /// they compare their objects (replication/BEHAVIOUR.md).
+    [[nodiscard]] bool has_stale_handover() const {
+        return stale_handovers_ > 0 || std::ranges::any_of(machines_, [](const member_machine& each) {
+                   return each.running != nullptr && each.running->peer.status().delta.stale_handovers > 0;
+               });
+    }
+
+    net::sim::random_source random_;
+    const std::size_t voters_max_;
+    ledger ledger_;
+    members_judge judge_;
+    std::deque<member_machine> machines_;
+    bool is_writing_ = true;
+    /// The writes that were confirmed to be on their node's disk.
+    crdt::version_vector durable_;
+    /// For each origin of which some batches have been without a running holder: the last batch before those.
+    std::map<crdt::replica_id, std::uint64_t> surviving_;
+    std::uint64_t stale_handovers_ = 0;
+    // Destroyed first, since its tasks use the other members.
+    net::sim::world world_;
+};
+
+} // namespace
+
+net::sim::outcome run_members(const net::sim::run_options& how) {
+    net::sim::plan plan = net::sim::plan::drawn_from(how.seed, members_faulty_time);
+    plan.restart_after = 500ms;
+    // No group survives silent damage on all disks at once. The scenarios `raft` and `durable` damage single disks.
+    plan.disk.corrupt_rate = plan.disk.misdirect_rate = 0;
+    agreeing_cluster nodes(how, how.adjusted(plan));
+    while (nodes.world().elapsed() < members_faulty_time && nodes.violation().empty()) {
+        nodes.disturb();
+    }
+    const net::nanoseconds calm_since = nodes.world().elapsed();
+    net::sim::outcome found = net::sim::conclude(nodes.world(), nodes.heal());
+    found.about = nodes.describe();
+    found.operations = nodes.writes();
+    found.healing = nodes.world().elapsed() - calm_since;
+    return found;
+}
+
+} // namespace phoenix::simulation
