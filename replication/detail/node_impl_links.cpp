@@ -88,6 +88,13 @@ std::uint64_t node_impl::highest_incarnation(std::uint64_t node) const {
     if (const known_peer* const known = delta_.reports().peers().find(node)) {
         highest = known->replica.incarnation;
     }
+    // A process that has written nothing leaves only its row in the member list on disk. Peers that receive this row
+    // would ignore the barrier answers of a lower incarnation.
+    const auto& rows = delta_.reports().members().rows();
+    if (const auto row = rows.find(node); node == objects_.self().node && row != rows.end() &&
+                                          row->second.incarnation > objects_.self().incarnation) {
+        highest = std::max(highest, row->second.incarnation);
+    }
     // Even if an incarnation never had a link to this node, its batches may have arrived through other nodes.
     for (const auto& [origin, number] : delta_.joined()) {
         if (origin.node == node) {
