@@ -61,7 +61,10 @@ task<std::vector<service_record>> resolve_service(std::string name) {
     resolving.services = &records;
     const int result = co_await resolving;
     detail::check_lookup_result(name, result);
-    std::erase_if(records, [](const service_record& each) { return each.target == "."; });
+    // A target with a colon is no host name, and could be mistaken for another kind of address.
+    std::erase_if(records, [](const service_record& each) {
+        return each.target == "." || each.target.find(':') != std::string::npos;
+    });
     order_for_trying(records, here);
     co_return records;
 }

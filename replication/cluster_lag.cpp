@@ -26,9 +26,7 @@ std::size_t cluster_lag::up_to_date() const noexcept {
 }
 
 bool cluster_lag::has_converged() const noexcept {
-    return missing_batches == 0 && std::ranges::all_of(members, [](const member_lag& each) {
-               return each.is_up_to_date() && each.reached != member_route::unreachable;
-           });
+    return !is_incomplete && missing_batches == 0 && up_to_date() == members.size();
 }
 
 std::string_view to_text(member_route route) noexcept {
@@ -53,7 +51,9 @@ std::string to_text(const member_lag& lag) {
         text += lag.changes > 0 ? ", and" : "";
         text += " differs in " + count_in_words(lag.differing_objects, "object", "objects");
     }
-    text += lag.is_up_to_date() ? " is up to date" : "";
+    if (lag.changes == 0 && lag.differing_objects == 0) {
+        text += lag.is_up_to_date() ? " is up to date" : " may be behind";
+    }
     text += lag.reached == member_route::relayed ? " (no direct link)" : "";
     text += lag.reached == member_route::unreachable ? " (unreachable)" : "";
     return text;

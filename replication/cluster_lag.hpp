@@ -38,7 +38,10 @@ struct member_lag {
     /// Objects that differed at the last comparison (anti_entropy/convergence.hpp). Only linked members are compared.
     std::uint64_t differing_objects = 0;
 
-    [[nodiscard]] bool is_up_to_date() const noexcept { return changes == 0 && differing_objects == 0; }
+    /// False for an unreachable member, since this node may not know which changes that member has.
+    [[nodiscard]] bool is_up_to_date() const noexcept {
+        return changes == 0 && differing_objects == 0 && reached != member_route::unreachable;
+    }
 };
 
 struct cluster_lag {
@@ -48,6 +51,8 @@ struct cluster_lag {
     std::vector<member_lag> members = {};
     /// Batches that members have reported and this node lacks. Only their holders know how many changes they contain.
     std::uint64_t missing_batches = 0;
+    /// True until this node has caught up, and while the first report of a peer is missing.
+    bool is_incomplete = false;
 
     /// The number of other members that are up to date.
     [[nodiscard]] std::size_t up_to_date() const noexcept;

@@ -338,7 +338,7 @@ public:
     /// Returns the last `count` writes of this node, newest first. Include update_log.hpp.
     [[nodiscard]] std::vector<logged_update> recent_updates(std::size_t count) const;
 
-    /// The log of these writes, in which an operation_label (update_log.hpp) names them.
+    /// The log behind recent_updates(). Pass it to an operation_label (update_log.hpp) to name writes.
     [[nodiscard]] update_log& updates() noexcept;
 
     /// The metrics of this node (telemetry/METRICS.md), to which you can add your own. Include telemetry/registry.hpp.

@@ -13,8 +13,8 @@ std::vector<logged_update> update_log::last(std::size_t count, std::uint64_t nod
     std::vector<logged_update> found(std::min<std::uint64_t>({count, count_, entries_.size()}));
     std::uint64_t number = count_;
     const entry* later = nullptr;
-    // Closing a batch takes all pending changes. So a write is covered by the last batch that was made before the first
-    // write after that closing, or else by the last batch of all.
+    // Closing a batch takes all pending changes. So a write is covered by the next higher `last_batch` among later
+    // entries, or by the newest batch if there is none.
     std::uint64_t covering = 0;
     for (logged_update& each : found) {
         const entry& kept = entries_[(number - 1) % entries_.size()];

@@ -9,7 +9,7 @@
 //   }
 //
 // The log is a ring of node_options::updates_kept entries in memory. Adding an entry allocates nothing. Each node logs
-// only the writes that are made through it, and keeps no values. Use the log only on the thread of the node's loop.
+// only its own edits, including those that threw, and keeps no values. Use the log only on the loop's thread.
 #pragma once
 
 #include <phoenix/crdt/replica.hpp>

@@ -1,4 +1,4 @@
-// Decides which peers should stop forwarding an origin's batches at once, because this node gets them twice.
+// Decides which peers should delay an origin's batches, because this node gets them twice.
 //
 //   if (tree.should_prune(now, origin, first_sender, second_sender)) { ... send a `batch_prune` to the second ... }
 //

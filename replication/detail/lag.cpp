@@ -81,7 +81,7 @@ void add_backlog(lag_status& lag, net::monotonic_time now, const batch_log& log,
     for (const auto& [origin, number] : delta.joined()) {
         if (known == nullptr) {
             add_backlog(lag, now, delta.log(), origin, 0, number);
-        } else if (known->is_retired ? origin == delta.self() : origin != known->replica) {
+        } else if (known->is_retired ? origin.node == delta.self().node : origin != known->replica) {
             add_backlog(lag, now, delta.log(), origin, known->has.at(origin), number);
         }
     }
@@ -118,6 +118,9 @@ cluster_lag lag_of_cluster(net::monotonic_time now, const delta_machine& delta, 
                            const convergence_status& compared) {
     const report_exchange& reports = delta.reports();
     cluster_lag all{.self = delta.self().node};
+    all.is_incomplete = !reports.has_opened() || std::ranges::any_of(reports.links(), [](const auto& each) {
+        return !each.second.has_reported;
+    });
     crdt::version_vector anywhere;
     for (const std::uint64_t node : other_members(reports.peers(), reports.members())) {
         const known_peer* const known = reports.peers().find(node);

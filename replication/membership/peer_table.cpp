@@ -86,6 +86,13 @@ void peer_table::set_relayed(const crdt::replica_id& replica, net::monotonic_tim
     }
 }
 
+void peer_table::meet_on_link(const crdt::replica_id& replica) {
+    if (known_peer* const known = meet(replica); known != nullptr && known->relayed) {
+        // As in set_relayed(), peers may have retired the node.
+        known->has.assign(known->has.entries());
+    }
+}
+
 void peer_table::set_present(std::uint64_t node) {
     if (const auto found = peers_.find(node); found != peers_.end()) {
         found->second.is_retired = false;

@@ -21,7 +21,7 @@ report_exchange::report_exchange(object_store& objects, const tracked_vector& jo
 
 peer_link& report_exchange::link_up(net::monotonic_time now, link_id link, const crdt::replica_id& peer) {
     guard_.check_node(peer, peer);
-    static_cast<void>(peers_.meet(peer));
+    peers_.meet_on_link(peer);
     peer_link& made = links_.try_emplace(link, link, peer, peers_, around_).first->second;
     update_neighbourhood();
     peers_.set_present(peer.node);

@@ -215,6 +215,7 @@ BOOST_AUTO_TEST_CASE(a_target_without_an_address_is_skipped_unless_it_is_the_onl
     BOOST_TEST(simulated_service({{1, 0, 1, "gone.test."}, {2, 0, 2, "host.test."}}).ports() == "2");
     BOOST_TEST(simulated_service({{1, 0, 1, "gone.test."}}).ports().starts_with("resolve gone.test."));
     BOOST_TEST(simulated_service({{0, 0, 0, "."}}).ports().find("does not offer") != std::string::npos);
+    BOOST_TEST(simulated_service({{0, 0, 1, "a:b."}}).ports().find("does not offer") != std::string::npos);
 }
 
 BOOST_AUTO_TEST_SUITE_END()

@@ -237,6 +237,15 @@ BOOST_AUTO_TEST_CASE(the_lag_includes_evicted_batches_and_members_that_were_neve
     BOOST_TEST(to_text(absent).ends_with("behind (unreachable)"));
 }
 
+BOOST_AUTO_TEST_CASE(a_node_that_is_loading_has_not_converged) {
+    net::loop owner;
+    node_options how;
+    how.id = 1;
+    how.cluster = "lab";
+    how.secret = "a secret of some length";
+    BOOST_TEST(!node(owner, {}, how).lag().has_converged());
+}
+
 // cloudnative-pg issue 2003 and tarantool issue 2976: an idle cluster showed a lag.
 BOOST_AUTO_TEST_CASE(idle_nodes_have_no_lag_and_stay_reachable_while_another_member_is_down) {
     partial_mesh lab(chain_of_five);
@@ -245,7 +254,7 @@ BOOST_AUTO_TEST_CASE(idle_nodes_have_no_lag_and_stay_reachable_while_another_mem
     lab.all.jump_clock(lab.machine(4), 1h);
     lab.all.run_for(90s);
     BOOST_TEST(to_text(lab[1]->lag().members.at(2)) == "node 4 is up to date (no direct link)");
-    BOOST_TEST(to_text(lab[1]->lag().members.at(3)) == "node 5 is up to date (unreachable)");
+    BOOST_TEST(to_text(lab[1]->lag().members.at(3)) == "node 5 may be behind (unreachable)");
     BOOST_TEST(!lab[1]->lag().has_converged());
 }
 
