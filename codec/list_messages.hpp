@@ -67,7 +67,7 @@ struct list_request {
 
     std::uint64_t founding = 0;
     list_row row = {};
-    /// False if the receiver must pass the request on to its other peers.
+    /// True if a peer has already relayed the request. Otherwise, the receiver relays it.
     bool is_relayed = false;
 
     friend bool operator==(const list_request&, const list_request&) = default;

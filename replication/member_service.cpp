@@ -326,8 +326,10 @@ net::task<list_outcome> member_service::remove(std::uint64_t node, departure how
     const codec::list_row removed = removing_row(*present, how);
     // A higher listing shows that the node was removed, and has joined again since.
     const parts::condition is_removed = [&]() -> std::optional<list_outcome> {
-        const codec::list_row& now = *find_row(lists.current(), node);
-        if (std::pair(now.listing, now.is_dismissed) >= std::pair(removed.listing, removed.is_dismissed)) {
+        // A recovered list may lack the row. `wanted` is called only after this check.
+        const codec::list_row* const now = find_row(lists.current(), node);
+        if (now == nullptr ||
+            std::pair(now->listing, now->is_dismissed) >= std::pair(removed.listing, removed.is_dismissed)) {
             return list_outcome::committed(lists.current().number);
         }
         return std::nullopt;

@@ -101,7 +101,8 @@ net::task<list_outcome> list_keeper::recover(net::nanoseconds timeout) {
     co_await group_.catch_up(timeout);
     codec::agreed_list next = exchange_.latest();
     next.group = status().members.founding;
-    next.number = (next.number / numbers_skipped + 2) * numbers_skipped;
+    // The random founding id keeps two survivors that both recover from choosing the same number.
+    next.number = (next.number / numbers_skipped + 2 + next.group % 1'000'000) * numbers_skipped;
     co_return co_await commit(std::move(next), timeout);
 }
 

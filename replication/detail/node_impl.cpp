@@ -248,7 +248,7 @@ void node_impl::begin_stop() {
     }
     delta_.request_reports();
     life_.stop(loop_.now());
-    if (source_ != nullptr && source_->has_handed_over()) {
+    if (source_ != nullptr && source_->has_handed_over() && is_outsider_) {
         is_over_.set();
     }
     has_loaded_.set();

@@ -49,7 +49,7 @@ public:
 
     // --- Lists.
 
-    /// Records a committed list, unless it is older than latest() or belongs to another founding.
+    /// Records a committed list if its number is higher than that of latest(), and it has the same founding.
     void offer(const codec::agreed_list& list);
 
     /// The newest committed list that this node knows.

@@ -105,11 +105,16 @@ void list_exchange::advance_leaving() {
     }
     // A majority of the remaining members is needed, so that their majority reads see all writes of this node.
     const std::vector<std::uint64_t> remaining = other_members(others_->peers(), others_->members());
-    const auto holders = std::ranges::count_if(remaining, [this](std::uint64_t node) {
+    const auto holds = [this](std::uint64_t node) {
         const known_peer* const known = others_->peers().find(node);
         return known != nullptr && to_hand_over_->leq(known->has.entries());
-    });
-    if (2 * static_cast<std::size_t>(holders) > remaining.size()) {
+    };
+    // The nodes of that majority may be leaving, too. So every linked member needs the data as well.
+    const auto lags = [&](std::uint64_t node) {
+        return list_at(node) && !holds(node);
+    };
+    if (2 * static_cast<std::size_t>(std::ranges::count_if(remaining, holds)) > remaining.size() &&
+        std::ranges::none_of(remaining, lags)) {
         has_handed_over_ = true;
         retry_due_ = {};
     }

@@ -51,6 +51,7 @@ codec::list_row removing_row(const codec::list_row& present, departure how) {
 bool is_applicable(const codec::agreed_list& to, const codec::list_row& request) noexcept {
     const codec::list_row* const present = find_row(to, request.node);
     return request.revision == (present != nullptr ? present->revision : 0) + 1 &&
+           request.listing - (present != nullptr ? present->listing : 0) <= 1 &&
            (request.is_member() ? has_room_for(to, request.node) : present != nullptr);
 }
 

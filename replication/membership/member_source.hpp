@@ -54,7 +54,7 @@ public:
     /// Called once, by node::add().
     virtual void set_node(member_host& node) = 0;
 
-    /// True if other members have taken over all data of this node, so that it can stop at once.
+    /// True if enough members have the data that this node had when it began to leave.
     [[nodiscard]] virtual bool has_handed_over() const noexcept = 0;
 };
 
