@@ -110,6 +110,14 @@ std::string_view to_text(frame_kind kind) noexcept {
         return "placement_request";
     case frame_kind::placement_reply:
         return "placement_reply";
+    case frame_kind::presence_owners:
+        return "presence_owners";
+    case frame_kind::presence_neighbours:
+        return "presence_neighbours";
+    case frame_kind::presence_fetch:
+        return "presence_fetch";
+    case frame_kind::presence_page:
+        return "presence_page";
     case frame_kind::causal_report:
         return "causal_report";
     case frame_kind::causal_operations:

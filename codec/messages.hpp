@@ -14,6 +14,7 @@
 #include <phoenix/codec/member_messages.hpp>
 #include <phoenix/codec/object_part.hpp>
 #include <phoenix/codec/placement_messages.hpp>
+#include <phoenix/codec/presence_messages.hpp>
 #include <phoenix/codec/raft_messages.hpp>
 #include <phoenix/codec/repair_messages.hpp>
 #include <phoenix/codec/session_messages.hpp>

@@ -75,6 +75,8 @@ inline constexpr std::uint64_t tracing = 128;
 inline constexpr std::uint64_t sync_requests = 512;
 /// The messages in list_messages.hpp. Only nodes that use an agreed member list announce this bit.
 inline constexpr std::uint64_t agreed_list = 1024;
+/// The messages in presence_messages.hpp.
+inline constexpr std::uint64_t presence = 2048;
 /// Frames of the kinds `compact_report` (compact_report.hpp) and `batch_prune`.
 inline constexpr std::uint64_t partial_meshes = 8192;
 

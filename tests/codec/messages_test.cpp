@@ -76,6 +76,10 @@ BOOST_AUTO_TEST_CASE(every_message_survives_encoding_and_decoding) {
     expect_same_after_decoding<placement_copies>(from);
     expect_same_after_decoding<placement_request>(from);
     expect_same_after_decoding<placement_reply>(from);
+    expect_same_after_decoding<presence_owners>(from);
+    expect_same_after_decoding<presence_neighbours>(from);
+    expect_same_after_decoding<presence_fetch>(from);
+    expect_same_after_decoding<presence_page>(from);
     expect_same_after_decoding<state_digest>(from);
     expect_same_after_decoding<range_sketches>(from);
     expect_same_after_decoding<range_differences>(from);
@@ -270,11 +274,13 @@ BOOST_AUTO_TEST_CASE(kinds_have_the_numbers_of_the_specification) {
     BOOST_TEST(static_cast<int>(frame_kind::sync_request) == 156);
     BOOST_TEST(static_cast<int>(frame_kind::agreed_list) == 160);
     BOOST_TEST(static_cast<int>(frame_kind::list_request) == 162);
+    BOOST_TEST(static_cast<int>(frame_kind::presence_owners) == 166);
+    BOOST_TEST(static_cast<int>(frame_kind::presence_page) == 169);
     BOOST_TEST(static_cast<int>(frame_kind::placement_copies) == 170);
     BOOST_TEST(static_cast<int>(frame_kind::placement_reply) == 173);
     BOOST_TEST(static_cast<int>(frame_kind::compact_report) == 176);
     BOOST_TEST(static_cast<int>(frame_kind::batch_prune) == 177);
-    BOOST_TEST(named == 53);
+    BOOST_TEST(named == 57);
 }
 
 BOOST_AUTO_TEST_CASE(an_envelope_carries_whole_frames_in_their_lane) {

@@ -300,6 +300,43 @@ inline placement_reply some(random_frames& from) {
 }
 
 template <>
+inline presence_owners some(random_frames& from) {
+    presence_owners made;
+    for (std::size_t left = from.below(4); left > 0; --left) {
+        made.rows.push_back({from.some_identity(), from.number(), from.number(), from.number(), from.number(),
+                             static_cast<std::uint32_t>(from.number()),
+                             static_cast<std::uint32_t>(from.below(2))});
+    }
+    return made;
+}
+
+template <>
+inline presence_neighbours some(random_frames& from) {
+    presence_neighbours made;
+    for (const vector_entry& each : from.some_vector()) {
+        made.processes.push_back(each.origin);
+    }
+    return made;
+}
+
+template <>
+inline presence_fetch some(random_frames& from) {
+    return {from.some_identity(), from.number(), from.number(), from.number(), from.number()};
+}
+
+template <>
+inline presence_page some(random_frames& from) {
+    presence_page made{from.some_identity(), from.number(), from.below(1000), 0, from.coin()};
+    for (std::size_t left = from.below(4); left > 0; --left) {
+        made.last += 1 + from.below(3);
+        const std::size_t room = from.below(4);
+        made.changes.push_back({made.last, from.number(), from.text(room), from.bytes(room * from.below(9))});
+    }
+    made.latest = made.last + from.below(3);
+    return made;
+}
+
+template <>
 inline causal_report some(random_frames& from) {
     return {from.some_identity(), from.number(),      from.number(),
             from.coin(),          from.some_vector(), from.some_types()};
@@ -523,7 +560,7 @@ inline raft_snapshot_ack some(random_frames& from) {
 }
 
 [[nodiscard]] inline frame some_frame(random_frames& from) {
-    switch (from.below(43)) {
+    switch (from.below(47)) {
     case 0:
         return encode(some<hello>(from));
     case 1:
@@ -608,6 +645,14 @@ inline raft_snapshot_ack some(random_frames& from) {
         return encode(some<list_status>(from));
     case 41:
         return encode(some<list_request>(from));
+    case 42:
+        return encode(some<presence_owners>(from));
+    case 43:
+        return encode(some<presence_neighbours>(from));
+    case 44:
+        return encode(some<presence_fetch>(from));
+    case 45:
+        return encode(some<presence_page>(from));
     default:
         return some_batch(from, 20);
     }

@@ -63,6 +63,14 @@ inline void copy_entries(entries_writer& to, const entries_view& from) {
         return encode(decode<placement_request>(payload, reading), writing);
     case frame_kind::placement_reply:
         return encode(decode<placement_reply>(payload, reading), writing);
+    case frame_kind::presence_owners:
+        return encode(decode<presence_owners>(payload, reading), writing);
+    case frame_kind::presence_neighbours:
+        return encode(decode<presence_neighbours>(payload, reading), writing);
+    case frame_kind::presence_fetch:
+        return encode(decode<presence_fetch>(payload, reading), writing);
+    case frame_kind::presence_page:
+        return encode(decode<presence_page>(payload, reading), writing);
     case frame_kind::causal_report:
         return encode(decode<causal_report>(payload, reading), writing);
     case frame_kind::causal_operations:
