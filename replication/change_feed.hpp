@@ -7,9 +7,9 @@
 // subscribe, and end subscriptions. If a callback throws, the others are still called. Not thread-safe.
 #pragma once
 
+#include <phoenix/replication/core/subscription.hpp>
 #include <phoenix/replication/store/object_store.hpp>
 #include <phoenix/replication/store/typed_object.hpp>
-#include <phoenix/replication/subscription.hpp>
 
 #include <cstddef>
 #include <cstdint>

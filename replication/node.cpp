@@ -66,6 +66,8 @@ void node_options::validate() const {
     forgetting.validate();
     life.validate();
     tracing.validate();
+    detector.validate();
+    presence.validate();
 }
 
 node::node(net::loop& owner, type_registry types, const node_options& how)
@@ -178,6 +180,14 @@ bool node::repair_now(std::uint64_t peer) {
 
 bool node::forget(std::uint64_t node, departure how) {
     return impl_->forget(node, how);
+}
+
+std::shared_ptr<presence_registry> node::rooms() noexcept {
+    return impl_->rooms();
+}
+
+bool node::is_suspected(std::uint64_t node) const noexcept {
+    return impl_->is_suspected(node);
 }
 
 void node::cut(std::uint64_t node) {

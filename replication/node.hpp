@@ -38,9 +38,11 @@
 #include <phoenix/replication/durability/durability_options.hpp>
 #include <phoenix/replication/forgetting/forgetting_options.hpp>
 #include <phoenix/replication/membership/departure.hpp>
+#include <phoenix/replication/membership/failure_detector_options.hpp>
 #include <phoenix/replication/membership/life_cycle_options.hpp>
 #include <phoenix/replication/object.hpp>
 #include <phoenix/replication/peer_feed.hpp>
+#include <phoenix/replication/presence/presence_options.hpp>
 #include <phoenix/replication/session/session_options.hpp>
 #include <phoenix/replication/store/object_store.hpp>
 #include <phoenix/replication/store/type_registry.hpp>
@@ -68,6 +70,9 @@ class loop;
 namespace phoenix::replication {
 
 class causal_token;
+template <class T>
+class presence;
+class presence_registry;
 class protocol;
 class trace_context;
 class update_log;
@@ -138,6 +143,8 @@ struct node_options {
     forgetting_options forgetting = {};
     life_cycle_options life = {};
     trace_options tracing = {};
+    failure_detector_options detector = {};
+    presence_options presence = {};
 
     /// Throws errc::invalid_options with the name of the invalid field. Does not check addresses and types.
     void validate() const;
@@ -199,6 +206,15 @@ public:
     [[nodiscard]] object<T> open(std::string key) {
         return object<T>(objects_, changes_, std::move(key), this);
     }
+
+    /// Opens a room of entries that disappear with the node that made them. Include presence.hpp.
+    template <class T>
+    [[nodiscard]] presence<T> open_presence(std::string room) {
+        return presence<T>(rooms(), std::move(room));
+    }
+
+    /// The presence entries of all rooms, with their values as bytes.
+    [[nodiscard]] std::shared_ptr<presence_registry> rooms() noexcept;
 
     [[nodiscard]] object_store& objects() noexcept { return objects_; }
 
@@ -314,6 +330,9 @@ public:
     /// this node or to a peer, if it is unknown, if it was already removed with the same `how`, or if
     /// node_options::members is set or the list is agreed (member_service.hpp).
     bool forget(std::uint64_t node, departure how = departure::for_now);
+
+    /// True if the heartbeats of a node are overdue (membership/failure_detector.hpp). False if it was never linked.
+    [[nodiscard]] bool is_suspected(std::uint64_t node) const noexcept;
 
     /// Ends the link to a node and refuses new ones until heal(). Simulates a partition.
     void cut(std::uint64_t node);

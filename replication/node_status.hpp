@@ -57,6 +57,9 @@ struct peer_status {
     /// True if the link was cut by node::cut().
     bool is_cut = false;
     bool is_member = true;
+    /// The verdict of the failure detector (membership/failure_detector.hpp).
+    double phi = 0;
+    bool is_suspected = false;
     /// Number of batches that this node has and the peer may lack.
     std::uint64_t batches_behind = 0;
     crdt::version_vector has;

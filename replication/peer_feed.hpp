@@ -7,7 +7,7 @@
 #pragma once
 
 #include <phoenix/crdt/replica.hpp>
-#include <phoenix/replication/subscription.hpp>
+#include <phoenix/replication/core/subscription.hpp>
 
 #include <string>
 #include <utility>

@@ -16,6 +16,9 @@ node_options with_memory_shares(node_options how) {
         lower(how.delta.buffer_bytes_kept, 8);
         lower(how.delta.window_bytes, 8);
         lower(how.delta.transfer_window_bytes, 64);
+        // Presence entries count as objects.
+        lower(how.presence.others_bytes_max, 8);
+        lower(how.presence.own_bytes_max, 32);
     }
     if (!how.directory.empty()) {
         how.delta.buffer_bytes_kept = how.delta.buffer_bytes_max;

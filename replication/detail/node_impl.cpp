@@ -8,7 +8,6 @@
 #include <phoenix/replication/core/error.hpp>
 #include <phoenix/replication/core/identity.hpp>
 #include <phoenix/replication/detail/memory_shares.hpp>
-#include <phoenix/replication/detail/node_metrics.hpp>
 #include <phoenix/replication/detail/status_rows.hpp>
 #include <phoenix/replication/membership/membership_client.hpp>
 
@@ -85,8 +84,11 @@ node_impl::node_impl(net::loop& owner, type_registry types, const node_options& 
                   [this] {
                       return loop_.backend().now();
                   }}),
-      tracing_(owner, objects_, delta_, how.tracing), protocols_(owner, how.id),
-      subscribers_(owner, objects_, protocols_), next_tick_(owner, work_),
+      tracing_(owner, objects_, delta_, how.tracing), detector_(how.detector, how.session.ping_interval),
+      presence_(std::make_shared<presence_service>(
+          how.presence, how.delta.frames,
+          [this, timeout = how.presence.timeout] { mesh_.limit_recovery_time(timeout); })),
+      protocols_(owner, how.id), subscribers_(owner, objects_, protocols_), next_tick_(owner, work_),
       reads_(owner, delta_, barriers_, quorum_, work_), memory_(memory_shares_of(how)),
       updates_(how.updates_kept) {
     objects_.set_wall_clock([this] { return cluster_time(); });
@@ -102,6 +104,7 @@ node_impl::node_impl(net::loop& owner, type_registry types, const node_options& 
     add(durable_);
     add(barriers_);
     add(forgetter_);
+    add(*presence_);
     publish_abilities();
     if (!how.directory.empty()) {
         disk_.emplace(owner, objects_, delta_, members_, how.cluster, how.directory, how.durability,
@@ -133,6 +136,7 @@ void node_impl::add(protocol& added) {
     added.set_host([this] { work_.set(); });
     if (auto* const client = dynamic_cast<membership_client*>(&added)) {
         client->attach(objects_.self(), others());
+        client->attach_detector(detector_);
     }
     if (auto* const source = dynamic_cast<member_source*>(&added)) {
         set_source(*source);
@@ -248,6 +252,7 @@ void node_impl::begin_stop() {
     }
     delta_.request_reports();
     life_.stop(loop_.now());
+    presence_->stop();
     if (source_ != nullptr && source_->has_handed_over() && is_outsider_) {
         is_over_.set();
     }
@@ -344,56 +349,6 @@ void node_impl::advance_life() {
             {{"node", objects_.self().node}});
     }
     is_over_.set();
-}
-
-// --- Status.
-
-void node_impl::write_metrics(telemetry::metric_writer& out) const {
-    const node_status now = status(status_scope::brief);
-    write_node_metrics(out, now);
-    write_peer_metrics(out, now);
-    write_loop_metrics(out, loop_.statistics());
-    protocols_.write_metrics(out);
-}
-
-node_status node_impl::status(status_scope scope) const {
-    node_status now;
-    now.self = objects_.self();
-    now.cluster = cluster_;
-    now.driver = loop_.driver_name();
-    now.listens = mesh_.local_endpoints();
-    now.phase = life_.phase();
-    now.is_overtaken = is_overtaken_;
-    now.cluster_time = cluster_time();
-    now.objects = objects_.size();
-    now.pending_objects = objects_.pending();
-    now.links = link_rows(loop_.now(), delta_, protocols_, mesh_);
-    add_peer_rows(now, scope, loop_.now(), delta_, mesh_);
-    now.targets = mesh_.targets();
-    now.refusals = mesh_.refusals();
-    now.buffered_bytes = delta_.log().bytes();
-    now.buffered_batches = delta_.log().batches();
-    now.evicted_batches = delta_.log().evicted();
-    now.receives_transfer = delta_.is_receiving_transfer();
-    now.convergence = repair_.status();
-    now.convergence.busy = timed_repair_.busy();
-    now.forgetting = forgetter_.status(loop_.now());
-    now.forgetting.reloads = reloads_;
-    if (scope == status_scope::full) {
-        now.has = delta_.joined();
-    } else {
-        now.forgetting.watermark = {};
-    }
-    now.memory = memory_;
-    now.memory.batches.used = delta_.log().bytes();
-    now.memory.forgetting.used = forgetter_.copied_bytes();
-    if (disk_) {
-        now.memory.journal.used = disk_->backlog_bytes();
-        now.durability = disk_->status();
-    }
-    now.delta = delta_.counters();
-    now.sessions = mesh_.counters();
-    return now;
 }
 
 } // namespace phoenix::replication::detail

@@ -21,18 +21,21 @@
 #include <phoenix/replication/durability/persistence.hpp>
 #include <phoenix/replication/forgetting/forgetter.hpp>
 #include <phoenix/replication/membership/barriers.hpp>
+#include <phoenix/replication/membership/failure_detector.hpp>
 #include <phoenix/replication/membership/life_cycle.hpp>
 #include <phoenix/replication/membership/member_exchange.hpp>
 #include <phoenix/replication/membership/member_source.hpp>
 #include <phoenix/replication/node.hpp>
 #include <phoenix/replication/node_status.hpp>
 #include <phoenix/replication/placement/domain_settings.hpp>
+#include <phoenix/replication/presence/presence_service.hpp>
 #include <phoenix/replication/session/mesh.hpp>
 #include <phoenix/replication/store/object_store.hpp>
 #include <phoenix/replication/telemetry/registry.hpp>
 #include <phoenix/replication/update_log.hpp>
 
 #include <cstdint>
+#include <memory>
 #include <optional>
 #include <set>
 #include <string>
@@ -75,6 +78,12 @@ public:
     [[nodiscard]] peer_feed& peer_events() noexcept { return subscribers_.peers(); }
 
     [[nodiscard]] node_tracing& tracing() noexcept { return tracing_; }
+
+    [[nodiscard]] std::shared_ptr<presence_registry> rooms() noexcept { return presence_; }
+
+    [[nodiscard]] bool is_suspected(std::uint64_t node) const noexcept {
+        return detector_.is_suspected(loop_.now(), node);
+    }
 
     [[nodiscard]] mesh& sessions() noexcept { return mesh_; }
 
@@ -172,6 +181,8 @@ private:
 
     // --- mesh_handler
     void received(session& from, const codec::received_frame& frame) override;
+    void ping_received(const session& from) noexcept override;
+    void ping_sent(const session& to) noexcept override;
     [[nodiscard]] std::uint64_t highest_incarnation(std::uint64_t node) const override;
     void session_up(session& added) override;
     void session_down(session& gone, const std::string& why) noexcept override;
@@ -242,6 +253,9 @@ private:
     barriers barriers_;
     forgetter forgetter_;
     node_tracing tracing_;
+    failure_detector detector_;
+    /// Shared with the handles of presence.hpp.
+    const std::shared_ptr<presence_service> presence_;
     protocol_host protocols_;
     notifier subscribers_;
     telemetry::registry metrics_{[this](const std::string& what) {

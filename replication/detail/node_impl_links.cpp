@@ -51,6 +51,18 @@ void node_impl::received(session& from, const codec::received_frame& frame) {
     check_overtaken();
 }
 
+void node_impl::ping_received(const session& from) noexcept {
+    if (!from.peer().is_visitor()) {
+        detector_.heartbeat_received(loop_.now(), from.peer().replica);
+    }
+}
+
+void node_impl::ping_sent(const session& to) noexcept {
+    if (!to.peer().is_visitor()) {
+        detector_.heartbeat_sent(loop_.now(), to.peer().replica);
+    }
+}
+
 bool node_impl::expects_peers() const {
     return !std::ranges::all_of(mesh_.targets(),
                                 [](const target_status& each) { return each.is_self || each.is_spare; });
@@ -120,6 +132,7 @@ void node_impl::session_up(session& added) {
             return work_.set();
         }
         life_.link_up(added.peer().replica.node);
+        detector_.link_up(loop_.now(), added.peer().replica);
     } catch (...) {
         protocols_.link_down(loop_.now(), added);
         throw;
@@ -131,6 +144,7 @@ void node_impl::session_up(session& added) {
 void node_impl::session_down(session& gone, const std::string& why) noexcept {
     if (held_back_.erase(protocol_host::link_of(gone)) == 0 && !gone.peer().is_visitor()) {
         record_peer(gone.peer().replica, false, why);
+        detector_.link_down(loop_.now(), gone.peer().replica);
     }
     life_.link_down(protocol_host::link_of(gone));
     protocols_.link_down(loop_.now(), gone);

@@ -2,9 +2,9 @@
 #pragma once
 
 #include <phoenix/net/loop.hpp>
+#include <phoenix/replication/core/subscription.hpp>
 #include <phoenix/replication/delta/delta_machine.hpp>
 #include <phoenix/replication/store/object_store.hpp>
-#include <phoenix/replication/subscription.hpp>
 #include <phoenix/replication/telemetry/write_tracer.hpp>
 
 #include <functional>

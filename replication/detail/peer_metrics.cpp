@@ -92,6 +92,10 @@ void write_peer_metrics(metric_writer& out, const node_status& status) {
     for (const peer_status& each : status.peers) {
         const std::string peer = std::to_string(each.replica.node);
         linked.add({{"peer", peer}}, each.is_linked);
+        out.gauge("phoenix_peer_phi", "The failure detector's level of suspicion, from 0 to 300.")
+            .add({{"peer", peer}}, each.phi);
+        out.gauge("phoenix_peer_suspected", "1 if the peer's heartbeats are overdue.")
+            .add({{"peer", peer}}, each.is_suspected);
         write_lag(out, peer, each.lag);
     }
     for (const auto& [node, link] : latest_by_node(status.links)) {

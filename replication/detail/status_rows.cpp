@@ -90,7 +90,7 @@ std::vector<link_status> link_rows(net::monotonic_time now, const delta_machine&
 }
 
 void add_peer_rows(node_status& status, status_scope scope, net::monotonic_time now,
-                   const delta_machine& delta, const mesh& sessions) {
+                   const delta_machine& delta, const mesh& sessions, const failure_detector& detector) {
     const member_list& members = delta.reports().members();
     std::vector<const known_peer*> listed;
     std::vector<const known_peer*> unlinked;
@@ -121,6 +121,8 @@ void add_peer_rows(node_status& status, status_scope scope, net::monotonic_time 
         row.is_linked = sessions.find(id) != nullptr;
         row.is_cut = sessions.is_cut(id);
         row.is_member = members.is_listed(id);
+        row.phi = detector.phi(now, id);
+        row.is_suspected = detector.is_suspected(now, id);
         row.lag = link != nullptr ? link->lag : lag_of_unlinked(now, delta, *known, sessions);
         if (scope == status_scope::full) {
             row.has = known->has.entries();

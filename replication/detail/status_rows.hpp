@@ -3,6 +3,7 @@
 
 #include <phoenix/replication/delta/delta_machine.hpp>
 #include <phoenix/replication/detail/protocol_host.hpp>
+#include <phoenix/replication/membership/failure_detector.hpp>
 #include <phoenix/replication/node_status.hpp>
 #include <phoenix/replication/session/mesh.hpp>
 
@@ -21,7 +22,7 @@ enum class status_scope : std::uint8_t { full, brief };
 
 /// Fills in `status.peers` and `status.peer_counts`. Precondition: `status.links` is filled in.
 void add_peer_rows(node_status& status, status_scope scope, net::monotonic_time now,
-                   const delta_machine& delta, const mesh& sessions);
+                   const delta_machine& delta, const mesh& sessions, const failure_detector& detector);
 
 /// Returns the addresses at which a peer is expected but not linked, with the reasons; empty if there are none.
 [[nodiscard]] std::string describe_missing(const std::vector<target_status>& targets);

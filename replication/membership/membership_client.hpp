@@ -10,6 +10,7 @@
 
 namespace phoenix::replication {
 
+class failure_detector;
 class membership;
 
 class membership_client {
@@ -19,6 +20,9 @@ public:
     /// Called once, by node::add(). Both objects belong to the node, and change while it runs: `self` gets a later
     /// incarnation if the node reloads. A protocol outlives its node, so read them only during calls from the node.
     virtual void attach(const crdt::replica_id& self, const membership& others) = 0;
+
+    /// Called once, after attach(), with the node's failure detector. Like `others`, it belongs to the node.
+    virtual void attach_detector(const failure_detector& /*detector*/) {}
 };
 
 } // namespace phoenix::replication

@@ -6,6 +6,8 @@
 #include <phoenix/replication/session/backoff.hpp>
 #include <phoenix/replication/session/session.hpp>
 
+#include <algorithm>
+#include <chrono>
 #include <system_error>
 #include <utility>
 
@@ -18,8 +20,12 @@ dialer::dialer(net::loop& owner, std::string name, const net::endpoint& where, s
 
 net::task<> dialer::run() {
     backoff pauses(loop_, options_.first_pause, options_.longest_pause);
+    net::monotonic_time hurried_until = loop_.now();
     for (;;) {
-        const dial_result result = co_await connector_.connect(address_);
+        net::task<dial_result> attempt = loop_.now() < hurried_until
+                                             ? connect_in_hurry()
+                                             : connector_.connect(address_, options_.connect_deadline);
+        const dial_result result = co_await std::move(attempt);
         apply(result);
         if (is_dropped_ && !is_linked()) {
             co_return;
@@ -34,9 +40,31 @@ net::task<> dialer::run() {
                 // Reset the backoff after a cut link was healed, or after a long session.
                 pauses.reset();
             }
+            // Sessions that fail at once are left to the backoff.
+            if (loop_.now() - began >= options_.recovery_time / 10) {
+                hurried_until = loop_.now() + options_.recovery_time;
+            }
         }
-        co_await net::sleep_for(pauses.next());
+        const net::nanoseconds pause = pauses.next();
+        co_await net::sleep_for(loop_.now() < hurried_until ? std::min(pause, options_.recovery_time / 50)
+                                                            : pause);
     }
+}
+
+net::task<dial_result> dialer::connect_in_hurry() {
+    const net::nanoseconds deadline = options_.recovery_time * 2 / 5;
+    try {
+        co_return co_await net::with_deadline(
+            connector_.connect(address_, std::min(options_.connect_deadline, options_.recovery_time / 10)),
+            deadline);
+    } catch (const std::system_error& e) {
+        if (e.code() != net::errc::timed_out) {
+            throw;
+        }
+    }
+    dial_result result;
+    result.failure = "no session within " + std::to_string(deadline / std::chrono::milliseconds(1)) + " ms";
+    co_return result;
 }
 
 void dialer::apply(const dial_result& result) {

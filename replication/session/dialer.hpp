@@ -40,7 +40,8 @@ public:
     virtual ~session_connector() = default;
 
     /// Connects to `where` and starts a session, without waiting for its end. Throws only errc::canceled.
-    [[nodiscard]] virtual net::task<dial_result> connect(net::endpoint where) = 0;
+    /// `deadline` limits the time until the connection is established, before the handshake.
+    [[nodiscard]] virtual net::task<dial_result> connect(net::endpoint where, net::nanoseconds deadline) = 0;
 
     virtual void targets_changed() noexcept = 0;
 };
@@ -68,6 +69,8 @@ public:
     [[nodiscard]] target_status status() const;
 
 private:
+    /// Dials with short deadlines, since a new attempt is faster than the kernel's retransmissions.
+    [[nodiscard]] net::task<dial_result> connect_in_hurry();
     void apply(const dial_result& result);
     void log(const dial_result& result);
     [[nodiscard]] bool is_linked() const noexcept;

@@ -1,6 +1,7 @@
 #include <phoenix/replication/session/handshake.hpp>
 
 #include <phoenix/codec/compressor.hpp>
+#include <phoenix/codec/presence_messages.hpp>
 #include <phoenix/config.hpp>
 #include <phoenix/replication/core/options_check.hpp>
 #include <phoenix/replication/core/type_id.hpp>
@@ -302,6 +303,9 @@ codec::frame handshake::welcome(const std::vector<codec::type_entry>& types) con
                                           codec::feature::sync_requests | codec::feature::partial_meshes;
     mine.features |= how_.accepts_traces ? codec::feature::tracing : 0;
     mine.features |= how_.added_features;
+    if (!how_.is_visitor && how_.frames.frame_bytes_max >= codec::presence_frame_bytes_min) {
+        mine.features |= codec::feature::presence;
+    }
     for (const auto* const all : {&how_.types, &how_.previous_types}) {
         for (const codec::type_entry& each : *all) {
             mine.type_ids.push_back(type_id_of(each.name, each.fingerprint));

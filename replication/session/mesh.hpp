@@ -97,6 +97,14 @@ public:
     /// Announces a bit of codec::feature in all later handshakes.
     void announce_feature(std::uint64_t bit) noexcept { state_.who.added_features |= bit; }
 
+    /// Sets session_options::recovery_time, unless it is lower already. Also affects the sessions that are running.
+    void limit_recovery_time(net::nanoseconds time) noexcept {
+        net::nanoseconds& present = state_.options.recovery_time;
+        if (present.count() == 0 || time < present) {
+            present = time;
+        }
+    }
+
     /// Begins another incarnation of this node. All sessions end and are opened again.
     void set_self(const crdt::replica_id& self);
 

@@ -21,7 +21,7 @@ struct mesh_state {
 
     net::loop& loop;
     handshake_options who;
-    const session_options options;
+    session_options options;
     mesh_handler& handler;
     session_table sessions;
     refusal_list refusals;

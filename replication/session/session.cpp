@@ -120,7 +120,7 @@ net::task<> session::run(session_receiver& receiver) {
 
 net::task<> session::serve(net::scope& children, session* self, session_receiver* receiver) {
     children.spawn(self->write());
-    children.spawn(self->watch());
+    children.spawn(self->watch(*receiver));
     children.spawn(self->enforce_close_timeout());
     co_await self->read(*receiver);
 }
@@ -158,6 +158,7 @@ void session::handle(session_receiver& receiver, const codec::received_frame& fr
     }
     if (frame.kind() == codec::frame_kind::ping) {
         send(codec::encode(codec::pong{codec::decode<codec::ping>(frame.payload(), {}).token}));
+        receiver.ping_received(*this);
     } else if (frame.kind() == codec::frame_kind::pong) {
         if (codec::decode<codec::pong>(frame.payload(), {}).token == pings_) {
             round_trip_ = loop_.now() - pinged_;
@@ -267,22 +268,32 @@ net::task<> session::write() {
     }
 }
 
-net::task<> session::watch() {
+net::task<> session::watch(session_receiver& receiver) {
+    pinged_ = loop_.now();
     for (;;) {
-        co_await net::sleep_for(options_.ping_interval);
+        // With a recovery time, the session checks for silence more often than it sends pings.
+        const net::nanoseconds recovery = options_.recovery_time;
+        const bool is_hurried = recovery.count() > 0;
+        const net::nanoseconds until_ping = options_.ping_interval - (loop_.now() - pinged_);
+        co_await net::sleep_for(is_hurried ? std::min(until_ping, recovery / 20) : until_ping);
         const net::monotonic_time now = loop_.now();
         if (const std::uint64_t received = connection().received_bytes(); received != heard_bytes_) {
             heard_bytes_ = received;
             heard_ = now;
         }
-        if (now - heard_ >= options_.silence_max) {
+        if (now - heard_ >= options_.silence_max || (is_hurried && now - heard_ >= recovery * 2 / 5)) {
             // end() is not used, since a silent peer would not read the reason.
             throw session_closed(close_reason::too_slow,
                                  "nothing came from the peer for " +
                                      std::to_string((now - heard_) / std::chrono::milliseconds(1)) + " ms");
         }
-        pinged_ = now;
-        send(codec::encode(codec::ping{++pings_}));
+        // An idle link gets further pings, so that a healthy peer is never silent for long.
+        if (!is_hurried || now - pinged_ >= options_.ping_interval ||
+            now - std::max(heard_, pinged_) >= recovery / 10) {
+            pinged_ = now;
+            send(codec::encode(codec::ping{++pings_}));
+            receiver.ping_sent(*this);
+        }
     }
 }
 

@@ -44,6 +44,11 @@ public:
 
     /// Handles a frame, which is valid during the call. An exception ends the session, and what() is sent to the peer.
     virtual void received(session& from, const codec::received_frame& frame) = 0;
+
+    /// Called for each ping that arrives, and for each ping that the session sends.
+    virtual void ping_received(const session& /*from*/) noexcept {}
+
+    virtual void ping_sent(const session& /*to*/) noexcept {}
 };
 
 class session {
@@ -124,7 +129,7 @@ private:
     [[nodiscard]] static net::task<> serve(net::scope& children, session* self, session_receiver* receiver);
     [[nodiscard]] net::task<> read(session_receiver& receiver);
     [[nodiscard]] net::task<> write();
-    [[nodiscard]] net::task<> watch();
+    [[nodiscard]] net::task<> watch(session_receiver& receiver);
     [[nodiscard]] net::task<> enforce_close_timeout();
 
     void update_choice();

@@ -59,9 +59,9 @@ private:
     std::optional<crdt::replica_id> process_;
 };
 
-net::task<dial_result> session_opener::connect(net::endpoint where) {
+net::task<dial_result> session_opener::connect(net::endpoint where, net::nanoseconds deadline) {
     for (std::size_t secret = 0;; ++secret) {
-        const dial_result result = co_await connect_with(where, secret);
+        const dial_result result = co_await connect_with(where, deadline, secret);
         // While the cluster rotates its secret, the peer may have a different one, so all fallbacks are tried in turn.
         if (result.refusal != close_reason::wrong_proof || secret == state_.who.secret_fallbacks.size()) {
             co_return result;
@@ -69,12 +69,12 @@ net::task<dial_result> session_opener::connect(net::endpoint where) {
     }
 }
 
-net::task<dial_result> session_opener::connect_with(net::endpoint where, std::size_t secret) {
+net::task<dial_result> session_opener::connect_with(net::endpoint where, net::nanoseconds deadline,
+                                                    std::size_t secret) {
     std::exception_ptr failure;
     std::unique_ptr<transport> connection;
     try {
-        connection = co_await net::with_deadline(connect_socket(where, state_.options.stream),
-                                                 state_.options.connect_deadline);
+        connection = co_await net::with_deadline(connect_socket(where, state_.options.stream), deadline);
     } catch (...) {
         failure = std::current_exception();
     }
@@ -87,7 +87,7 @@ net::task<dial_result> session_opener::connect_with(net::endpoint where, std::si
         std::rethrow_exception(failure);
     }
     dial_result result;
-    result.failure = connect_failure(failure, state_.options.connect_deadline);
+    result.failure = connect_failure(failure, deadline);
     co_return result;
 }
 

@@ -20,7 +20,7 @@ public:
     session_opener(mesh_state& state, greeter& doorman, session_host& host) noexcept
         : state_(state), greeter_(doorman), host_(host) {}
 
-    [[nodiscard]] net::task<dial_result> connect(net::endpoint where) override;
+    [[nodiscard]] net::task<dial_result> connect(net::endpoint where, net::nanoseconds deadline) override;
 
     void targets_changed() noexcept override { state_.handler.targets_changed(); }
 
@@ -28,7 +28,8 @@ private:
     class claim;
 
     /// `secret` is the index of the cluster secret to use (handshake::moment::secret).
-    [[nodiscard]] net::task<dial_result> connect_with(net::endpoint where, std::size_t secret);
+    [[nodiscard]] net::task<dial_result> connect_with(net::endpoint where, net::nanoseconds deadline,
+                                                      std::size_t secret);
     [[nodiscard]] net::task<dial_result> open(frame_stream frames, net::endpoint where, std::size_t secret);
 
     mesh_state& state_;

@@ -11,6 +11,9 @@ void session_options::validate() const {
     expect(strangers_max > 0, "strangers_max", "at least 1");
     expect(ping_interval.count() > 0, "ping_interval", "more than zero");
     expect(silence_max > ping_interval, "silence_max", "more than ping_interval");
+    expect(recovery_time.count() == 0 ||
+               (recovery_time >= std::chrono::milliseconds(100) && recovery_time <= std::chrono::hours(1)),
+           "recovery_time", "zero, or from 100 ms to 1 h");
     expect(close_timeout.count() > 0, "close_timeout", "more than zero");
     expect(control_bytes_max > 0, "control_bytes_max", "at least 1");
     expect(connect_deadline.count() > 0, "connect_deadline", "more than zero");

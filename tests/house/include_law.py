@@ -21,7 +21,7 @@ REPLICATION = (
     ("telemetry",),
     ("session", "store", "journal"),
     ("membership",),
-    ("delta", "anti_entropy", "causal", "events"),
+    ("delta", "anti_entropy", "causal", "presence", "events"),
     ("durability",),
     ("forgetting",),
     ("raft", "placement"),
