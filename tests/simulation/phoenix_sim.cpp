@@ -48,6 +48,8 @@ int main(int count, char** arguments) {
           &run_placement},
          {"rebalance", "a sixth node joins five under load: measures the traffic of moving key groups",
           &run_rebalance},
+         {"presence", "presence entries survive short outages, and disappear soon after their owner",
+          &run_presence},
          {"streams", "echo servers, and clients that check the answers", &run_streams},
          {"files", "a log that must keep all acknowledged records, on disks that fail", &run_files},
          {"steady",

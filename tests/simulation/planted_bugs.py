@@ -70,6 +70,7 @@ BUGS = {
     "settled_without_fence": ("an operation counts as rejected, but a late copy is still applied", "raft"),
     "lost_disk_votes": ("a member whose disk was emptied votes as before", "raft"),
     "delivered_past_gap": ("an operation is delivered although a dependency from another node is missing", "causal"),
+    "presence_outlives_owner": ("a relayed heartbeat counts as new, so presence entries outlive their owner", "presence"),
 }
 
 FOUND = {

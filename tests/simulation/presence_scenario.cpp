@@ -1,0 +1,420 @@
+// 3 to 6 nodes in a random topology add, update and remove presence entries. Some runs begin with all kinds of faults,
+// or with a long partition. Then come outages of less than 3 s, during which no entry may disappear. At last an owner
+// dies or stops, and its entries must disappear in time.
+#include <phoenix/net/sim/random.hpp>
+#include <phoenix/net/sim/world.hpp>
+#include <phoenix/replication/core/error.hpp>
+#include <phoenix/replication/core/scope_exit.hpp>
+#include <phoenix/replication/node.hpp>
+#include <phoenix/replication/node_status.hpp>
+#include <phoenix/replication/presence.hpp>
+#include <phoenix/replication/presence/entry_table.hpp>
+
+#include "scenarios.hpp"
+
+#include <algorithm>
+#include <chrono>
+#include <deque>
+#include <functional>
+#include <map>
+#include <set>
+#include <string>
+#include <system_error>
+#include <utility>
+#include <vector>
+
+namespace phoenix::simulation {
+
+using namespace std::chrono_literals;
+
+namespace {
+
+constexpr net::nanoseconds presence_faulty = 4s;
+constexpr net::nanoseconds presence_outage_max = 3s - 1ms;
+/// The guarantee needs this much time with a working network between two outages.
+constexpr net::nanoseconds presence_calm_min = 2s;
+
+/// The values of entries, by a name that is unique in the run.
+using presence_view = std::map<std::uint64_t, std::uint64_t>;
+/// The name of an entry, and its value.
+using presence_value = std::pair<std::uint64_t, std::uint64_t>;
+
+enum class presence_cut : std::uint8_t { by_operator, one_way, with_reset, plain };
+
+struct presence_process {
+    presence_process(net::loop& here, const replication::node_options& how)
+        : peer(here, {}, how), room(peer.open_presence<presence_value>("room")) {}
+
+    replication::node peer;
+    replication::presence<presence_value> room;
+    std::map<std::uint64_t, replication::presence_handle<presence_value>> handles;
+    presence_view own;
+    /// The sum of the events that the subscriber got.
+    presence_view seen;
+};
+
+struct presence_machine {
+    replication::node_options how;
+    std::vector<presence_machine*> neighbours;
+    bool makes_entries = false;
+    net::sim::node* node = nullptr;
+    presence_process* running = nullptr;
+
+    [[nodiscard]] std::string name() const { return "node " + std::to_string(how.id); }
+};
+
+[[nodiscard]] net::sim::plan draw_presence_plan(std::uint64_t seed, bool has_faults) {
+    net::sim::plan plan = net::sim::plan::drawn_from(seed, presence_faulty);
+    if (!has_faults) {
+        plan.faults = {};
+    }
+    // Drift would outlast the faults, and change the length of 5 s.
+    plan.faults.clock_drift = 0;
+    return plan;
+}
+
+class presence_cluster {
+public:
+    explicit presence_cluster(const net::sim::run_options& how)
+        : random_(how.seed, "presence scenario"), is_full_mesh_(random_.below(3) == 0),
+          has_faults_(random_.below(4) == 0),
+          world_(how.make_world(draw_presence_plan(how.seed, has_faults_))) {
+        machines_.resize(random_.between(3, is_full_mesh_ ? 4 : 6));
+        for (std::size_t place = 0; place < machines_.size(); ++place) {
+            configure(place);
+        }
+        owner_ = &any_machine();
+        owner_->makes_entries = true;
+        for (presence_machine& each : machines_) {
+            each.node = &world_.add_node([this, &each](net::sim::node& on) { return serve(&on, &each); });
+        }
+    }
+
+    [[nodiscard]] net::sim::outcome run() {
+        work_for(has_faults_ ? presence_faulty : 300ms);
+        world_.calm();
+        recover();
+        if (has_faults_) {
+            // Silenced connections are replaced only after a timeout.
+            work_for(3s);
+            recover();
+        } else if (random_.below(6) == 0) {
+            long_partition();
+        }
+        is_strict_ = true;
+        work_for(1s);
+        for (std::uint64_t left = random_.between(1, 3); left > 0; --left) {
+            short_outage();
+            work_for(presence_calm_min + up_to(random_.below(2) == 0 ? 0ms : 500ms));
+        }
+        expect_views("after the outages", 1s);
+        is_strict_ = false;
+        if (wrong_.empty()) {
+            end_owner();
+        }
+        net::sim::outcome found = net::sim::conclude(world_, wrong_);
+        found.about = std::to_string(machines_.size()) + " nodes in a " +
+                      (is_full_mesh_ ? "full" : "partial") + " mesh";
+        found.operations = names_;
+        return found;
+    }
+
+private:
+    /// Links a machine to earlier ones. Either side of a link dials, or both do.
+    void configure(std::size_t place) {
+        presence_machine& made = machines_[place];
+        made.how.id = place + 1;
+        made.how.cluster = "presence";
+        made.how.secret = "a secret of some length";
+        made.how.listen = net::endpoint::any_v4(7000);
+        made.how.clock_skew_max = 24h;
+        made.how.life.handover_max = 100ms;
+        made.how.life.loading.links_max_beside_open = 500ms;
+        made.how.delta.frames.frame_bytes_max = random_.below(2) == 0 ? 8192 : 65536;
+        made.how.store.key_bytes_max = made.how.delta.frames.key_bytes_max = 64;
+        made.makes_entries = random_.below(3) == 0;
+        const std::size_t parent = random_.below(2) == 0 ? place - 1 : random_.below(place);
+        for (std::size_t earlier = 0; earlier < place; ++earlier) {
+            if (!is_full_mesh_ && earlier != parent && random_.below(6) != 0) {
+                continue;
+            }
+            presence_machine& other = machines_[earlier];
+            made.neighbours.push_back(&other);
+            other.neighbours.push_back(&made);
+            const std::uint64_t side = random_.below(3);
+            if (side != 0) {
+                made.how.peers.push_back("10.0.0." + std::to_string(other.how.id) + ":7000");
+            }
+            if (side != 1) {
+                other.how.peers.push_back("10.0.0." + std::to_string(made.how.id) + ":7000");
+            }
+        }
+    }
+
+    [[nodiscard]] net::task<> serve(net::sim::node* on, presence_machine* self) {
+        presence_process own(on->here(), self->how);
+        const replication::subscription watching =
+            own.room.on_change([this, self, &own](replication::presence_event what, const auto& entry) {
+                judge(*self, own.seen, what, entry);
+            });
+        self->running = &own;
+        const replication::scope_exit guard([self] { self->running = nullptr; });
+        if (self->makes_entries) {
+            join(own); // this entry is never removed
+        }
+        co_await own.peer.run();
+    }
+
+    // --- Changes.
+
+    void join(presence_process& on) {
+        const std::uint64_t name = ++names_;
+        on.handles.emplace(name, on.room.join({name, 0}));
+        on.own[name] = 0;
+    }
+
+    void change(presence_process& on) {
+        const auto chosen =
+            std::next(on.own.begin(), static_cast<std::ptrdiff_t>(random_.below(on.own.size())));
+        const std::uint64_t action = random_.below(100);
+        if (action == 0) {
+            // More removals than a node remembers: all copies are reset.
+            for (std::size_t left = replication::entry_table::removals_min + 1; left > 0; --left) {
+                on.peer.open_presence<presence_value>("hall").join({}).leave();
+            }
+        } else if (action < 40) {
+            join(on);
+        } else if (action < 70 && chosen != on.own.begin()) {
+            on.handles.erase(chosen->first);
+            on.own.erase(chosen);
+        } else {
+            on.handles.at(chosen->first).update({chosen->first, chosen->second + 1});
+            ++chosen->second;
+        }
+    }
+
+    void work_for(net::nanoseconds time) {
+        const net::nanoseconds end = world_.elapsed() + time;
+        while (world_.elapsed() < end && wrong_.empty()) {
+            world_.run_for(std::min(up_to(400ms), end - world_.elapsed()));
+            const presence_machine& on = any_machine();
+            try {
+                if (on.makes_entries && on.running != nullptr) {
+                    change(*on.running);
+                }
+            } catch (const std::system_error& e) {
+                if (e.code() != replication::errc::overtaken) {
+                    throw;
+                }
+            }
+        }
+    }
+
+    // --- Faults.
+
+    /// Cuts links in one of several patterns. All of them work again in less than 3 s.
+    void short_outage() {
+        const net::nanoseconds length =
+            random_.below(2) == 0 ? presence_outage_max : up_to(presence_outage_max);
+        const std::uint64_t pattern = random_.below(4);
+        presence_machine* const isolated = pattern == 0 ? owner_ : &any_machine();
+        const bool flaps = pattern == 3 || random_.below(4) == 0;
+        for (presence_machine& one : machines_) {
+            for (presence_machine* const other : one.neighbours) {
+                if (pattern < 2 ? &one != isolated : random_.below(2) == 0) {
+                    continue;
+                }
+                const auto kind = static_cast<presence_cut>(std::min<std::uint64_t>(random_.below(6), 3));
+                for (net::nanoseconds from = flaps ? up_to(length) / 2 : 0ns; from < length;) {
+                    const net::nanoseconds until = flaps ? std::min(from + up_to(length), length) : length;
+                    schedule_cut(one, *other, kind, from, until);
+                    from = until + 1ms + up_to(300ms);
+                }
+            }
+        }
+        work_for(length);
+    }
+
+    void schedule_cut(presence_machine& one, presence_machine& other, presence_cut kind,
+                      net::nanoseconds from, net::nanoseconds until) {
+        if (kind == presence_cut::by_operator) {
+            world_.after(from, [&] { one.running->peer.cut(other.how.id); });
+            world_.after(until, [&] { one.running->peer.heal(other.how.id); });
+        } else if (kind == presence_cut::one_way) {
+            world_.after(from, [&] { world_.cut_one_way(*one.node, *other.node); });
+            world_.after(until, [&] { world_.heal_one_way(*one.node, *other.node); });
+        } else {
+            world_.after(from, [&] { world_.cut(*one.node, *other.node); });
+            world_.after(until, [&] { world_.heal(*one.node, *other.node); });
+        }
+        if (kind == presence_cut::with_reset) {
+            world_.after(std::max(from - up_to(100ms), 0ns),
+                         [&] { world_.reset_connection(*one.node, *other.node); });
+        }
+    }
+
+    void long_partition() {
+        world_.isolate(*owner_->node);
+        isolated_ = owner_;
+        work_for(5700ms);
+        expect_views("6 s after " + owner_->name() + " was isolated", 300ms);
+        world_.rejoin(*owner_->node);
+        isolated_ = nullptr;
+        recover();
+    }
+
+    void end_owner() {
+        const std::uint64_t way = random_.below(4);
+        if (way == 0) {
+            world_.stop(*owner_->node);
+            expect_gone("1 s after it was stopped", 1s);
+            return;
+        }
+        if (way == 1) {
+            world_.lose_power(*owner_->node);
+        } else {
+            world_.kill(*owner_->node);
+        }
+        const net::nanoseconds pause = up_to(4500ms);
+        world_.run_for(pause);
+        // A node that starts in the meantime learns of the dead owner from its peers.
+        if (presence_machine& restarted = any_machine(); &restarted != owner_) {
+            world_.kill(*restarted.node);
+            world_.start(*restarted.node);
+        }
+        expect_gone("6 s after it died", 6s - pause);
+    }
+
+    /// Waits until all nodes run, are linked, and show all entries.
+    void recover() {
+        const auto has_all_links = [](const presence_machine& each) {
+            return each.running != nullptr &&
+                   each.running->peer.brief_status().links.size() == each.neighbours.size();
+        };
+        const net::nanoseconds deadline = world_.elapsed() + 45s;
+        while (world_.elapsed() < deadline &&
+               !(find_wrong_view().empty() && std::ranges::all_of(machines_, has_all_links))) {
+            for (const presence_machine& each : machines_) {
+                if (each.running != nullptr && each.running->peer.is_overtaken()) {
+                    world_.kill(*each.node); // it started with a clock that was behind
+                }
+                world_.start(*each.node);
+            }
+            world_.run_for(250ms);
+        }
+        expect_views("45 s after the last fault", 0s);
+    }
+
+    // --- Checks.
+
+    void judge(const presence_machine& at, presence_view& seen, replication::presence_event what,
+               const replication::presence_entry<presence_value>& entry) {
+        using enum replication::presence_event;
+        const auto [name, value] = entry.value;
+        const presence_process* const owner = machines_[entry.owner.node - 1].running;
+        const char* mistake = nullptr;
+        if (seen.contains(name) == (what == joined)) {
+            mistake = " got events that do not add up, for";
+        } else if (what == updated && value <= seen[name]) {
+            mistake = " went back to an earlier value of";
+        } else if (what == left && is_strict_ && owner->own.contains(name)) {
+            mistake = " hid, after an outage of less than 3 s,";
+        }
+        if (mistake != nullptr) {
+            blame(at.name() + mistake + " an entry of node " + std::to_string(entry.owner.node));
+        }
+        if (what == left) {
+            seen.erase(name);
+        } else {
+            seen[name] = value;
+        }
+    }
+
+    /// Adds the entries of all nodes that `from` can reach.
+    void collect(const presence_machine& from, std::set<std::uint64_t>& visited, presence_view& into) const {
+        if (!visited.insert(from.how.id).second || from.running == nullptr) {
+            return;
+        }
+        into.insert(from.running->own.begin(), from.running->own.end());
+        for (const presence_machine* const each : from.neighbours) {
+            if (&from != isolated_ && each != isolated_) {
+                collect(*each, visited, into);
+            }
+        }
+    }
+
+    [[nodiscard]] std::string find_wrong_view() const {
+        for (const presence_machine& each : machines_) {
+            if (each.running == nullptr) {
+                return each.name() + " is not running";
+            }
+            std::set<std::uint64_t> visited;
+            presence_view expected;
+            collect(each, visited, expected);
+            presence_view listed;
+            for (const auto& entry : each.running->room.entries()) {
+                listed.insert(entry.value);
+            }
+            if (listed != expected || each.running->seen != expected) {
+                return each.name() + " shows other entries than the nodes in its reach have";
+            }
+        }
+        return {};
+    }
+
+    void expect_views(const std::string& when, net::nanoseconds within) {
+        for (const net::nanoseconds end = world_.elapsed() + within;
+             world_.elapsed() < end && !find_wrong_view().empty();) {
+            world_.run_for(50ms);
+        }
+        if (const std::string found = find_wrong_view(); !found.empty()) {
+            blame(found + ", " + when);
+        }
+    }
+
+    void expect_gone(const std::string& when, net::nanoseconds after) {
+        world_.run_for(after);
+        const auto is_of_owner = [this](const auto& entry) {
+            return entry.owner.node == owner_->how.id;
+        };
+        for (const presence_machine& each : machines_) {
+            if (each.running != nullptr && std::ranges::any_of(each.running->room.entries(), is_of_owner)) {
+                blame(each.name() + " shows entries of " + owner_->name() + ", " + when);
+            }
+        }
+    }
+
+    void blame(std::string what) {
+        if (wrong_.empty()) {
+            world_.note(what);
+            wrong_ = std::move(what);
+        }
+    }
+
+    [[nodiscard]] presence_machine& any_machine() { return machines_[random_.below(machines_.size())]; }
+
+    [[nodiscard]] net::nanoseconds up_to(net::nanoseconds most) {
+        return net::nanoseconds(random_.between(0, static_cast<std::uint64_t>(most.count())));
+    }
+
+    net::sim::random_source random_;
+    const bool is_full_mesh_;
+    const bool has_faults_;
+    std::deque<presence_machine> machines_;
+    /// A machine that certainly has entries.
+    presence_machine* owner_ = nullptr;
+    const presence_machine* isolated_ = nullptr;
+    /// True while only its owner may make an entry disappear.
+    bool is_strict_ = false;
+    std::uint64_t names_ = 0;
+    std::string wrong_;
+    net::sim::world world_;
+};
+
+} // namespace
+
+net::sim::outcome run_presence(const net::sim::run_options& how) {
+    return presence_cluster(how).run();
+}
+
+} // namespace phoenix::simulation
