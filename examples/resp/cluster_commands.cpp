@@ -128,6 +128,8 @@ void write(reply_writer& reply, const replication::peer_status& peer) {
         .add("linked", peer.is_linked)
         .add("cut", peer.is_cut)
         .add("member", peer.is_member)
+        .add("suspected", peer.is_suspected)
+        .add("phi", static_cast<std::uint64_t>(peer.phi))
         .add("batches_behind", peer.batches_behind);
     write(out.name("lag"), peer.lag);
     write(out.name("vector"), peer.has);

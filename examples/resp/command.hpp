@@ -242,6 +242,10 @@ void run_multi(call& c);
 void run_unwatch(call& c);
 void run_watch(call& c);
 
+// --- presence_commands.cpp
+
+void run_phoenix_presence(call& c);
+
 // --- server_commands.cpp and cluster_commands.cpp
 
 void run_command(call& c);

@@ -85,6 +85,7 @@ void run_reset(call& c) {
     c.client.name.clear();
     c.client.block = nullptr;
     c.client.watched.clear();
+    c.client.presence.clear();
     c.client.protocol = 2;
     c.reply.set_protocol(2);
     c.reply.simple("RESET");

@@ -102,6 +102,8 @@ constexpr std::array commands{
             "Manages the agreed member list: LIST, FOUND, LEAVE, REMOVE id [FOREVER] or RECOVER."},
     command{"phoenix.peer", 3, administrative, 0, 0, 0, run_phoenix_peer, "cluster",
             "Begins or ends dialling a peer: ADD|REMOVE host:port."},
+    command{"phoenix.presence", -3, none, 0, 0, 0, run_phoenix_presence, "cluster",
+            "Manages entries that disappear with their connection or peer: JOIN|LEAVE|LIST|COUNT room."},
     command{"phoenix.raft", -2, administrative, 0, 0, 0, run_phoenix_raft, "cluster",
             "Manages the Raft group of the keys that begin with raft:"},
     command{"phoenix.reach", 3, none, 0, 0, 0, run_phoenix_reach, "cluster",

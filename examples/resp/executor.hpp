@@ -14,6 +14,7 @@
 #include <phoenix/replication/cluster_lag.hpp>
 #include <phoenix/replication/node.hpp>
 #include <phoenix/replication/node_status.hpp>
+#include <phoenix/replication/presence.hpp>
 #include <phoenix/replication/store/object_store.hpp>
 #include <phoenix/replication/update_log.hpp>
 
@@ -31,6 +32,7 @@
 #include <span>
 #include <string>
 #include <string_view>
+#include <utility>
 #include <vector>
 
 namespace resp {
@@ -39,6 +41,12 @@ namespace net = phoenix::net;
 namespace replication = phoenix::replication;
 
 struct command;
+
+/// The name and the value of an entry of PHOENIX.PRESENCE.
+using named_value = std::pair<std::string, std::string>;
+/// The entries that a connection or the peer holds, by room and name.
+using presence_entries =
+    std::map<std::pair<std::string, std::string>, replication::presence_handle<named_value>>;
 
 /// The functions of replication::node that commands use, and this peer's uptime.
 class cluster {
@@ -73,6 +81,9 @@ public:
 
     /// Calls net::loop::measure_turns() for this peer's loop. Null ends the measurement.
     virtual void measure_turns(net::histogram* /*into*/) {}
+
+    /// Returns null if this server has no presence.
+    [[nodiscard]] virtual std::shared_ptr<replication::presence_registry> rooms() { return nullptr; }
 
     /// Returns the Raft section of the reply to INFO.
     [[nodiscard]] virtual std::string describe_group() const { return {}; }
@@ -113,6 +124,7 @@ struct client_state {
     const large_arguments* large = nullptr;
     /// The argument of the PHOENIX.REACH that is being answered.
     replication::causal_token awaited;
+    presence_entries presence;
 };
 
 struct outcome {
@@ -179,6 +191,9 @@ public:
 
     [[nodiscard]] cluster& peers() noexcept { return peers_; }
 
+    /// The presence entries that outlive their connections.
+    [[nodiscard]] presence_entries& presence() noexcept { return presence_; }
+
     [[nodiscard]] const executor_options& options() const noexcept { return options_; }
 
     [[nodiscard]] const std::map<std::uint64_t, client_state*>& clients() const noexcept { return clients_; }
@@ -219,6 +234,7 @@ private:
     std::uint64_t connections_ = 0;
     std::uint64_t executed_ = 0;
     net::semaphore paused_copies_{4};
+    presence_entries presence_;
     /// Null unless turns are being measured.
     std::unique_ptr<net::histogram> turn_times_;
 };

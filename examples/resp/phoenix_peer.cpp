@@ -85,6 +85,8 @@ public:
 
     void measure_turns(net::histogram* into) override { loop_.measure_turns(into); }
 
+    [[nodiscard]] std::shared_ptr<replication::presence_registry> rooms() override { return self_.rooms(); }
+
     [[nodiscard]] std::string describe_group() const override { return agreed_.describe(); }
 
 private:

@@ -278,6 +278,7 @@ net::task<> connection::talk(net::scope& senders) {
             data = co_await peer_.read_some();
         }
         if (data.empty()) {
+            state_.presence.clear();
             // The client may have closed only its sending side, and may still be waiting for replies.
             co_await senders.join();
             co_return;
@@ -295,6 +296,7 @@ net::task<> connection::talk(net::scope& senders) {
             co_await net::next_turn();
         }
     }
+    state_.presence.clear();
     if (state_.needs_commit && all_.options.commits_writes) {
         co_await commit();
     }
