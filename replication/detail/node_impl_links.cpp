@@ -72,6 +72,12 @@ void node_impl::check_overtaken() {
     if (const std::uint64_t later = delta_.reports().guard().overtaken_by()) {
         overtaken(later);
     }
+    // The member list may know of a short-lived incarnation that no report has mentioned.
+    const auto& rows = others().members().rows();
+    const auto own = rows.find(objects_.self().node);
+    if (own != rows.end() && own->second.incarnation > objects_.self().incarnation) {
+        overtaken(own->second.incarnation);
+    }
 }
 
 void node_impl::trace(const session& from, const codec::received_frame& frame) {
