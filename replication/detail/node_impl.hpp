@@ -144,6 +144,7 @@ private:
         ~ending_mark() {
             self.has_loaded_.set();
             self.tracing_.stop();
+            self.presence_->close();
             if (self.disk_) {
                 self.disk_->close();
             }

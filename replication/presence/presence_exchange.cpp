@@ -68,7 +68,9 @@ void presence_service::receive(net::monotonic_time now, link_id link, const code
                         std::string(codec::to_text(frame.kind())));
     }
     link_state& from = found->second;
-    is_used_ = has_work_ = true;
+    has_work_ = true;
+    // A list of neighbours does not show that an entry exists. Peers send it until they stop.
+    is_used_ = is_used_ || frame.kind() != codec::frame_kind::presence_neighbours;
     if (frame.kind() == codec::frame_kind::presence_owners) {
         const auto message = codec::decode<codec::presence_owners>(frame.payload(), frames_);
         for (const codec::presence_owner& row : message.rows) {

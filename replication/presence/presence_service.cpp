@@ -74,6 +74,13 @@ void presence_service::stop() {
     schedule_work();
 }
 
+void presence_service::close() noexcept {
+    for (auto& [id, owner] : owners_) {
+        owner.is_shown = owner.is_alive = false;
+    }
+    own().has_left = true;
+}
+
 void presence_service::expect_room_for(std::size_t room, std::size_t value, std::size_t replaced_bytes) {
     if (own().has_left) {
         throw_error(errc::stopping, "presence: node " + std::to_string(self_.node) + " is stopping");

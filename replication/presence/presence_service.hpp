@@ -46,6 +46,9 @@ public:
     /// Removes the entries of this node, here and on all other nodes. join() and update() then throw errc::stopping.
     void stop();
 
+    /// Hides all entries, without telling subscribers. Call it when no further tick() follows.
+    void close() noexcept;
+
     // --- presence_registry
     [[nodiscard]] std::uint64_t join(std::string_view room, std::vector<std::byte> value) override;
     void update(std::uint64_t id, std::vector<std::byte> value) override;
@@ -78,7 +81,7 @@ private:
         std::uint64_t fetch_number = 0;
         /// The size that the copy will have once it is complete.
         std::uint64_t reserved_bytes = 0;
-        /// Invariant: is_shown implies is_alive, and has_left excludes it.
+        /// Invariant: a shown owner is alive, and an owner that has left is not.
         bool is_alive = false;
         bool is_shown = false;
         bool has_left = false;
@@ -121,7 +124,7 @@ private:
 
     [[nodiscard]] owner_state& own() noexcept { return owners_.find(self_)->second; }
 
-    /// Checks that an entry of this node may take the place of one that has `replaced_bytes`.
+    /// Throws unless this node may store the entry. `replaced_bytes` is the size of the entry that it replaces, or 0.
     void expect_room_for(std::size_t room, std::size_t value, std::size_t replaced_bytes);
     void schedule_work();
     /// Moves this node's entries to its new incarnation, if it has one.
