@@ -98,9 +98,11 @@ public:
         crdt::byte_reader in(state);
         const std::size_t count = in.read_count(1, "types");
         std::size_t position = 0;
+        const auto has_next = [&] {
+            return position++ < count;
+        };
         // Everything is decoded before anything changes. Braces evaluate their elements in order.
-        const std::tuple<table<Types>...> theirs{
-            (position++ < count ? table<Types>::read(in) : table<Types>())...};
+        const std::tuple<table<Types>...> theirs{(has_next() ? table<Types>::read(in) : table<Types>())...};
         for (; position < count; ++position) {
             if (in.read_varint() != 0) {
                 in.fail("objects of only the first " + std::to_string(sizeof...(Types)) + " types");
