@@ -3,7 +3,8 @@
 //   const frame asked = encode(causal_fetch{.delivered = mine});
 //   const auto answer = decode<causal_operations>(received, bounds);
 //
-// Send the other messages only to a peer that has sent a causal_report. Their version vectors count operations.
+// Until a peer has sent a causal_report, send it none of the other messages. The version vectors in all of these
+// messages count operations, not batches.
 #pragma once
 
 #include <phoenix/codec/identity.hpp>
@@ -67,7 +68,7 @@ struct causal_fetch {
     static constexpr frame_kind kind = frame_kind::causal_fetch;
 
     std::vector<vector_entry> delivered = {};
-    /// The number of bytes that the sender has of a state that it is receiving on this link; otherwise 0.
+    /// If the sender is receiving a state on this link, the number of bytes that have arrived; otherwise 0.
     std::uint64_t state_offset = 0;
 
     friend bool operator==(const causal_fetch&, const causal_fetch&) = default;

@@ -55,7 +55,7 @@ private:
     std::vector<detail::report_slot> slots_;
     /// The index in `slots_` of each identity.
     std::map<identity, std::size_t> indexes_;
-    /// A member so that its memory is reused.
+    /// Kept between calls, so that its memory is reused.
     std::vector<std::byte> payload_;
 };
 

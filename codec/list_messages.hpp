@@ -18,9 +18,9 @@ namespace phoenix::codec {
 /// A member or a former member.
 struct list_row {
     std::uint64_t node = 0;
-    /// The number of versions that this row has had.
+    /// Increases by 1 with each change of this row.
     std::uint64_t revision = 0;
-    /// As in codec::member: even while the node is a member, and odd after it was removed.
+    /// As in codec::member: an even number while the node is a member, and an odd one after it was removed.
     std::uint64_t listing = 0;
     /// The address at which the node can be dialled; empty if there is none.
     std::string address = {};

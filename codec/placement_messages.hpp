@@ -4,7 +4,7 @@
 //   const frame wrapped = encode_envelope(address, frames_of_one_lane, bounds);
 //   const placement_envelope opened = read_envelope(received.payload());
 //
-// Send the other messages only to a peer that has announced a copy of the group.
+// Except for placement_copies, send these messages only to a peer that has announced a copy of the group.
 #pragma once
 
 #include <phoenix/codec/message.hpp>

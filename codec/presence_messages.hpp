@@ -75,7 +75,7 @@ struct presence_fetch {
     std::uint64_t version = 0;
     /// The sender needs no removals up to this version.
     std::uint64_t floor = 0;
-    /// The lowest version that the receiver's copy must have.
+    /// The receiver may answer only if its copy has at least this version.
     std::uint64_t target = 0;
 
     friend bool operator==(const presence_fetch&, const presence_fetch&) = default;

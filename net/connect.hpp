@@ -45,9 +45,9 @@ struct host_and_port {
     [[nodiscard]] static host_and_port parse(std::string_view text);
 };
 
-/// Returns the addresses for `text`, which is an endpoint (see endpoint::parse), a host name with a port, or the name of
-/// a service (service.hpp). The addresses of a service come in the order of its records. A target that cannot be resolved
-/// is left out, unless all targets fail.
+/// Returns the addresses for `text`, which is an endpoint (see endpoint::parse), a host name with a port, or the name
+/// of a service (service.hpp). The addresses of a service come in the order of its records. A target that cannot be
+/// resolved is left out, unless all targets fail.
 [[nodiscard]] task<std::vector<endpoint>> resolve_address(std::string text);
 
 /// Resolves `text` with resolve_address(), then tries its addresses as connect_to_host() does.

@@ -32,11 +32,11 @@ struct service_record {
 [[nodiscard]] bool is_service_name(std::string_view text) noexcept;
 
 /// Returns the SRV records of a name in the order in which to try them: by priority, and then at random by weight.
-/// Returns no records if the domain states that it does not offer the service, with the target ".".
+/// Returns no records if the target is ".", which means that the domain does not offer the service.
 ///
 /// The lookup uses the name servers and search domains of /etc/resolv.conf, and is repeated over TCP if the answer does
-/// not fit into a datagram. If even that answer is truncated, the result has only the records that it contains. Threads,
-/// cancellation and errors are as for resolve() in connect.hpp.
+/// not fit into a datagram. If even that answer is truncated, the result has only the records that it contains.
+/// Threads, cancellation and errors are as for resolve() in connect.hpp.
 [[nodiscard]] task<std::vector<service_record>> resolve_service(std::string name);
 
 } // namespace phoenix::net

@@ -1,12 +1,12 @@
-// A causal token names everything that a client has read or written, so that it can continue on another node.
+// A causal token names everything that a client has read or written, so the client can move to another node.
 //
 //   hits.edit([](auto counter) { counter.increment(); });
 //   const std::string cookie = self.token().to_text();             // after each request of the client
 //
 //   co_await other.reach(causal_token::parse(cookie), 50ms);       // before its next request, on any node
 //
-// A token is a version vector. Each start of a node adds an entry to that vector. To keep a token short, it replaces
-// the entries of a node's former incarnations by one hash, once all members agree on them (CONSISTENCY.md).
+// A token is a version vector. Each start of a node adds an entry to that vector. To keep tokens short, one hash
+// replaces the entries of a node's former incarnations, once all members agree on these entries (CONSISTENCY.md).
 //
 // The text has a checksum against accidents, but no signature. A client that forges a token can only weaken its own
 // guarantees, or make its request wait until the timeout. Tokens are values, and belong to no thread.

@@ -30,8 +30,8 @@ enum class member_route : std::uint8_t {
 struct member_lag {
     std::uint64_t node = 0;
     member_route reached = member_route::unreachable;
-    /// The changes that this node has and the member has not acknowledged, as in lag_status::changes. For an unreachable
-    /// member, this may be only the changes that were made here.
+    /// The number of changes at this node that the member has not acknowledged, as in lag_status::changes. For an
+    /// unreachable member, this may be only the changes that were made here.
     std::uint64_t changes = 0;
     /// The time since the oldest of these changes was made or arrived here.
     net::nanoseconds age{0};
@@ -49,7 +49,7 @@ struct cluster_lag {
     std::uint64_t self = 0;
     /// All other members, sorted by id.
     std::vector<member_lag> members = {};
-    /// Batches that members have reported and this node lacks. Only their holders know how many changes they contain.
+    /// Batches that members have reported and this node lacks. This node cannot know how many changes they contain.
     std::uint64_t missing_batches = 0;
     /// True until this node has caught up, and while the first report of a peer is missing.
     bool is_incomplete = false;

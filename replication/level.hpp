@@ -1,4 +1,4 @@
-// Consistency levels: how many nodes must acknowledge a write or a read, and the report on those that did.
+// Consistency levels: how many nodes must acknowledge a write or a read, and which nodes did.
 //
 //   const auto increment = [](auto counter) { counter.increment(); };
 //   const acknowledgements written = co_await hits.edit(increment, level::majority, 50ms);
@@ -73,7 +73,7 @@ struct [[nodiscard]] acknowledgements {
     std::vector<std::uint64_t> nodes;
     /// Ids of the members that have not, ascending.
     std::vector<std::uint64_t> missing;
-    /// The number of `nodes` other than this node.
+    /// The number of ids in `nodes`, not counting this node.
     std::size_t others = 0;
     /// False while this node does not know who the members are. level::majority and level::all are not met then.
     bool knows_members = true;

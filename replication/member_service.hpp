@@ -45,7 +45,7 @@ struct member_options {
     /// An existing directory for the file `members`, which holds the latest list. It may be node_options::directory.
     /// Without a directory, the node gets the list from its peers after each start.
     std::string directory = {};
-    /// The leader makes members voters until there are this many: 3 to 7. Use the same value on all nodes.
+    /// The leader promotes members to voters until there are this many voters: 3 to 7. Use the same value on all nodes.
     std::size_t voters_max = 5;
 
     /// Throws errc::invalid_options with the name of the invalid field.
@@ -100,9 +100,9 @@ class member_service {
 public:
     static constexpr net::nanoseconds default_timeout = std::chrono::seconds(10);
 
-    /// With `voting`, this node can become a voter; both `voting` and `how` then need a directory. The constructor opens
-    /// a group there, so call it before raft_service::run(), and keep this object until that task has ended. Throws
-    /// errc::invalid_options.
+    /// With `voting`, this node can become a voter; both `voting` and `how` then need a directory. The constructor
+    /// opens a Raft group in `voting`. So construct this object before raft_service::run(), and keep it until that task
+    /// has ended. Throws errc::invalid_options.
     member_service(net::loop& owner, const member_options& how, raft::raft_service* voting = nullptr);
 
     member_service(const member_service&) = delete;
@@ -116,8 +116,9 @@ public:
     /// exchanges no data before this task runs. Throws the errors of net::file if the list cannot be read. Call once.
     [[nodiscard]] net::task<> run();
 
-    /// Creates the first list from this node's present members. Rejected if this node cannot vote, if there is a list
-    /// already, or unless all members and dialled peers are linked to this node and have a member_service.
+    /// Creates the first list from this node's present members. Rejected if this node cannot vote, or if there is a
+    /// list already. Also rejected unless all members and dialled peers are linked to this node and have a
+    /// member_service.
     [[nodiscard]] net::task<list_outcome> found(net::nanoseconds timeout = default_timeout);
 
     /// Waits until the list contains this node with its present address. Rejected if the node has left, or if the list
@@ -130,12 +131,13 @@ public:
     [[nodiscard]] net::task<list_outcome> leave(net::nanoseconds timeout = default_timeout);
 
     /// Takes an unreachable node off the list, so that the others no longer wait for it. If the node returns, it joins
-    /// again and hands over its changes. Rejected if the node is this one, is linked to it, or was never a member.
+    /// again and hands over its changes. Rejected if `node` is the local node, is linked to the local node, or was
+    /// never a member.
     [[nodiscard]] net::task<list_outcome> remove(std::uint64_t node, departure how = departure::for_now,
                                                  net::nanoseconds timeout = default_timeout);
 
-    /// Makes this voter the only one, after a majority of the voters has been lost for good; see raft::group::recover().
-    /// The members stay the same, so remove() the lost ones afterwards.
+    /// Makes this voter the only one, after a majority of the voters has been lost for good; see
+    /// raft::group::recover(). The members stay the same, so remove() the lost ones afterwards.
     [[nodiscard]] net::task<list_outcome> recover(net::nanoseconds timeout = default_timeout);
 
     [[nodiscard]] members_status status() const;

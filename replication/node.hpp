@@ -20,7 +20,8 @@
 // copy of its data. With node_options::directory, a node also keeps its data on disk. Without a directory, a crash
 // loses changes that have not reached another node. List all other nodes in `peers` on every node.
 //
-// A write or a read can also wait for other nodes, and a client can take its view to another node: CONSISTENCY.md.
+// A write or a read can also wait for other nodes, and a client can move to another node without missing writes that it
+// has seen. CONSISTENCY.md describes both.
 //
 // If untrusted clients can choose keys, seed the hash function first (crdt/hash_seed.hpp).
 //
@@ -115,8 +116,8 @@ struct node_options {
     /// Addresses at which other nodes can dial this one; may be empty. Port 0 lets the kernel choose.
     listen_addresses listen = {};
     /// Peers that this node dials, each as "HOST:PORT" or as a name with SRV records, "_phoenix._tcp.example.org". All
-    /// addresses of a name are dialled, so one name can stand for all nodes. List all other nodes, since a starting node
-    /// waits only for the peers in its list. All nodes may have the same list: a node ignores its own addresses.
+    /// addresses of a name are dialled, so one name can stand for all nodes. List all other nodes, since a starting
+    /// node waits only for the peers in its list. All nodes may have the same list: a node ignores its own addresses.
     std::vector<std::string> peers = {};
     /// Ids of all nodes of the cluster, this one included. If the list is empty, every node that becomes known is a
     /// member until forget() removes it. New object types and higher limits are used once all members support them.
@@ -304,8 +305,8 @@ public:
     /// True if this node has everything that `token` names. Throws errc::invalid_token if it is from another cluster.
     [[nodiscard]] bool has_reached(const causal_token& token) const;
 
-    /// Waits until has_reached() is true, and throws like it. Throws net::errc::timed_out after `timeout`, with the name
-    /// of a node whose writes are missing. These writes may be on their way, or lost for good.
+    /// Waits until has_reached() is true, and throws the same errors. Throws net::errc::timed_out after `timeout`, with
+    /// the name of a node whose writes are missing. These writes may be on their way, or lost for good.
     [[nodiscard]] net::task<> reach(const causal_token& token, net::nanoseconds timeout);
 
     /// Waits until all changes made here so far would survive a crash of this process and a loss of power. Concurrent

@@ -89,9 +89,10 @@ public:
         }
     }
 
-    /// Like edit() and change(), but returns a task that waits until this write and all earlier ones of the node meet a
-    /// level, or until `timeout` has passed. Include level.hpp. The write is made, or refused, by the call itself. It
-    /// stays even if the level is not met, or if the task is cancelled. Never call these within node::change_together().
+    /// Like edit() and change(), but returns a task. The task waits until this write and all earlier ones of the node
+    /// meet a level, or until `timeout` has passed. Include level.hpp. The call itself, not the task, makes or refuses
+    /// the write. The write stays even if the level is not met, or if the task is cancelled. Never call these within
+    /// node::change_together().
     template <class Edit>
     [[nodiscard]] net::task<acknowledgements> edit(Edit&& edit, const level& wanted,
                                                    net::nanoseconds timeout) {

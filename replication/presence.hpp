@@ -72,8 +72,8 @@ public:
     /// False if the handle is default-constructed or moved from, or after leave().
     [[nodiscard]] bool is_active() const noexcept { return registry_ != nullptr; }
 
-    /// Replaces the value. Other nodes may skip values that are replaced quickly. Throws like presence::join(), and then
-    /// keeps the old value. Precondition: is_active().
+    /// Replaces the value. Other nodes may skip values that are replaced quickly. Throws like presence::join(), and
+    /// then keeps the old value. Precondition: is_active().
     void update(const T& value) {
         PHOENIX_ASSERT(is_active(), "an entry is not updated after it has left");
         registry_->update(id_, crdt::encode(value));
@@ -107,8 +107,9 @@ public:
         : registry_(std::move(registry)), room_(std::move(room)) {}
 
     /// Adds an entry, which this node shows at once. Throws errc::limit_exceeded if the room's name and the encoded
-    /// value exceed 4 KiB together, or beyond presence_options::own_bytes_max. Throws errc::invalid_options if the
-    /// room's name is empty, or if the node's limit for frames is below 8 KiB. Throws errc::stopping and errc::overtaken.
+    /// value exceed 4 KiB together, or if this node's entries would exceed presence_options::own_bytes_max. Throws
+    /// errc::invalid_options if the room's name is empty, or if the node's limit for frames is below 8 KiB. Throws
+    /// errc::stopping and errc::overtaken.
     presence_handle<T> join(const T& value) {
         return presence_handle<T>(registry_, registry_->join(room_, crdt::encode(value)));
     }
@@ -128,8 +129,9 @@ public:
     [[nodiscard]] std::size_t size() const noexcept { return registry_->size(room_); }
 
     /// Calls `told` with presence_event::joined for each entry that is visible now, and then for every change, here or
-    /// on another node. The events therefore add up to entries(). Calls come at the end of a turn while the node runs,
-    /// never from join() or on_change(). The callback may use the node and all handles. Its exceptions are logged.
+    /// on another node. Applying the events in order therefore gives the result of entries(). Calls come at the end of
+    /// a turn while the node runs, never from join() or on_change(). The callback may use the node and all handles. Its
+    /// exceptions are logged.
     [[nodiscard]] subscription on_change(callback told) {
         return registry_->subscribe(room_, [told = std::move(told)](const encoded_change& change) {
             if (const auto decoded = presence_entry<T>::decode(change.entry)) {

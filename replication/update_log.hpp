@@ -30,7 +30,8 @@ namespace phoenix::replication {
 struct logged_update {
     /// Counts the writes of this process, from 1.
     std::uint64_t number = 0;
-    /// The text of the operation_label. Without a label, "remove" if the write left the object empty, otherwise "change".
+    /// The text of the operation_label. Without a label, "remove" if the write left the object empty, otherwise
+    /// "change".
     std::string operation;
     /// The name under which the object's type is registered.
     std::string type;
@@ -40,8 +41,8 @@ struct logged_update {
     /// The cluster time of the turn in which the write was made, in microseconds since 1970.
     std::uint64_t time_us = 0;
     /// The logical clock: a node has this write once the entry for `origin` in its version vector has reached `batch`.
-    /// The two form a write_mark. `batch` is 0 as long as the write is in no batch. A change that is too large to be
-    /// sent is not covered.
+    /// Together, `origin` and `batch` form a write_mark. `batch` is 0 as long as the write is in no batch. The clock
+    /// does not cover a change that is too large to be sent.
     crdt::replica_id origin;
     std::uint64_t batch = 0;
 };
@@ -78,8 +79,8 @@ public:
         key.copy(added.key.data(), key_bytes_max);
     }
 
-    /// Returns the last `count` writes, newest first. `node` and `joined` are the id and the version vector of the node.
-    /// `now` and `cluster_time` are the same moment on two clocks.
+    /// Returns the last `count` writes, newest first. `node` and `joined` are the id and the version vector of the
+    /// node. `now` and `cluster_time` are the same moment on two clocks.
     [[nodiscard]] std::vector<logged_update> last(std::size_t count, std::uint64_t node,
                                                   const crdt::version_vector& joined, net::monotonic_time now,
                                                   std::uint64_t cluster_time) const;

@@ -16,7 +16,7 @@ namespace phoenix::net::detail {
 /// Throws errc::invalid_endpoint if the name cannot be passed to the C library.
 void check_host_name(const std::string& host);
 
-/// Throws the error that the result of a resolve_op stands for, if any.
+/// Throws if `result`, the result of a resolve_op, is an error code.
 void check_lookup_result(const std::string& host, int result);
 
 } // namespace phoenix::net::detail

@@ -23,9 +23,10 @@ struct causal_options {
     /// Capacity for delivered operations that are not stable yet. If it is exhausted, the oldest are evicted, and a
     /// node that lacks them gets the state.
     std::size_t log_bytes_max = 16UL * 1024 * 1024;
-    /// Size of the unacknowledged operations at which this node stops pushing further ones to a peer.
+    /// This node stops pushing operations to a peer while the unacknowledged ones have reached this size.
     std::size_t window_bytes = 1024UL * 1024;
-    /// Size of the largest state that this node sends or receives. It holds at most one of each at a time.
+    /// Size of the largest state that this node sends or receives. The node holds at most one outgoing and one incoming
+    /// state at a time.
     std::size_t state_bytes_max = 64UL * 1024 * 1024;
 
     /// Time after which a queued operation is dropped, since the only holder of a dependency may have died.
@@ -34,7 +35,7 @@ struct causal_options {
     net::nanoseconds load_timeout = std::chrono::seconds(3);
     /// Shortest time between two progress reports on a link.
     net::nanoseconds report_interval = std::chrono::milliseconds(20);
-    /// Time for which a missing operation is expected from its origin, if that is linked, before it is fetched.
+    /// Time to wait before fetching a missing operation, if its origin is linked and may still push it.
     net::nanoseconds fetch_delay = std::chrono::milliseconds(50);
     /// Time after which another peer is asked if a fetch has no answer.
     net::nanoseconds fetch_timeout = std::chrono::seconds(1);

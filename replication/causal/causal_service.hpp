@@ -37,18 +37,19 @@ enum class publish_result : std::uint8_t {
 
 class causal_service final : public protocol, public membership_client, public telemetry::metric_source {
 public:
-    /// `receiver` must outlive the service, and the service its node. Throws errc::invalid_options.
+    /// `receiver` must outlive the service, and the service must outlive its node. Throws errc::invalid_options.
     explicit causal_service(handler& receiver, const causal_options& how = {});
     ~causal_service() override;
 
     /// Broadcasts an operation. It depends on all operations in `after`, and on all that this node delivers before it.
     ///
     /// The operation is queued while this node is loading or lacks an operation in `after`, or if the caller is the
-    /// handler. Operations keep the order of the calls, but later ones can overtake one that waits for `after`.
+    /// handler. Operations are delivered in the order of the calls, except that later ones can overtake an operation
+    /// that waits for `after`.
     ///
     /// Throws errc::limit_exceeded if the queue is full, or if the operation does not fit into a frame that all members
-    /// accept. Throws errc::compacted while this node cannot load (causal_status::failure), errc::overtaken and
-    /// errc::stopping. Propagates the exceptions of handler::prepare(). After an exception, nothing was published.
+    /// accept. Throws errc::compacted while this node cannot load (causal_status::failure). Also throws errc::overtaken
+    /// and errc::stopping. Propagates the exceptions of handler::prepare(). After an exception, nothing was published.
     publish_result publish(std::vector<std::byte> payload, const crdt::version_vector& after = {});
 
     /// The operations that this node has delivered, or whose effects it has merged.

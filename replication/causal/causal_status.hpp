@@ -46,7 +46,7 @@ struct buffer_usage {
 
 struct causal_status {
     bool is_loading = true;
-    /// A member whose progress stability waits for; 0 if there is none.
+    /// A member that keeps operations from becoming stable; 0 if there is none.
     std::uint64_t stability_blocker = 0;
     /// The reason why this node cannot get a state that it needs; otherwise empty.
     std::string failure;

@@ -51,9 +51,10 @@ public:
     /// An exception is reported to that peer.
     [[nodiscard]] virtual std::vector<std::byte> save_state() const = 0;
 
-    /// Adds the effects of the operations in `covered`, given the result of a peer's save_state(). These operations are
-    /// not delivered afterwards. This node may have delivered some of them, and others too, whose effects must stay. If
-    /// the state cannot be merged, throw and change nothing: the node then reports the error, and tries again later.
+    /// Merges the result of a peer's save_state(), which contains the effects of the operations in `covered`. These
+    /// operations are not delivered afterwards. This node may already have delivered some of them. It may also have
+    /// delivered other operations, whose effects must be kept. If the state cannot be merged, throw and change nothing:
+    /// the node then reports the error, and tries again later.
     virtual void merge_state(std::span<const std::byte> state, const crdt::version_vector& covered) = 0;
 
     /// Announces that a queued operation of this node will never be delivered, here or elsewhere.

@@ -172,7 +172,7 @@ private:
         }
 
         std::map<std::string, Type, std::less<>> objects;
-        /// The keys of all objects that have operations that are not stable.
+        /// The keys of all objects with operations that are not stable yet.
         std::set<std::string> unstable;
         Type empty;
     };

@@ -39,7 +39,7 @@ public:
 
         [[nodiscard]] auto value() const { return log().value(); }
 
-        /// Valid until the next operation is published, or the loop continues.
+        /// Valid until the next operation is published, or until control returns to the loop.
         [[nodiscard]] const Type& log() const { return store_->objects_.template find<Type>(key_); }
 
     private:

@@ -31,8 +31,8 @@ struct logged_batch {
     std::shared_ptr<large_batch> large = {};
     /// Number of deltas: one for each object that the batch changes.
     std::uint64_t changes = 1;
-    /// The total size and the changes of the origin's earlier batches, counted from an arbitrary point. Set by
-    /// batch_log::append().
+    /// The total size of the origin's earlier batches, and the number of their changes, counted from an arbitrary
+    /// point. Set by batch_log::append().
     std::uint64_t offset = 0;
     std::uint64_t earlier_changes = 0;
 };
@@ -66,7 +66,8 @@ public:
     [[nodiscard]] std::optional<net::monotonic_time> evicted_after(const crdt::replica_id& origin,
                                                                    std::uint64_t number) const;
 
-    /// Returns a lower bound for the changes in the evicted batches of `origin` whose numbers are above `number`.
+    /// Returns a lower bound for the number of changes in the evicted batches of `origin` whose numbers are above
+    /// `number`.
     [[nodiscard]] std::uint64_t evicted_changes_after(const crdt::replica_id& origin,
                                                       std::uint64_t number) const;
 
@@ -100,7 +101,7 @@ private:
         crdt::replica_id origin;
         std::uint64_t last;
         net::monotonic_time arrived;
-        /// The first evicted batch of the same second, and the changes in the batches from `first` to `last`.
+        /// The first evicted batch of the same second, and the number of changes in the batches from `first` to `last`.
         std::uint64_t first;
         std::uint64_t changes;
     };

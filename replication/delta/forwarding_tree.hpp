@@ -3,9 +3,10 @@
 //   if (tree.should_prune(now, origin, first_sender, second_sender)) { ... send a `batch_prune` to the second ... }
 //
 // In a mesh with cycles, flooding delivers each batch over every link. A node therefore keeps one peer for each origin,
-// its *parent*, and prunes the others. The links that remain form a spanning tree of the fastest paths. A pruned peer
-// still sends every batch that this node has not reported within delta_options::forward_delay, and then forwards at once
-// again (batch_sender.hpp). So a broken tree delays batches but loses none, and it repairs itself.
+// its *parent*, and prunes the others: it asks them to delay that origin's batches. The links that remain form a
+// spanning tree of the fastest paths. A pruned peer still sends every batch that this node has not reported within
+// delta_options::forward_delay. After sending such a batch, the peer stops delaying (batch_sender.hpp). So a broken
+// tree delays batches but loses none, and it repairs itself.
 //
 // Source: J. Leitão, J. Pereira, L. Rodrigues, Epidemic Broadcast Trees (2007). Reports take the place of its IHAVE and
 // GRAFT messages. Not thread-safe.

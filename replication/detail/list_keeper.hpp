@@ -1,7 +1,8 @@
 // The Raft group that holds the member list, and the work of its leader.
 //
 // The state of the group is the latest list. A command is a whole list, and takes effect only if its number is higher.
-// So of two lists that were derived from the same predecessor, only the first is applied. Use only on the loop's thread.
+// So of two lists that were derived from the same predecessor, only the first is applied. Use only on the loop's
+// thread.
 #pragma once
 
 #include <phoenix/codec/list_messages.hpp>
@@ -28,8 +29,8 @@ public:
     list_keeper(net::loop& owner, raft::raft_service& service, list_exchange& exchange,
                 std::size_t voters_max);
 
-    /// If this node leads the group, commits the requests that have arrived, and then adds or removes at most one voter.
-    /// Failures are logged; the next call tries again.
+    /// If this node leads the group, commits the requests that have arrived, and then adds or removes at most one
+    /// voter. Failures are logged; the next call tries again.
     [[nodiscard]] net::task<> serve();
 
     /// As in member_service, except that they do not wait until this node has adopted the list. Both throw the errors

@@ -25,7 +25,8 @@ public:
     /// Stops counting this process, because a later one has taken over its node id.
     void exclude_self() noexcept { counts_self_ = false; }
 
-    /// Counts this node if `has_self`, and each other member for whose latest incarnation `has_acknowledged` is true.
+    /// Counts this node if `has_self` is true. Counts another member if `has_acknowledged` returns true for the
+    /// member's latest incarnation.
     [[nodiscard]] acknowledgements
     count(level wanted, bool has_self, const std::function<bool(const known_peer&)>& has_acknowledged) const;
 

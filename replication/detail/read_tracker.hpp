@@ -3,9 +3,10 @@
 //   const acknowledgements fresh = co_await reads.read_barrier(level::majority, seconds(1));
 //
 // A member acknowledges a read once this node has joined everything that the member had at some moment after the read
-// began. Earlier reports prove nothing, so each read asks anew: a linked member by a question (question_log.hpp), and
-// the others by a barrier, which peers relay (barriers.hpp). Concurrent reads share their messages. A member that is
-// loading does not count, since it may have lost writes that it acknowledged before its restart.
+// began. Earlier reports prove nothing, so each read asks again. It sends a question (question_log.hpp) to each linked
+// member. It asks the other members with a barrier, which peers relay (barriers.hpp). Concurrent reads share their
+// messages. A member that is loading does not count, since it may have lost writes that it acknowledged before its
+// restart.
 //
 // Use it only on the loop's thread.
 #pragma once

@@ -1,4 +1,4 @@
-// Issues this node's causal tokens (causal_token.hpp), and waits until it has reached those of other nodes.
+// Issues this node's causal tokens (causal_token.hpp), and waits until the node has reached other nodes' tokens.
 //
 //   const causal_token issued = tokens.issue();
 //   co_await tokens.reach(received, seconds(1));
@@ -49,7 +49,7 @@ private:
     const std::uint64_t cluster_;
     /// The batches that the node had before it last reloaded.
     crdt::version_vector dropped_;
-    /// For each node, an incarnation such that all members have reported the same batches of all earlier ones.
+    /// One incarnation for each node. All members have reported the same batches of that node's earlier incarnations.
     std::map<std::uint64_t, std::uint64_t> agreed_below_;
     change_signal ticked_;
 };

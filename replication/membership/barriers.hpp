@@ -12,7 +12,7 @@
 // A request passes once two conditions hold. First, every member has joined everything that this node had at the time
 // of the request. Second, this node has joined everything that each member had when that member answered. Any node that
 // is linked to this node counts as a member. With an agreed member list, an answer counts only if it was given under
-// the list that this node uses: a node with a later list may have fed a newcomer that this node does not know.
+// the list that this node uses: a node with a later list may have sent data to a newcomer that this node does not know.
 //
 // Each node publishes a row: a message with its latest request and its answers to the requests of other nodes. A node
 // accepts a row, and relays it, only after joining all batches that the sending peer had. Rows are not
@@ -77,7 +77,7 @@ public:
     /// A counter that increases after a fold by any node, once this node has joined the changes of that fold.
     [[nodiscard]] std::uint64_t folds_heard() const noexcept { return folds_heard_; }
 
-    /// True if there are requests or answers that seal() has not returned yet, or not under the present list.
+    /// True if there are requests or answers that seal() has not yet returned under the present member list.
     [[nodiscard]] bool needs_seal() const noexcept {
         return needs_seal_ || sealed_list_ != reports_.members().number();
     }

@@ -9,7 +9,8 @@ namespace phoenix::replication {
 enum class departure : std::uint8_t {
     /// If the node returns, none of its changes are lost. Counters are not folded while it is away.
     for_now,
-    /// Folding resumes. If the node returns after all, its counter resets miss the counts that were folded meanwhile.
+    /// Folding resumes. If the node returns after all, its resets of counters do not clear the counts that were folded
+    /// meanwhile.
     for_good,
 };
 

@@ -33,8 +33,8 @@ public:
     /// Beyond this number of nodes, the detector forgets the unlinked node that has been silent for longest.
     static constexpr std::size_t nodes_max = 1024;
 
-    /// `interval` is the longest time between two heartbeats that this node sends. A peer is assumed to use the same
-    /// interval until its own has been measured.
+    /// `interval` is the longest time between two heartbeats that this node sends. The detector assumes the same
+    /// interval for a peer until it has measured that peer's intervals.
     failure_detector(const failure_detector_options& how, net::nanoseconds interval) noexcept
         : options_(how), interval_(interval) {}
 
@@ -42,7 +42,7 @@ public:
     /// earlier incarnations.
     void link_up(net::monotonic_time now, const crdt::replica_id& peer);
 
-    /// Keeps the history, so phi continues to rise. A link that returns quickly thus causes no suspicion.
+    /// Keeps the history, so phi continues to rise. A link that returns quickly causes no suspicion.
     void link_down(net::monotonic_time now, const crdt::replica_id& peer) noexcept;
 
     void heartbeat_received(net::monotonic_time now, const crdt::replica_id& peer) noexcept;
@@ -65,7 +65,8 @@ private:
         net::monotonic_time heard{};
         /// The latest time for the next heartbeat_sent(); `no_deadline` without a link.
         net::monotonic_time own_due = net::no_deadline;
-        /// False if `heard` is not the exact time of a heartbeat, so that the next interval is no valid sample.
+        /// False if `heard` is not the exact time of a heartbeat, in which case the next interval is not a valid
+        /// sample.
         bool is_exact = false;
         /// A ring of the latest intervals, in seconds. Not empty; its capacity is `samples_max`.
         std::vector<float> intervals;

@@ -10,9 +10,9 @@
 // both sides have admitted each other. So a newcomer gets data only from nodes that count it as a member. A node
 // without a list admits every node.
 //
-// A node whose row is missing or outdated repeats a request. Each attempt goes to another peer, which relays it to all
-// of its own peers. These nodes dial a requested address at once, since the voters may need the link to agree on
-// anything. Not thread-safe.
+// If a node's row is missing or outdated, the node keeps requesting a new one. Each attempt goes to a different peer,
+// which relays it to all of its own peers. The nodes that receive a request dial its address at once, since the voters
+// may be unable to agree on anything without that link. Not thread-safe.
 #pragma once
 
 #include <phoenix/codec/list_messages.hpp>
@@ -37,7 +37,7 @@ class list_exchange final : public protocol,
                             public membership_client,
                             public telemetry::metric_source {
 public:
-    /// Requests by the node that they concern.
+    /// Requests, indexed by the node that they concern.
     using requests = std::map<std::uint64_t, codec::list_row>;
 
     /// The pause between two attempts of a request.
@@ -55,8 +55,8 @@ public:
     /// The newest committed list that this node knows.
     [[nodiscard]] const codec::agreed_list& latest() const noexcept { return latest_; }
 
-    /// Makes the node adopt a list in its next tick. The list is a value of latest(), and may have the number 0. No link
-    /// opens before the first call.
+    /// Makes the node adopt a list in its next tick. The list is a value of latest(), and may have the number 0. No
+    /// link opens before the first call.
     void use(codec::agreed_list list);
 
     /// The list that the node has adopted.
@@ -70,7 +70,8 @@ public:
     /// Returns the requests that have arrived since the last call. A node that cannot vote collects none.
     [[nodiscard]] requests take_requests() noexcept;
 
-    /// Refuses all further writes. Once most other members have everything that this node has, requests its removal.
+    /// Refuses all further writes. Requests this node's removal once a majority of the other members have all of its
+    /// data.
     void leave();
 
     [[nodiscard]] bool is_leaving() const noexcept { return is_leaving_; }
@@ -81,7 +82,8 @@ public:
 
     [[nodiscard]] std::uint64_t self() const noexcept { return self_; }
 
-    /// Returns the number of the list that a node uses; nothing unless an open link leads to it, and it supports lists.
+    /// Returns the number of the list that a node uses. Returns nothing if there is no open link to that node, or if
+    /// the node does not support lists.
     [[nodiscard]] std::optional<std::uint64_t> list_at(std::uint64_t node) const noexcept;
 
     /// Returns the reason why this node cannot propose the first list; empty if it can.
@@ -171,7 +173,7 @@ private:
     /// The batches that a leaving node must hand over.
     std::optional<crdt::version_vector> to_hand_over_;
     bool has_handed_over_ = false;
-    /// False while the links and lists are as tick() has left them.
+    /// False as long as no link or list has changed since the last tick().
     bool is_unsettled_ = false;
 };
 

@@ -45,10 +45,10 @@ inline constexpr std::size_t list_rows_max = codec::limits().peers_max;
 /// Adds a row, or replaces the row of the same node.
 void put_row(codec::agreed_list& into, const codec::list_row& row);
 
-/// Returns a list without a number that has the present members and former members of a node, without addresses.
+/// Returns a list of the members and former members that a node knows. The list has no number and no addresses.
 [[nodiscard]] codec::agreed_list first_list(const membership& known);
 
-/// True if `address` is empty, or if other nodes can dial it: it has a port, and is no wildcard like 0.0.0.0.
+/// True if `address` is empty, or if other nodes can dial it: it has a port, and is not a wildcard like 0.0.0.0.
 [[nodiscard]] bool is_member_address(const std::string& address);
 
 /// Checks a row from a peer. Throws errc::protocol_violation.

@@ -3,9 +3,10 @@
 //   class list_exchange final : public protocol, public member_source { ... };
 //   here.add(exchange);                             // calls set_node()
 //
-// A node with a source holds back each new link: only protocols that serve outsiders (protocol::serves_outsiders) get
-// the link until the source opens it. Links to peers without codec::feature::agreed_list are open from the start; the
-// source can refuse them in link_up(). All functions are called on the loop's thread.
+// That protocol is called the source. A node with a source holds back each new link: only protocols that serve
+// outsiders (protocol::serves_outsiders) get the link until the source opens it. Links to peers without
+// codec::feature::agreed_list are open from the start; the source can refuse them in link_up(). All functions are
+// called on the loop's thread.
 #pragma once
 
 #include <phoenix/codec/list_messages.hpp>

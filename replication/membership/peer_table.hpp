@@ -48,7 +48,7 @@ public:
     /// Returns a node's entry, which is reset if this incarnation is new. Returns null if a later incarnation is known.
     known_peer* meet(const crdt::replica_id& replica);
 
-    /// Like meet(), for a new link. If the node was relayed before, its whole vector is relayed again.
+    /// Like meet(), for a new link. If the node's vector was relayed before, the whole vector is relayed again.
     void meet_on_link(const crdt::replica_id& replica);
 
     [[nodiscard]] const known_peer* find(std::uint64_t node) const noexcept;

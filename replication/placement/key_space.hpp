@@ -72,8 +72,9 @@ public:
     }
 
     /// Returns a copy of an object, from a holder that has caught up with as many holders as the level requires. The
-    /// read fails if this takes longer than `timeout`, or if the object must be forwarded and exceeds a frame. The task
-    /// throws like that of write(), and errc::unknown_type if T is not registered.
+    /// read fails if this takes longer than `timeout`, or if the object must come from another node and does not fit
+    /// into a frame. The task throws the same errors as that of write(), and also errc::unknown_type if T is not
+    /// registered.
     template <crdt::delta_crdt T>
     [[nodiscard]] net::task<read_result<T>> read(std::string key, level wanted, net::nanoseconds timeout) {
         auto found = co_await read_object(types().at<T>(), std::move(key), wanted, timeout);

@@ -31,7 +31,8 @@ struct placement_options {
     /// Maximum number of groups of one key space that this node receives at the same time.
     std::size_t moves_max = 4;
 
-    /// Maximum size of each group's log of batches (delta_options::buffer_bytes_max). It is raised to the size of a frame.
+    /// Maximum size of each group's log of batches (delta_options::buffer_bytes_max). It is raised to the size of a
+    /// frame.
     std::size_t log_bytes_max = 1024UL * 1024;
 
     /// Maximum number of unanswered requests on one link. Further requests wait, or go to another holder.

@@ -30,7 +30,8 @@
 
 namespace phoenix::replication::placement {
 
-/// Carries out an operation, given the object's key and the encoded argument. Returns false if it may have changed nothing.
+/// Carries out an operation, given the object's key and the encoded argument. Returns false if it may have changed
+/// nothing.
 using operation_body = std::function<bool(object_store&, std::string_view, std::span<const std::byte>)>;
 
 class placement_service final : public protocol,

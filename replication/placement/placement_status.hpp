@@ -45,7 +45,7 @@ struct space_counters {
     /// Copies that have caught up, and copies that were freed.
     std::uint64_t loaded = 0;
     std::uint64_t dropped = 0;
-    /// Bytes of the frames that other nodes have sent to this node's copies before these had their first data.
+    /// Bytes of the frames that this node has received for copies that were still waiting for their first data.
     std::uint64_t moved_bytes = 0;
 };
 

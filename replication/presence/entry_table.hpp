@@ -5,8 +5,8 @@
 //   copy.apply(page, [](presence_event what, const entry_table::record& changed) { ... });
 //
 // Only the owner changes its entries, and it numbers the changes with versions. A copy asks for the changes after its
-// own version, in pages. A table remembers only its latest removals. If a copy needs earlier ones, it is reset: it
-// fetches all entries again, and then removes those that were not among them. Entries that still exist therefore never
+// own version, in pages. A table remembers only its latest removals. If a copy needs earlier removals, it is reset: it
+// fetches all entries again, and then removes the entries that did not arrive. Entries that still exist therefore never
 // disappear. A complete table equals the original as it was at the table's version. Not thread-safe.
 //
 // Source: R. van Renesse et al., Efficient Reconciliation and Flow Control for Anti-Entropy Protocols (2008).
@@ -40,7 +40,7 @@ public:
     /// A table remembers this many removals, or as many as it has entries if that is more.
     static constexpr std::size_t removals_min = 1024;
 
-    /// Returns the memory that an entry counts for.
+    /// Returns the number of bytes that an entry counts towards the memory limits.
     [[nodiscard]] static constexpr std::size_t bytes_of(std::size_t room, std::size_t value) noexcept {
         constexpr std::size_t overhead = 320;
         return overhead + room + value;
@@ -66,7 +66,8 @@ public:
     [[nodiscard]] codec::presence_page page_for(const codec::presence_fetch& asked,
                                                 std::size_t bytes_max) const;
 
-    /// Applies the answer to next_fetch(). Throws errc::protocol_violation, without a change, if it does not fit.
+    /// Applies the answer to next_fetch(). Throws errc::protocol_violation, and changes nothing, if the page does not
+    /// match that request.
     void apply(codec::presence_page page, const observer& changed);
 
     // --- Queries.

@@ -40,9 +40,9 @@ public:
     /// The number of calls that are due.
     [[nodiscard]] std::size_t backlog() const noexcept { return pending_.size(); }
 
-    /// Makes 512 of the calls that are due, or an eighth of them if that is more. The backlog is thus limited to eight
-    /// times the number of calls that are added between two deliveries, or 4,096. Callbacks may use the feed. Their
-    /// exceptions are passed to `failed`.
+    /// Makes 512 of the pending calls, or an eighth of them if that is more. So the backlog stays within the larger of
+    /// two bounds: 4,096 calls, and eight times the number of calls that are added between two deliveries. Callbacks
+    /// may use the feed. Their exceptions are passed to `failed`.
     void deliver(const subscriber::error_handler& failed);
 
 private:

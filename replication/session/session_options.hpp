@@ -26,10 +26,11 @@ struct session_options {
     /// A session ends if nothing arrives from the peer for this time. Must be more than `ping_interval`.
     net::nanoseconds silence_max = std::chrono::seconds(5);
 
-    /// If this is not zero, links recover within this time from outages of less than three fifths of it. TCP alone does
-    /// not: it doubles the time between retransmissions, and so may stall for twice the length of an outage. Instead, a
-    /// session ends after a silence of two fifths of this time. The peer is then dialled in quick succession, for the
-    /// whole time. A node sets this option to presence_options::timeout once the cluster uses presence.
+    /// If this is not zero, it is the time within which a link recovers from a short outage, that is, one of less than
+    /// three fifths of this time. TCP alone cannot guarantee that: it doubles the time between retransmissions, and so
+    /// may stall for twice the length of an outage. Instead, a session ends after a silence of two fifths of this time.
+    /// The peer is then redialled at short intervals, for as long as `recovery_time`. A node sets this option to
+    /// presence_options::timeout once the cluster uses presence.
     net::nanoseconds recovery_time{0};
 
     /// Time limit for telling the peer why this node closes a session.

@@ -25,9 +25,9 @@ public:
     /// Returns null if the operation is not in the log. Valid until the log changes.
     [[nodiscard]] const operation* find(const crdt::dot& id) const noexcept;
 
-    /// Returns the next operations for a peer that has `theirs`, in an order in which it can deliver them, and with a
-    /// size of at most `bytes_max` on the wire. `ours` has all operations that this node has. The result is empty if
-    /// the peer lacks nothing, or if it needs the state. Valid until the log changes.
+    /// Returns the next operations for a peer that has `theirs`, in an order in which it can deliver them. They take at
+    /// most `bytes_max` on the wire. `ours` lists all operations that this node has. The result is empty if the peer
+    /// lacks nothing, or if it needs the state. Valid until the log changes.
     [[nodiscard]] std::vector<const operation*>
     next_for(crdt::version_vector theirs, const crdt::version_vector& ours, std::size_t bytes_max) const;
 

@@ -24,8 +24,8 @@ public:
     /// Merges a peer's state. Propagates the handler's exceptions, after which nothing has changed.
     void merge_state(std::span<const std::byte> state, const crdt::version_vector& covered);
 
-    /// Discards the pending operations from a link. Their dependencies may have died with the peer, and then they would
-    /// wait for ever. If any node has delivered them, they are fetched again.
+    /// Discards the pending operations from a link. They could otherwise wait for ever, since their dependencies may
+    /// have been lost with the peer. A discarded operation is fetched again if any node has delivered it.
     void link_down(link_id link) noexcept;
 
     /// Adds stable operations. If there are new ones, trims the log and tells the handler.
@@ -53,7 +53,7 @@ private:
     void deliver_pending();
 
     shared_state& shared_;
-    /// Contains the past of each operation that it contains.
+    /// If this vector contains an operation, it also contains that operation's dependencies.
     crdt::version_vector delivered_;
     /// A subset of `delivered_`.
     crdt::version_vector stable_;

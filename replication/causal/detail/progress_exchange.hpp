@@ -25,7 +25,7 @@ public:
 
 private:
     struct sent_reports {
-        /// The replica and serial of the latest report about each node that the peer has.
+        /// For each node, the replica and the serial of the latest report about it that the peer has.
         std::map<std::uint64_t, std::pair<crdt::replica_id, std::uint64_t>> latest;
         /// The value of `changes_` when reports were last sent.
         std::uint64_t changes = 0;

@@ -1,4 +1,5 @@
-// The operations of this node that cannot be delivered yet. They have no numbers, so no other operation depends on them.
+// The operations of this node that cannot be delivered yet. They have no numbers, so no other operation depends on
+// them.
 #pragma once
 
 #include <phoenix/replication/causal/detail/shared_state.hpp>

@@ -1,12 +1,13 @@
 // Finds the causally stable operations, from the progress reports of all members.
 //
 // An operation is stable here once every member has sent a report that contains it, and this node has delivered
-// everything in these reports. All later operations of a member then depend on it.
+// everything in these reports. All later operations of a member then depend on that operation.
 //
-// Restarts add two dangers: a former incarnation can have operations on their way, and a new one starts empty. So a
-// report counts only if it carries the same view as this node: a hash of the members and their incarnations. A node
-// has no view while it is linked with a former incarnation. Hence an incarnation that is not in the view can have
-// reached a member only after that member's report, and then it loads the operation before it publishes.
+// Restarts add two dangers: operations of a former incarnation may still be in transit, and a new incarnation starts
+// empty. So a report counts only if it carries the same view as this node: a hash of the members and their
+// incarnations. A node has no view while it is linked with a former incarnation. Hence an incarnation that is not in
+// the view can have linked to a member only after that member sent its report. Such an incarnation loads the stable
+// operation before it publishes any of its own.
 //
 // Source: C. Baquero, P. S. Almeida, A. Shoker, Pure Operation-Based Replicated Data Types (2017), section 5.
 #pragma once
@@ -24,9 +25,10 @@ struct member_progress {
     /// According to the member list; 0 if unknown.
     std::uint64_t incarnation = 0;
     std::optional<progress> latest;
-    /// The vector of the latest report in the current view whose operations this node has delivered.
+    /// The vector of the latest report that has the current view, and that lists only operations delivered here.
     std::optional<crdt::version_vector> covered;
-    /// The next candidate for `covered`. Under steady load, this node would never catch up with `latest`.
+    /// The next candidate for `covered`. It stays fixed until this node has caught up with it, since under steady load
+    /// the node would never catch up with `latest`.
     std::optional<crdt::version_vector> awaited;
 };
 

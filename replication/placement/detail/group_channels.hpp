@@ -45,8 +45,8 @@ void send_in_envelopes(const service_state& shared, const group_peers& peers, co
 /// Asks peers for their present version vectors, which may be ahead of their last reports.
 class vector_probe {
 public:
-    /// Returns the vector of the peer at a moment after the first call for its channel. Returns null until the peer has
-    /// answered, or if there is no channel. The domain needs a tick after each call.
+    /// Returns a vector that the peer had at some moment after the first call of find() for this channel. Returns null
+    /// until the peer has answered, or if there is no channel. The domain needs a tick after each call.
     [[nodiscard]] const crdt::version_vector* find(group_domain& domain, link_id link,
                                                    const group_peer& peer);
 

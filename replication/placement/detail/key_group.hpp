@@ -4,9 +4,9 @@
 //   any stage -> absent                             once it is not, and the holders have everything
 //
 // An empty copy has a channel to a single source, so the group is sent only once. A loading copy catches up with all
-// other copies. No step relies on the nodes having equal member lists. In particular, a copy is dropped only for peers
-// that have said, after this node gave up the group, that they keep it. So two nodes never both drop a group, each
-// relying on the other's copy. Not thread-safe.
+// other copies. No step relies on the nodes having equal member lists. In particular, this node drops its copy only
+// after the holders have confirmed that they keep the group. A confirmation counts only if it was made after this node
+// gave up the group. So two nodes never both drop a group, each relying on the other's copy. Not thread-safe.
 #pragma once
 
 #include <phoenix/replication/placement/detail/group_channels.hpp>
@@ -75,7 +75,8 @@ public:
 
 private:
     struct handover {
-        /// The batches that the holders must have. Later batches of other nodes were never counted on this copy.
+        /// The batches that the holders must have. For later batches of other nodes, this copy never counted towards a
+        /// level.
         crdt::version_vector owed;
         vector_probe probe = {};
     };
@@ -88,7 +89,7 @@ private:
     void create_copy(net::monotonic_time now);
     void drop_copy();
     void begin_loading(net::monotonic_time now, codec::copy_stage first);
-    /// True if no further member is worth waiting for before the copy catches up.
+    /// True once all members have announced this node's member list, or the load timeout has passed.
     [[nodiscard]] bool has_waited(net::monotonic_time now) const noexcept;
     void advance_empty(net::monotonic_time now);
     [[nodiscard]] std::optional<link_id> choose_source() const;

@@ -1,7 +1,7 @@
 // Sends each read or write of this node to a node that serves its group, and waits for the reply.
 //
-// A read is repeated until it succeeds or its time is up. A write is repeated only after a reply which says that nothing
-// was done. Use the client only on the loop's thread.
+// A read is repeated until it succeeds or its time is up. A write is repeated only after a reply which says that
+// nothing was done. Use the client only on the loop's thread.
 #pragma once
 
 #include <phoenix/net/event.hpp>
@@ -19,8 +19,8 @@ class request_client {
 public:
     explicit request_client(service_state& shared) noexcept : shared_(shared) {}
 
-    /// Returns the last reply. Without one, the status is `failed` if the request was sent, and `elsewhere` if it was not.
-    /// Sets the id, the space and the wait of `request`, which must outlive the task.
+    /// Returns the last reply. Without one, the status is `failed` if the request was sent, and `elsewhere` if it was
+    /// not. Sets the id, the space and the wait of `request`, which must outlive the task.
     [[nodiscard]] net::task<codec::placement_reply>
     call(space_machine& space, codec::placement_request& request, net::nanoseconds timeout);
 

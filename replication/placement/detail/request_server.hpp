@@ -1,7 +1,7 @@
 // Carries out the reads and writes of one key group, and answers each once it has met its level or its time is up.
 //
-// A level counts the nodes that are holders in this node's member list, and that have themselves announced a loaded
-// copy which they keep. Not thread-safe.
+// A node counts towards a level if it is a holder according to this node's member list. It must also have announced
+// that it has loaded its copy and will keep it. Not thread-safe.
 #pragma once
 
 #include <phoenix/replication/placement/detail/key_group.hpp>
@@ -52,7 +52,7 @@ private:
 
     service_state& shared_;
     key_group& group_;
-    /// In the order of arrival. While a request has begun, the group has a copy.
+    /// In the order of arrival. The node keeps its copy of the group while any request is in progress.
     std::list<open_request> requests_;
 };
 

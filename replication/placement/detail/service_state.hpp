@@ -76,7 +76,8 @@ struct space_state {
     service_state& shared;
     const space_options options;
     const std::uint64_t id;
-    /// The other members that have not announced this node's view, ascending, and how many of them have announced none.
+    /// The other members that have not announced the same view as this node, ascending; and the number of them that
+    /// have announced no view at all.
     std::vector<std::uint64_t> awaited = {};
     std::size_t unreachable = 0;
     /// The number of groups that are receiving their first data; at most placement_options::moves_max.

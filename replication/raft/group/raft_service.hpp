@@ -56,7 +56,7 @@ public:
 private:
     [[nodiscard]] std::string_view name() const noexcept override { return "raft"; }
 
-    /// Groups have members of their own, and one of them decides who is a member of the cluster.
+    /// True because each group has its own members, and because one group decides who is a member of the cluster.
     [[nodiscard]] bool serves_outsiders() const noexcept override { return true; }
 
     [[nodiscard]] std::span<const codec::frame_kind> kinds() const noexcept override;
