@@ -87,7 +87,7 @@ net::sim::outcome run_former(const net::sim::run_options& how) {
     shape.write_every = 1s;
     // A session ends if its backlog of control frames exceeds this limit. The default is so high that this cluster
     // would never reach it.
-    shape.session.control_bytes_max = 64UL * 1024;
+    shape.session.control_bytes_max = 20UL * 1024;
 
     std::unique_ptr<visitors> all;
     cluster_course course;
