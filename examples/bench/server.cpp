@@ -141,9 +141,13 @@ net::task<> test_server::talk(net::stream peer) {
         if (const json::value* const given = request.if_contains("connection")) {
             token = accept(*given).token;
         } else {
+            co_await until_cleaned_up();
             begun = begin(request, peer.peer_endpoint());
         }
     } catch (const std::exception& e) {
+        if (net::loop::is_cancellation(std::current_exception())) {
+            throw;
+        }
         reply = error_reply(e.what());
     }
     if (begun != nullptr) {
@@ -170,6 +174,12 @@ test_server::session& test_server::accept(const json::value& token) {
     return *current_;
 }
 
+net::task<> test_server::until_cleaned_up() {
+    while (current_ != nullptr && current_->is_ending) {
+        co_await idle_.wait();
+    }
+}
+
 std::unique_ptr<test_server::session> test_server::begin(const json::object& request,
                                                          const net::endpoint& client) {
     const json::value* const asked = request.if_contains("plan");
@@ -190,13 +200,17 @@ std::unique_ptr<test_server::session> test_server::begin(const json::object& req
 
 net::task<> test_server::run(net::stream* steering, session* now) {
     struct occupied {
-        session*& place;
+        test_server& server;
 
-        ~occupied() { place = nullptr; }
+        ~occupied() {
+            server.current_ = nullptr;
+            server.idle_.set();
+        }
     };
 
     current_ = now;
-    const occupied until_the_end{current_};
+    idle_.reset();
+    const occupied until_the_end{*this};
     log_ << now->client << ": " << now->wanted.workload << std::endl;
     try {
         co_await net::with_scope(&steer, this, steering, now);

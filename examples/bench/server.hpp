@@ -5,6 +5,7 @@
 #pragma once
 
 #include <phoenix/net/endpoint.hpp>
+#include <phoenix/net/event.hpp>
 #include <phoenix/net/loop.hpp>
 #include <phoenix/net/scope.hpp>
 #include <phoenix/net/stream.hpp>
@@ -38,6 +39,8 @@ private:
     /// Admits one more connection to the current test. Throws std::runtime_error if `token` is not the token of this
     /// test, or if the test already has all its connections.
     [[nodiscard]] session& accept(const boost::json::value& token);
+    /// Waits while the server cleans up after a test. That test's client may have exited already.
+    [[nodiscard]] net::task<> until_cleaned_up();
     /// Throws std::runtime_error if the server is busy or the plan is invalid.
     [[nodiscard]] std::unique_ptr<session> begin(const boost::json::object& request,
                                                  const net::endpoint& client);
@@ -52,6 +55,8 @@ private:
     std::ostream& log_;
     std::string boot_;
     session* current_ = nullptr;
+    /// Set when a test has ended, and reset when the next one begins.
+    net::event idle_;
 };
 
 } // namespace bench

@@ -2,6 +2,7 @@
 #include <phoenix/net/listener.hpp>
 #include <phoenix/net/serve.hpp>
 #include <phoenix/net/sim/world.hpp>
+#include <phoenix/net/sleep.hpp>
 
 #include <boost/test/unit_test.hpp>
 
@@ -14,6 +15,7 @@
 #include <utility>
 
 #include <bench/client.hpp>
+#include <bench/control.hpp>
 #include <bench/server.hpp>
 #include <bench/workload.hpp>
 
@@ -255,6 +257,24 @@ BOOST_AUTO_TEST_CASE(a_second_client_is_told_that_the_server_is_busy) {
     here.client().here().spawn(ask(here.server().address().with_port(port), &reply));
     BOOST_TEST(here.all().run_until([&] { return !reply.empty(); }, 5s));
     BOOST_TEST(reply.find("the server is busy with a test of") != std::string::npos, reply);
+}
+
+// A client can exit before the server has cleaned up after its test, for example while the server syncs a disk.
+BOOST_AUTO_TEST_CASE(the_next_client_waits_for_a_test_that_is_ending) {
+    lab here;
+    bool has_announced_end = false;
+    const auto end_slowly = [](net::loop* loop, std::string address, bool* announced) -> net::task<> {
+        const plan wanted = test_of("ping");
+        const auto server = co_await controlled_server::open(loop, &wanted, std::move(address));
+        co_await server->end();
+        *announced = true;
+        co_await net::sleep_for(1s);
+    };
+    net::loop& client = here.client().here();
+    client.spawn(
+        end_slowly(&client, here.server().address().with_port(port).to_string(), &has_announced_end));
+    BOOST_TEST_REQUIRE(here.all().run_until([&] { return has_announced_end; }, 5s));
+    BOOST_TEST(here.measure(test_of("ping")).total.messages() > 0U);
 }
 
 BOOST_AUTO_TEST_CASE(the_server_accepts_the_next_test_after_a_client_was_killed) {
