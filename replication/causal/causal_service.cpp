@@ -7,6 +7,7 @@
 #include <phoenix/replication/causal/detail/progress_exchange.hpp>
 #include <phoenix/replication/causal/detail/publish_queue.hpp>
 #include <phoenix/replication/causal/detail/stability_tracker.hpp>
+#include <phoenix/replication/core/number_max.hpp>
 #include <phoenix/replication/core/scope_exit.hpp>
 #include <phoenix/replication/membership/membership.hpp>
 
@@ -250,6 +251,11 @@ void causal_service::advance_loading(net::monotonic_time now, protocol_output& o
 
 net::monotonic_time causal_service::next_tick() const noexcept {
     return parts_->shared.next_tick;
+}
+
+std::uint64_t causal_service::bulk_window() const noexcept {
+    // The last push may exceed the window by a frame, and the answer to a fetch is another frame.
+    return capped(parts_->shared.how.window_bytes) + 2 * std::uint64_t{codec::limits().frame_bytes_max};
 }
 
 bool causal_service::delays_stop() const noexcept {

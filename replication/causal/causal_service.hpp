@@ -75,6 +75,7 @@ private:
     void receive(net::monotonic_time now, link_id link, const codec::received_frame& frame) override;
     void tick(net::monotonic_time now, protocol_output& out) override;
     [[nodiscard]] net::monotonic_time next_tick() const noexcept override;
+    [[nodiscard]] std::uint64_t bulk_window() const noexcept override;
     [[nodiscard]] bool delays_stop() const noexcept override;
     void write_metrics(telemetry::metric_writer& out) const override;
 

@@ -82,10 +82,11 @@ public:
         std::vector<log_field> fields = {};
     };
 
-    /// Queues a frame behind all earlier frames of its lane. Frames wait in memory until the peer reads them, so a
-    /// protocol must limit the number of its unacknowledged frames. Frames of an optional kind (codec/frame.hpp) are
-    /// not sent to peers of the previous release, which would refuse them. A frame that is larger than
-    /// link_peer::abilities.frame_bytes_max is not sent either: the node logs an error instead.
+    /// Queues a frame behind all earlier frames of its lane. Frames wait in memory until the peer reads them, and the
+    /// node closes a link whose backlog exceeds a limit (protocol::bulk_window). So a protocol must limit the number of
+    /// its unacknowledged frames. Frames of an optional kind (codec/frame.hpp) are not sent to peers of the previous
+    /// release, which would refuse them. A frame that is larger than link_peer::abilities.frame_bytes_max is not sent
+    /// either: the node logs an error instead.
     void send(link_id link, codec::frame frame) { frames.push_back({link, std::move(frame)}); }
 
     /// Closes a link because the peer is too slow, or because it violated the protocol. The node then calls
@@ -148,6 +149,11 @@ public:
 
     /// Returns the latest time for the next tick(); net::no_deadline if the protocol only waits for events.
     [[nodiscard]] virtual net::monotonic_time next_tick() const noexcept { return net::no_deadline; }
+
+    /// The number of bytes that this protocol's flow control lets wait in the bulk lane of one link. The node closes a
+    /// link whose backlog exceeds the sum over all protocols by more than session_options::bulk_bytes_max. A protocol
+    /// that keeps only a few frames in flight can rely on that margin. Called whenever a link comes up.
+    [[nodiscard]] virtual std::uint64_t bulk_window() const noexcept { return 0; }
 
     /// True if this protocol also gets links to visitors. A visitor (visitor.hpp) is a process that inspects a node's
     /// objects without joining the cluster.

@@ -94,6 +94,8 @@ public:
 
     [[nodiscard]] net::monotonic_time next_tick() const noexcept override;
 
+    [[nodiscard]] std::uint64_t bulk_window() const noexcept override { return options().bulk_window(); }
+
     // --- Local changes.
 
     std::uint64_t close_batch(net::monotonic_time now) { return own_.close(now); }

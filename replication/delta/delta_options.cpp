@@ -1,6 +1,7 @@
 #include <phoenix/replication/delta/delta_options.hpp>
 
 #include <phoenix/codec/object_part.hpp>
+#include <phoenix/replication/core/number_max.hpp>
 #include <phoenix/replication/core/options_check.hpp>
 #include <phoenix/replication/delta/part_assembly.hpp>
 
@@ -12,6 +13,12 @@ codec::limits delta_options::filled(const codec::limits& bounds) const noexcept 
     codec::limits all = bounds;
     all.frame_bytes_max = std::min(bounds.frame_bytes_max, filled_frame_bytes);
     return all;
+}
+
+std::uint64_t delta_options::bulk_window() const noexcept {
+    // A single batch may exceed the window, but not the log. Each of the two windows may be exceeded by a frame.
+    return capped(std::max(window_bytes, buffer_bytes_max)) + capped(transfer_window_bytes) +
+           2 * std::uint64_t{frames.frame_bytes_max};
 }
 
 void delta_options::validate() const {

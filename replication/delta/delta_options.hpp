@@ -6,6 +6,7 @@
 #include <phoenix/replication/membership/report_options.hpp>
 
 #include <cstddef>
+#include <cstdint>
 
 namespace phoenix::replication {
 
@@ -74,6 +75,9 @@ struct delta_options {
 
     /// Returns `bounds` with `frame_bytes_max` lowered to at most `filled_frame_bytes`.
     [[nodiscard]] codec::limits filled(const codec::limits& bounds) const noexcept;
+
+    /// Returns the size of the batches and transfer frames that can be in flight on one link (protocol::bulk_window).
+    [[nodiscard]] std::uint64_t bulk_window() const noexcept;
 
     /// Throws errc::invalid_options with the name of the invalid field.
     void validate() const;

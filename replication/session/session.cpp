@@ -65,6 +65,11 @@ void session::send(codec::frame frame) {
         end(session_closed(close_reason::too_slow, "more than " + std::to_string(options_.control_bytes_max) +
                                                        " bytes of control frames were left unread"));
     }
+    if (bulk_.bytes > bulk_window_ && bulk_.bytes - bulk_window_ > options_.bulk_bytes_max) {
+        end(session_closed(close_reason::too_slow,
+                           "more than " + std::to_string(bulk_window_ + options_.bulk_bytes_max) +
+                               " bytes of bulk frames were left unread"));
+    }
     PHOENIX_ASSERT(ending_ || control_.bytes <= options_.control_bytes_max,
                    "the backlog of control frames stays within its limit", control_.bytes,
                    options_.control_bytes_max);

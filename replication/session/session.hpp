@@ -6,9 +6,8 @@
 //
 // Each frame belongs to the control lane or to the bulk lane. Control frames overtake the bulk frames in the session's
 // queue, but not those that were passed to the transport already. The session handles pings, pongs and the peer's
-// reason for closing; every other frame goes to the receiver. The session does not limit the backlog of bulk frames, so
-// the caller of send() must limit it. A backlog of control frames above session_options::control_bytes_max ends the
-// session. Use only on the loop's thread.
+// reason for closing; every other frame goes to the receiver. The session ends if the backlog of a lane exceeds its
+// limit: session_options::control_bytes_max or bulk_bytes_max. Use only on the loop's thread.
 //
 // Frames can be compressed (packing_choice.hpp). Pings, pongs and the reason for closing are never compressed.
 #pragma once
@@ -71,6 +70,9 @@ public:
 
     /// Queues a frame. Does nothing if the session is ending.
     void send(codec::frame frame);
+
+    /// Lets this many bytes of bulk frames wait, in addition to session_options::bulk_bytes_max.
+    void set_bulk_window(std::uint64_t bytes) noexcept { bulk_window_ = bytes; }
 
     /// Ends the session: drops queued bulk frames, and tries for at most session_options::close_timeout to
     /// send the reason to the peer. run() then throws. Does nothing if the session is ending already.
@@ -157,7 +159,9 @@ private:
 
     /// At most session_options::control_bytes_max bytes, unless the session is ending.
     queue control_;
+    /// At most `bulk_window_` plus session_options::bulk_bytes_max bytes.
     queue bulk_;
+    std::uint64_t bulk_window_ = 0;
     net::event has_output_;
 
     frame_packer packer_;

@@ -16,6 +16,7 @@ void session_options::validate() const {
            "recovery_time", "zero, or from 100 ms to 1 h");
     expect(close_timeout.count() > 0, "close_timeout", "more than zero");
     expect(control_bytes_max > 0, "control_bytes_max", "at least 1");
+    expect(bulk_bytes_max > 0, "bulk_bytes_max", "at least 1");
     expect(connect_deadline.count() > 0, "connect_deadline", "more than zero");
     expect(first_pause.count() > 0, "first_pause", "more than zero");
     expect(longest_pause >= first_pause, "longest_pause", "at least first_pause");

@@ -40,6 +40,10 @@ struct session_options {
     /// version vector, so allow for `report_options::origins_max` entries of 24 bytes each.
     std::size_t control_bytes_max = 64UL * 1024 * 1024;
 
+    /// Maximum backlog of bulk frames, in addition to the windows of the protocols (protocol::bulk_window). A session
+    /// with a larger backlog ends. This stops a peer that keeps sending requests, but does not read the answers.
+    std::size_t bulk_bytes_max = 64UL * 1024 * 1024;
+
     net::nanoseconds connect_deadline = std::chrono::seconds(5);
 
     /// Pauses between attempts to dial a peer. They double from `first_pause` to `longest_pause`. Each pause is

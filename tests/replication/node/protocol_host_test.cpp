@@ -4,6 +4,7 @@
 #include <phoenix/replication/detail/protocol_host.hpp>
 
 #include "../session/memory_transport.hpp"
+#include "sim_lab.hpp"
 
 #include <boost/test/unit_test.hpp>
 
@@ -34,9 +35,13 @@ public:
 
     std::string complaint;
     std::vector<std::byte> payload;
+    codec::lane lane = codec::lane::control;
+    std::uint64_t window = 0;
 
 private:
     [[nodiscard]] std::span<const codec::frame_kind> kinds() const noexcept override { return {&kind_, 1}; }
+
+    [[nodiscard]] std::uint64_t bulk_window() const noexcept override { return window; }
 
     void link_up(net::monotonic_time, link_id link, const link_peer&) override { links_.insert(link); }
 
@@ -46,7 +51,7 @@ private:
 
     void tick(net::monotonic_time, protocol_output& out) override {
         for (const link_id link : links_) {
-            out.send(link, codec::frame::of(kind_, codec::lane::control, payload));
+            out.send(link, codec::frame::of(kind_, lane, payload));
         }
         if (!complaint.empty()) {
             throw std::runtime_error(complaint);
@@ -111,6 +116,42 @@ BOOST_AUTO_TEST_CASE(frames_larger_than_the_peer_accepts_are_not_sent) {
     own.payload.resize(1000);
     protocols.tick(here.now(), keep_open);
     BOOST_TEST(strict.talk.queued_bytes() > 0U);
+}
+
+BOOST_AUTO_TEST_CASE(unread_bulk_frames_end_a_session_once_they_exceed_the_windows_and_the_margin) {
+    const std::size_t frame = codec::frame_bytes(0);
+    net::loop here;
+    greeting_protocol first(codec::frame_kind{200});
+    greeting_protocol second(codec::frame_kind{201});
+    first.lane = second.lane = codec::lane::bulk;
+    first.window = second.window = 4 * frame;
+    detail::protocol_host protocols(here);
+    protocols.add(first);
+    protocols.add(second);
+    idle_session peer(here, 2, codec::feature::members);
+    peer.options.bulk_bytes_max = 2 * frame;
+    protocols.link_up(here.now(), peer.talk);
+    for (int ticks = 0; ticks < 5; ++ticks) {
+        protocols.tick(here.now(), keep_open);
+    }
+    BOOST_TEST(peer.talk.queued_bytes() == 10 * frame);
+    protocols.tick(here.now(), keep_open);
+    BOOST_TEST(peer.talk.is_ending());
+    BOOST_TEST(peer.talk.queued_bytes() == peer.talk.queued_control_bytes());
+}
+
+BOOST_AUTO_TEST_CASE(batches_within_their_window_need_no_margin) {
+    using words = crdt::or_set<std::string>;
+    sim_lab here;
+    sim_peer& one = here.add(sim_lab::options(1));
+    const sim_peer& two = here.add(sim_lab::options(2, {"10.0.0.1:7000"}));
+    one.how.session.bulk_bytes_max = 1;
+    here.all.run_for(1s);
+    const std::string large(500'000, 'x');
+    one->open<words>("words").edit([&](auto set) { set.add(large); });
+    here.all.run_for(1s);
+    BOOST_TEST(two->open<words>("words")->contains(large));
+    BOOST_TEST(!one.has_said("left unread"));
 }
 
 BOOST_AUTO_TEST_CASE(a_protocol_that_throws_does_not_stop_the_others) {
