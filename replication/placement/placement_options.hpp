@@ -35,7 +35,8 @@ struct placement_options {
     /// frame.
     std::size_t log_bytes_max = 1024UL * 1024;
 
-    /// Maximum number of unanswered requests on one link. Further requests wait, or go to another holder.
+    /// Maximum number of unanswered requests on one link. Further requests wait, or go to another holder. Use the same
+    /// value on all nodes.
     std::size_t requests_max = 256;
 
     /// A read without a result after this time is repeated at another holder. The time doubles with each attempt.

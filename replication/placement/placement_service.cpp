@@ -91,6 +91,10 @@ void placement_service::attach(const crdt::replica_id& self, const membership& o
     parts_->shared.self = self;
 }
 
+void placement_service::attach_detector(const failure_detector& detector) {
+    parts_->shared.detector = &detector;
+}
+
 void placement_service::observe_node(net::monotonic_time now) {
     detail::service_state& shared = parts_->shared;
     const member_list& list = others_->members();
@@ -190,6 +194,20 @@ net::monotonic_time placement_service::next_tick() const noexcept {
         next = std::min(next, space.machine.next_tick());
     }
     return next;
+}
+
+std::uint64_t placement_service::bulk_window() const noexcept {
+    const detail::service_state& shared = parts_->shared;
+    const std::uint64_t channel =
+        detail::group_domain::options_for(shared.node.delta, shared.options).bulk_window();
+    // The lane holds this node's requests, and its replies to the peer's requests.
+    const std::uint64_t requests =
+        std::min<std::uint64_t>(shared.options.requests_max, std::uint64_t{1} << 32);
+    std::uint64_t bytes = 2 * requests * shared.node.delta.frames.frame_bytes_max;
+    for (const auto& [id, space] : parts_->spaces) {
+        bytes += space.machine.options().groups * channel;
+    }
+    return bytes;
 }
 
 bool placement_service::delays_stop() const noexcept {

@@ -110,11 +110,13 @@ private:
     [[nodiscard]] std::span<const codec::frame_kind> kinds() const noexcept override;
     void configure(const domain_settings& node) override;
     void attach(const crdt::replica_id& self, const membership& others) override;
+    void attach_detector(const failure_detector& detector) override;
     void link_up(net::monotonic_time now, link_id link, const link_peer& peer) override;
     void link_down(net::monotonic_time now, link_id link) noexcept override;
     void receive(net::monotonic_time now, link_id link, const codec::received_frame& frame) override;
     void tick(net::monotonic_time now, protocol_output& out) override;
     [[nodiscard]] net::monotonic_time next_tick() const noexcept override;
+    [[nodiscard]] std::uint64_t bulk_window() const noexcept override;
     [[nodiscard]] bool delays_stop() const noexcept override;
     void write_metrics(telemetry::metric_writer& out) const override;
 

@@ -4,6 +4,7 @@
 #include <phoenix/net/loop.hpp>
 #include <phoenix/net/sleep.hpp>
 #include <phoenix/replication/core/scope_exit.hpp>
+#include <phoenix/replication/membership/failure_detector.hpp>
 #include <phoenix/replication/membership/member_list.hpp>
 #include <phoenix/replication/placement/rendezvous.hpp>
 
@@ -81,8 +82,10 @@ std::optional<link_id> request_client::choose(const space_machine& space, std::u
     for (const auto& [link, peer] : space.group(group).peers()) {
         const service_link& state = shared_.links.at(link);
         if (peer.theirs.serves && state.asked < shared_.options.requests_max) {
-            ranked.emplace_back(state.overdue == 0, peer.theirs.is_holder,
-                                score_of(space.id(), group, peer.node), link);
+            const bool is_responsive =
+                state.overdue == 0 && !shared_.detector->is_suspected(shared_.node.loop->now(), peer.node);
+            ranked.emplace_back(is_responsive, peer.theirs.is_holder, score_of(space.id(), group, peer.node),
+                                link);
         }
     }
     if (space.group(group).serves()) {
@@ -92,7 +95,7 @@ std::optional<link_id> request_client::choose(const space_machine& space, std::u
         return std::nullopt;
     }
     std::ranges::sort(ranked, std::greater<>());
-    // Later attempts take turns among the nodes, but skip those that have left a request unanswered.
+    // Later attempts take turns among the nodes, but skip those that are suspected or have left a request unanswered.
     const auto responsive = std::ranges::count_if(ranked, [](const auto& each) { return std::get<0>(each); });
     const std::size_t choices = responsive > 0 ? static_cast<std::size_t>(responsive) : ranked.size();
     return std::get<link_id>(ranked[attempts % choices]);
@@ -122,7 +125,7 @@ net::task<codec::placement_reply> request_client::attempt(space_machine& space, 
     }
     waiter own;
     sent_.emplace(std::pair(link, request.id), &own);
-    const scope_exit guard([this, link, id = request.id] { abandon(link, id); });
+    const scope_exit guard([&] { abandon(space, link, request); });
     shared_.request_tick();
     try {
         co_await net::with_deadline(own.is_over.wait(), deadline);
@@ -139,9 +142,14 @@ net::task<codec::placement_reply> request_client::attempt(space_machine& space, 
     co_return *std::move(own.reply);
 }
 
-void request_client::abandon(link_id link, std::uint64_t id) noexcept {
-    const auto found = sent_.find({link, id});
+void request_client::abandon(space_machine& space, link_id link,
+                             const codec::placement_request& request) noexcept {
+    const auto found = sent_.find({link, request.id});
     if (found == sent_.end()) {
+        return;
+    }
+    if (link == local_link && space.cancel(group_of(request.key, space.options().groups), request.id)) {
+        sent_.erase(found);
         return;
     }
     found->second = nullptr;

@@ -43,11 +43,12 @@ private:
     [[nodiscard]] net::task<codec::placement_reply> attempt(space_machine& space, link_id link,
                                                             codec::placement_request& request,
                                                             net::monotonic_time deadline);
-    void abandon(link_id link, std::uint64_t id) noexcept;
+    /// Gives a request up, unless it has been answered.
+    void abandon(space_machine& space, link_id link, const codec::placement_request& request) noexcept;
 
     service_state& shared_;
-    /// The unanswered requests, by link and id. A request that was given up has no waiter, but stays until its reply
-    /// arrives, so that placement_options::requests_max also bounds the frames that wait for a slow peer.
+    /// The unanswered requests, by link and id. A forwarded request that was given up has no waiter, but stays until
+    /// its reply arrives, so that placement_options::requests_max also bounds the frames that wait for a slow peer.
     std::map<std::pair<link_id, std::uint64_t>, waiter*> sent_;
     std::uint64_t last_id_ = 0;
 };

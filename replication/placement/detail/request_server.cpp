@@ -27,6 +27,12 @@ void request_server::link_down(link_id link) noexcept {
     std::erase_if(requests_, [link](const open_request& each) { return each.from == link; });
 }
 
+bool request_server::cancel(std::uint64_t id) noexcept {
+    return std::erase_if(requests_, [id](const open_request& each) {
+               return each.from == local_link && each.request.id == id;
+           }) > 0;
+}
+
 net::monotonic_time request_server::serve(net::monotonic_time now) {
     // All new writes are applied before a batch is closed, so that they share it.
     requests_.remove_if([this](open_request& each) {

@@ -21,6 +21,9 @@ public:
 
     void link_down(link_id link) noexcept;
 
+    /// Drops a request of this node without a reply. Returns false if the request has been answered already.
+    [[nodiscard]] bool cancel(std::uint64_t id) noexcept;
+
     /// Returns the latest time for the next call. The group needs a tick afterwards.
     [[nodiscard]] net::monotonic_time serve(net::monotonic_time now);
 

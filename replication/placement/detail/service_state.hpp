@@ -46,6 +46,8 @@ struct service_state {
     std::map<std::uint64_t, operation_body> operations;
     std::function<void()> request_tick;
     std::map<link_id, service_link> links;
+    /// Belongs to the node. The node exists as long as `links` is not empty.
+    const failure_detector* detector = nullptr;
 
     // --- The node, as of the last tick.
 

@@ -31,6 +31,11 @@ public:
     void receive(net::monotonic_time now, link_id link, const codec::placement_envelope& envelope);
     void accept(net::monotonic_time now, link_id from, codec::placement_request request);
 
+    /// See request_server::cancel().
+    [[nodiscard]] bool cancel(std::uint32_t group, std::uint64_t id) noexcept {
+        return slots_[group].requests.cancel(id);
+    }
+
     /// Appends announcements to `out`. All other output goes to service_state::out.
     void tick(net::monotonic_time now, protocol_output& out);
 

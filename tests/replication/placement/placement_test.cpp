@@ -1,3 +1,4 @@
+#include <phoenix/net/deadline.hpp>
 #include <phoenix/replication/placement/placement_service.hpp>
 #include <phoenix/replication/placement/rendezvous.hpp>
 
@@ -21,6 +22,26 @@ namespace {
 using ids = std::vector<std::uint64_t>;
 using hit_counter = crdt::grow_counter;
 using word_set = crdt::or_set<std::string>;
+
+/// A value that cannot be encoded once it is true.
+struct brittle_flag {
+    bool is_set = false;
+
+    void join(const brittle_flag& other) { is_set = is_set || other.is_set; }
+
+    [[nodiscard]] bool leq(const brittle_flag& other) const { return !is_set || other.is_set; }
+
+    void write(crdt::byte_writer& out) const {
+        if (is_set) {
+            throw std::runtime_error("the flag is broken");
+        }
+        out.write_byte(0);
+    }
+
+    [[nodiscard]] static brittle_flag read(crdt::byte_reader& in) { return {crdt::read_value<bool>(in)}; }
+
+    friend bool operator==(const brittle_flag&, const brittle_flag&) = default;
+};
 
 struct placed_program {
     explicit placed_program(const space_options& layout) : space(service.add_space(layout)) {}
@@ -178,6 +199,10 @@ private:
     testing::sim_lab lab_;
 };
 
+[[nodiscard]] net::task<write_result> cancel_after(net::task<write_result> work, net::nanoseconds time) {
+    co_return co_await net::with_deadline(std::move(work), time);
+}
+
 [[nodiscard]] bool mentions(const std::string& text, std::string_view part) {
     return text.find(part) != std::string::npos;
 }
@@ -292,6 +317,84 @@ BOOST_AUTO_TEST_CASE(a_write_that_changes_nothing_waits_for_the_write_that_it_re
     BOOST_TEST(static_cast<bool>(here.finish(2, space.write(erase, "key", "tea", level::majority, 1s))));
 }
 
+BOOST_AUTO_TEST_CASE(a_write_with_a_partial_effect_waits_for_the_write_that_did_the_rest) {
+    placement_lab here(3, 3);
+    const auto replace =
+        here[2].service.define<word_set, std::string>("replace", [](auto set, const std::string& word) {
+            set.remove("tea");
+            set.add(word);
+        });
+    here.settle();
+    BOOST_TEST(
+        static_cast<bool>(here.finish(1, here[1].space.write(here[1].add, "key", "tea", level::all, 1s))));
+    here.world().clog(here.machine(1), here.machine(3));
+    BOOST_TEST(static_cast<bool>(here.finish(1, here[1].space.remove<word_set>("key", level::majority, 1s))));
+    BOOST_TEST(static_cast<bool>(here.finish(2, here[2].space.write(replace, "key", "rum", level::all, 1s))));
+    BOOST_TEST(!here[3].space.find_here<word_set>("key")->contains("tea"));
+}
+
+BOOST_AUTO_TEST_CASE(a_cancelled_request_does_not_stay_until_its_deadline) {
+    placement_lab here(2, 2, 1);
+    here.settle();
+    here.world().isolate(here.machine(2));
+    net::task<write_result> write = here[1].space.write(here[1].increment, "hits", 1, level::all, 1h);
+    BOOST_CHECK_THROW((void)here.finish(1, cancel_after(std::move(write), 100ms)), std::system_error);
+    const protocol& service = here[1].service;
+    BOOST_TEST(!service.delays_stop());
+    BOOST_TEST(here.read(1, "hits", level::local) == 1);
+}
+
+BOOST_AUTO_TEST_CASE(a_read_that_throws_fails_without_stopping_its_group) {
+    placement_lab here(1, 1, 1);
+    here.peer(1).add_types = [](type_registry& types) {
+        types.add<brittle_flag>("flag");
+    };
+    const auto set = here[1].service.define_change<brittle_flag, bool>(
+        "set", [](brittle_flag& flag, const crdt::replica_id&, bool is_set) {
+            flag.is_set = is_set;
+            return brittle_flag();
+        });
+    here.settle();
+    BOOST_TEST(static_cast<bool>(here.finish(1, here[1].space.write(set, "flag", true, level::local, 1s))));
+    BOOST_TEST(here.finish(1, here[1].space.read<brittle_flag>("flag", level::local, 1s)).reason ==
+               "the flag is broken");
+    BOOST_TEST(static_cast<bool>(here.increment(1, "hits")));
+}
+
+BOOST_AUTO_TEST_CASE(requests_avoid_a_suspected_holder) {
+    placement_lab here(4, 3);
+    here.settle();
+    const std::string key = here.key_held_by({2, 3, 4}, {1, 2, 3, 4});
+    const std::uint64_t preferred =
+        holders_of(space_id("lab"), here[1].space.group_of(key), ids{2, 3, 4}, 1).front();
+    here.world().isolate(here.machine(preferred));
+    here.run_until([&] { return here.peer(1)->is_suspected(preferred); });
+    BOOST_TEST(here.peer(1).is_linked(preferred));
+    BOOST_TEST(static_cast<bool>(here.increment(1, key)));
+}
+
+BOOST_AUTO_TEST_CASE(the_limit_on_unread_frames_allows_for_the_windows_of_the_protocols) {
+    placement_lab here(2, 1, 1);
+    for (const std::uint64_t id : {1, 2}) {
+        here.peer(id).how.session.bulk_bytes_max = 1;
+        here.peer(id).how.delta.buffer_bytes_max = here.peer(id).how.delta.window_bytes = 1024UL * 1024;
+    }
+    here.settle();
+    const std::uint64_t asking = 3 - here.holders("w", {1, 2}).front();
+    key_space& space = here[asking].space;
+    const std::string large(500'000, 'x');
+    BOOST_TEST(
+        static_cast<bool>(here.finish(asking, space.write(here[asking].add, "w", large, level::all, 1s))));
+    // The replies to these reads exceed the windows of all channels and of the node's own objects.
+    here.world().clog(here.machine(3 - asking), here.machine(asking));
+    for (int reads = 0; reads < 40; ++reads) {
+        BOOST_TEST(!here.finish(asking, space.read<word_set>("w", level::local, 10ms)));
+    }
+    here.world().unclog(here.machine(3 - asking), here.machine(asking));
+    here.world().run_for(2s);
+    BOOST_TEST(!here.peer(asking).has_said("left unread"));
+}
+
 BOOST_AUTO_TEST_CASE(a_write_whose_reply_is_lost_is_unknown_and_later_requests_go_to_another_holder) {
     placement_lab here(4, 3);
     here.settle();
@@ -369,6 +472,24 @@ BOOST_AUTO_TEST_CASE(the_only_copy_stays_and_takes_writes_until_the_new_holder_h
     here.settle();
     BOOST_TEST(here.nodes_with(key, 2) == ids{3});
     BOOST_TEST(here[former].space.status(group).objects == 0U);
+}
+
+BOOST_AUTO_TEST_CASE(former_holders_form_no_majority_for_a_loading_copy) {
+    placement_lab here(4, 3);
+    here.settle();
+    here.fill();
+    const std::string key = here.key_held_by({1, 2, 5}, {1, 2, 3, 4, 5});
+    const std::uint32_t group = here[1].space.group_of(key);
+    const std::uint64_t former = here.holders(key, {1, 2, 3, 4}).back();
+    here.add();
+    here.world().isolate(here.machine(2));
+    here.world().isolate(here.machine(7 - former));
+    here.world().run_for(10s);
+    BOOST_TEST((here[former].space.status(group).role == group_role::leaving));
+    BOOST_TEST((here[5].space.status(group).role == group_role::loading));
+
+    here.world().rejoin(here.machine(2));
+    here.run_until([&] { return here[5].space.status(group).role == group_role::holding; });
 }
 
 BOOST_AUTO_TEST_CASE(a_move_survives_the_death_of_its_source) {
