@@ -65,7 +65,7 @@ public:
         if (voting != nullptr) {
             constexpr options_check expect("member_options");
             expect(!how.directory.empty(), "directory", "set on a node that can vote");
-            keeper.emplace(owner, *voting, exchange, how.voters_max);
+            keeper = std::make_unique<detail::list_keeper>(owner, *voting, exchange, how.voters_max);
         }
     }
 
@@ -81,8 +81,8 @@ public:
     net::loop& loop;
     const member_options options;
     list_exchange exchange;
-    /// Empty unless this node can vote.
-    std::optional<detail::list_keeper> keeper;
+    /// Null unless this node can vote.
+    std::unique_ptr<detail::list_keeper> keeper;
 
 private:
     void changed();
@@ -110,6 +110,7 @@ void member_service::parts::changed() {
 
 // --- Running.
 
+// NOLINTNEXTLINE(cppcoreguidelines-avoid-reference-coroutine-parameters): with_scope() keeps the scope alive
 net::task<> member_service::parts::serve(net::scope& children, parts* self) {
     if (self->options.directory.empty()) {
         self->exchange.use(self->exchange.latest());
@@ -292,18 +293,15 @@ net::task<list_outcome> member_service::until_joined(net::nanoseconds timeout) {
 
 net::task<list_outcome> member_service::leave(net::nanoseconds timeout) {
     list_exchange& lists = parts_->exchange;
-    if (!lists.is_leaving()) {
-        const auto can_take_over = [&](const codec::list_row& each) {
-            return each.is_member() && each.can_vote && each.node != lists.self();
-        };
-        if (std::ranges::none_of(lists.current().rows, can_take_over)) {
-            co_return list_outcome::rejected(lists.current().number == 0
-                                                 ? "this node has no member list"
-                                                 : "no other member can vote: add one with a disk first");
-        }
+    if (!lists.is_leaving() && has_other_voter(lists.current(), lists.self())) {
         lists.leave();
     }
     const parts::condition has_left = [&]() -> std::optional<list_outcome> {
+        if (!lists.is_leaving()) {
+            return list_outcome::rejected(lists.current().number == 0
+                                              ? "this node has no member list"
+                                              : "no other member can vote: add one with a disk first");
+        }
         if (lists.has_handed_over() && !has_member(lists.current(), lists.self())) {
             return list_outcome::committed(lists.current().number);
         }

@@ -126,8 +126,9 @@ public:
     [[nodiscard]] net::task<list_outcome> until_joined(net::nanoseconds timeout = default_timeout);
 
     /// Refuses further writes with errc::stopping, hands this node's data to a majority of the other members, and takes
-    /// the node off the list for good. Rejected if no other member can vote. If the outcome is unknown, the node still
-    /// refuses writes and goes on leaving; call again to wait. A restarted node joins again.
+    /// the node off the list for good. Rejected if no other member can vote, even if the last one leaves during the
+    /// call; the node then accepts writes again. If the outcome is unknown, the node still refuses writes and goes on
+    /// leaving; call again to wait. A restarted node joins again.
     [[nodiscard]] net::task<list_outcome> leave(net::nanoseconds timeout = default_timeout);
 
     /// Takes an unreachable node off the list, so that the others no longer wait for it. If the node returns, it joins

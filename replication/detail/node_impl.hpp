@@ -206,6 +206,7 @@ private:
     void open_link(link_id link) override;
     void close_link(link_id link, const std::string& why) override;
     [[nodiscard]] std::optional<crdt::version_vector> refuse_writes() override;
+    void accept_writes() noexcept override;
 
     bool dial(const std::string& address) override { return mesh_.dial(address); }
 

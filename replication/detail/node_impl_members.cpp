@@ -54,6 +54,7 @@ void node_impl::open_link(link_id link) {
                    link);
     protocols_.open(loop_.now(), *opened);
     life_.link_up(opened->peer().replica.node);
+    detector_.link_up(loop_.now(), opened->peer().replica);
     held_back_.erase(link);
     record_peer(opened->peer().replica, true, {});
     work_.set();
@@ -76,6 +77,12 @@ std::optional<crdt::version_vector> node_impl::refuse_writes() {
     }
     work_.set();
     return delta_.joined();
+}
+
+void node_impl::accept_writes() noexcept {
+    if (!is_overtaken_ && life_.phase() != codec::node_phase::stopping) {
+        objects_.thaw();
+    }
 }
 
 } // namespace phoenix::replication::detail

@@ -238,6 +238,9 @@ void list_exchange::tick(net::monotonic_time now, protocol_output& out) {
             }
         }
     }
+    if (is_leaving_ && !has_other_voter(latest_, self_)) {
+        cancel_leaving(out);
+    }
     if (is_leaving_ && !has_handed_over_) {
         advance_leaving();
     }

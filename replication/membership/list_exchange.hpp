@@ -71,7 +71,7 @@ public:
     [[nodiscard]] requests take_requests() noexcept;
 
     /// Refuses all further writes. Requests this node's removal once a majority of the other members have all of its
-    /// data.
+    /// data. If no other member can vote any more, the node stays, and accepts writes again.
     void leave();
 
     [[nodiscard]] bool is_leaving() const noexcept { return is_leaving_; }
@@ -140,6 +140,7 @@ private:
     [[nodiscard]] bool is_foreign(const link_state& link) const noexcept;
     [[nodiscard]] std::optional<codec::list_row> own_request() const;
     void advance_leaving();
+    void cancel_leaving(protocol_output& out);
     void send_requests(protocol_output& out);
     void check() const noexcept;
 

@@ -120,4 +120,16 @@ void list_exchange::advance_leaving() {
     }
 }
 
+void list_exchange::cancel_leaving(protocol_output& out) {
+    is_leaving_ = has_handed_over_ = false;
+    to_hand_over_.reset();
+    // A request that is left over would remove this node as soon as another voter has joined.
+    outgoing_.erase(self_);
+    collected_.erase(self_);
+    node_->accept_writes();
+    changed_();
+    out.log(net::log_level::warning, "leaving_cancelled",
+            "this node stays a member, and accepts writes again: no other member can vote any more");
+}
+
 } // namespace phoenix::replication

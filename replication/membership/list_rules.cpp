@@ -26,6 +26,12 @@ std::size_t count_members(const codec::agreed_list& in) noexcept {
     return static_cast<std::size_t>(std::ranges::count_if(in.rows, &codec::list_row::is_member));
 }
 
+bool has_other_voter(const codec::agreed_list& in, std::uint64_t node) noexcept {
+    return std::ranges::any_of(in.rows, [node](const codec::list_row& each) {
+        return each.is_member() && each.can_vote && each.node != node;
+    });
+}
+
 bool has_room_for(const codec::agreed_list& in, std::uint64_t node) noexcept {
     return has_member(in, node) || (count_members(in) < list_members_max &&
                                     (find_row(in, node) != nullptr || in.rows.size() < list_rows_max));

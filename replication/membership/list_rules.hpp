@@ -30,6 +30,9 @@ inline constexpr std::size_t list_rows_max = codec::limits().peers_max;
 
 [[nodiscard]] std::size_t count_members(const codec::agreed_list& in) noexcept;
 
+/// True if a member other than `node` can vote. Without such a member, `node` cannot leave.
+[[nodiscard]] bool has_other_voter(const codec::agreed_list& in, std::uint64_t node) noexcept;
+
 /// True if the list contains the node, or can take it without exceeding a limit.
 [[nodiscard]] bool has_room_for(const codec::agreed_list& in, std::uint64_t node) noexcept;
 

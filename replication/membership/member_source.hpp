@@ -45,6 +45,9 @@ public:
     /// some changes are too large to be sent.
     [[nodiscard]] virtual std::optional<crdt::version_vector> refuse_writes() = 0;
 
+    /// Undoes refuse_writes(), unless the node is stopping or was overtaken.
+    virtual void accept_writes() noexcept = 0;
+
     [[nodiscard]] virtual bool is_overtaken() const noexcept = 0;
 };
 

@@ -221,8 +221,12 @@ void object_store::set_self(const crdt::replica_id& self) noexcept {
 }
 
 void object_store::freeze(errc why) noexcept {
-    is_frozen_ = true;
     frozen_by_ = why;
+    update_restriction();
+}
+
+void object_store::thaw() noexcept {
+    frozen_by_.reset();
     update_restriction();
 }
 
@@ -237,21 +241,21 @@ void object_store::set_disk_full(bool is_full) noexcept {
 }
 
 bool object_store::can_change(const object_type& type, std::string_view key) const noexcept {
-    return !is_frozen_ && !is_reloading_ && !(is_disk_full_ && type.kept() != durability::memory) &&
+    return !is_frozen() && !is_reloading_ && !(is_disk_full_ && type.kept() != durability::memory) &&
            versions_.unknown_to(type) == 0 && key.size() <= key_bytes_max_;
 }
 
 void object_store::update_restriction() noexcept {
-    is_restricted_ = is_frozen_ || is_reloading_ || is_disk_full_ || versions_.is_any_unknown();
+    is_restricted_ = is_frozen() || is_reloading_ || is_disk_full_ || versions_.is_any_unknown();
 }
 
 void object_store::check_change(const object_type& type, std::string_view key) const {
     const std::string node = "node " + std::to_string(self_.node);
-    if (is_frozen_ && frozen_by_ == errc::stopping) {
+    if (frozen_by_ == errc::stopping) {
         throw_error(errc::stopping,
                     "changing an object: " + node + " is stopping, send your changes to another node");
     }
-    if (is_frozen_) {
+    if (is_frozen()) {
         throw_error(errc::overtaken, "changing an object: another process with the id of " + node +
                                          " has started later, so this process accepts no more changes");
     }

@@ -206,10 +206,11 @@ public:
     /// Continues as a later incarnation of the same node. Precondition: nothing is pending.
     void set_self(const crdt::replica_id& self) noexcept;
 
-    /// Makes local changes throw `why`: errc::overtaken or errc::stopping. Received deltas are still joined.
+    /// Makes local changes throw `why`, errc::overtaken or errc::stopping, until thaw(). Deltas are still joined.
     void freeze(errc why) noexcept;
+    void thaw() noexcept;
 
-    [[nodiscard]] bool is_frozen() const noexcept { return is_frozen_; }
+    [[nodiscard]] bool is_frozen() const noexcept { return frozen_by_.has_value(); }
 
     /// While this is set, local changes throw errc::reloading.
     void set_reloading(bool is_reloading) noexcept;
@@ -377,8 +378,7 @@ private:
     std::function<std::uint64_t()> wall_us_;
     /// True if check_change() may throw even if the key is short enough.
     bool is_restricted_ = false;
-    bool is_frozen_ = false;
-    errc frozen_by_{};
+    std::optional<errc> frozen_by_;
     bool is_reloading_ = false;
     bool is_disk_full_ = false;
     bool has_strict_changes_ = false;

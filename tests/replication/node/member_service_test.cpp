@@ -294,6 +294,59 @@ BOOST_AUTO_TEST_CASE(a_leaving_leader_hands_over_its_writes_and_its_vote) {
     BOOST_TEST(here.add(memory, &here[3]).listed() == (ids{2, 3, 4}));
 }
 
+BOOST_AUTO_TEST_CASE(if_the_last_two_voters_leave_at_once_one_stays_and_writes_again) {
+    lab here;
+    here.found({disk, memory});
+    std::optional<list_outcome> first;
+    here[1].machine->here().spawn(store_outcome(here[1].members->leave(), &first));
+    const list_outcome second = here.finish(here[2], here[2].members->leave());
+    here.all.run_for(10s);
+    const list_outcome other = first.value_or(list_outcome());
+    BOOST_TEST_REQUIRE(other.is_committed() != second.is_committed());
+    BOOST_TEST(is_outcome(second.is_committed() ? other : second, rejected, "no other member can vote"));
+
+    const host& staying = here[second.is_committed() ? 1 : 2];
+    staying.write("again");
+    const host& newcomer = here.add(disk, &staying);
+    here.all.run_for(4s);
+    BOOST_TEST(newcomer.holds("again"));
+    BOOST_TEST(staying.members->status().voters == (ids{staying.id, 4}));
+    BOOST_TEST(here.finish(staying, staying.members->leave()).is_committed());
+}
+
+BOOST_AUTO_TEST_CASE(a_leaving_node_waits_for_every_linked_member_since_a_majority_may_be_leaving_too) {
+    lab here;
+    here.found({memory, memory, memory});
+    for (const std::size_t id : {2, 3, 4}) {
+        here.all.clog(*here[id].machine, *here[1].machine);
+    }
+    here[4].write("last");
+    BOOST_TEST(is_outcome(here.finish(here[4], here[4].members->leave(1s)), unknown, "too few members have"));
+    BOOST_TEST((here[2].holds("last") && here[3].holds("last")));
+
+    here.all.unclog(*here[4].machine, *here[1].machine);
+    BOOST_TEST(here.finish(here[4], here[4].members->leave()).is_committed());
+    BOOST_TEST(here[1].holds("last"));
+}
+
+BOOST_AUTO_TEST_CASE(a_leaving_node_that_stops_while_it_is_listed_hands_over_later_data_too) {
+    lab here;
+    here.found({disk, memory, memory});
+    const host& leaving = here[3];
+    here.all.kill(*here[2].machine);
+    BOOST_TEST(is_outcome(here.finish(leaving, leaving.members->leave(1s)), unknown, "the voters"));
+    here[1].self->cut(3);
+    here[1].self->cut(4);
+    here[4].write("later");
+    here.all.run_for(100ms);
+    here.all.kill(*here[4].machine);
+    here.all.run_for(100ms);
+    here.all.after(1500ms, [&] { here[1].self->heal(3); });
+    here.all.stop(*leaving.machine);
+    here.all.run_for(3s);
+    BOOST_TEST(here[1].holds("later"));
+}
+
 BOOST_AUTO_TEST_CASE(a_voter_that_has_left_joins_again_with_its_old_directory) {
     lab here;
     here.found({disk, disk});
@@ -358,6 +411,47 @@ BOOST_AUTO_TEST_CASE(a_surviving_voter_recovers_the_list) {
     BOOST_TEST(here.finish(here[4], here[4].members->remove(2, departure::for_good)).is_committed());
     BOOST_TEST(here.add(disk, &here[4]).listed() == (ids{3, 4, 5}));
     BOOST_TEST(survivor.members->status().voters == (ids{3, 5}));
+}
+
+BOOST_AUTO_TEST_CASE(two_survivors_that_both_recover_choose_different_numbers) {
+    lab here;
+    here.found({disk, disk});
+    here.all.isolate(*here[2].machine);
+    here.all.isolate(*here[3].machine);
+    here.all.run_for(6s);
+    const list_outcome second = here.finish(here[2], here[2].members->recover());
+    const list_outcome third = here.finish(here[3], here[3].members->recover());
+    BOOST_TEST((second.is_committed() && third.is_committed()));
+    BOOST_TEST(second.number != third.number);
+}
+
+BOOST_AUTO_TEST_CASE(a_removal_succeeds_if_a_recovered_list_has_never_had_the_node) {
+    lab here;
+    here.found({disk, disk, memory});
+    const host& survivor = here[3];
+    here.all.kill(*survivor.machine);
+    here.add(memory, &here[1]);
+    BOOST_TEST(here[4].listed() == (ids{1, 2, 3, 4, 5}));
+    for (const std::size_t id : {1, 2, 5}) {
+        here.all.kill(*here[id].machine);
+    }
+    here.all.isolate(*survivor.machine);
+    here.all.start(*survivor.machine);
+    here.all.run_for(6s);
+    BOOST_TEST(here.finish(survivor, survivor.members->recover()).is_committed());
+
+    here.all.after(1s, [&] { here.all.rejoin(*survivor.machine); });
+    BOOST_TEST(here.finish(here[4], here[4].members->remove(5, departure::for_now, 30s)).is_committed());
+    BOOST_TEST(here[4].listed() == (ids{1, 2, 3, 4}));
+}
+
+BOOST_AUTO_TEST_CASE(the_failure_detector_watches_the_members_of_an_agreed_list) {
+    lab here;
+    here.found({memory});
+    BOOST_TEST(!here[1].self->is_suspected(2));
+    here.all.isolate(*here[2].machine);
+    here.all.run_for(2s);
+    BOOST_TEST(here[1].self->is_suspected(2));
 }
 
 BOOST_AUTO_TEST_CASE(a_delayed_request_undoes_no_later_change) {
