@@ -222,6 +222,7 @@ void node_impl::stop_writing(std::uint64_t later) {
     }
     is_overtaken_ = true;
     quorum_.exclude_self();
+    presence_->set_overtaken();
     objects_.freeze(errc::overtaken);
     loop_.log(net::log_level::error, node_component, "overtaken",
               "another process runs as node " + std::to_string(objects_.self().node) + " in incarnation " +

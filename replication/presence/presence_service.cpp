@@ -224,8 +224,6 @@ void presence_service::observe_members() {
         }
     }
     set_shown(self_, own(), own().is_alive && is_current(self_));
-    // A loading node that finds a later incarnation of itself is about to take an even later one.
-    is_overtaken_ = is_replaced(self_) && others_->phase() != codec::node_phase::loading;
 }
 
 bool presence_service::is_current(const crdt::replica_id& process) const noexcept {

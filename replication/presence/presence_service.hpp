@@ -46,6 +46,9 @@ public:
     /// Removes the entries of this node, here and on all other nodes. join() and update() then throw errc::stopping.
     void stop();
 
+    /// Makes join() and update() throw errc::overtaken. Call it when a later process has taken over the node's id.
+    void set_overtaken() noexcept { is_overtaken_ = true; }
+
     /// Hides all entries, without telling subscribers. Call it when no further tick() follows.
     void close() noexcept;
 

@@ -199,6 +199,23 @@ BOOST_FIXTURE_TEST_CASE(an_orderly_stop_removes_the_entries_at_once, line_of_thr
     BOOST_TEST(join_error(room, "Bob").starts_with("presence: node 1 is stopping"));
 }
 
+BOOST_FIXTURE_TEST_CASE(a_room_that_outlives_its_node_is_empty, line_of_three) {
+    const presence<std::string> room = lobby(one);
+    const user bob = lobby(two).join("Bob");
+    all.run_for(5s);
+    BOOST_TEST(room.size() == 1U);
+    all.stop(one.machine());
+    all.run_for(50ms);
+    BOOST_TEST(room.size() == 0U);
+}
+
+BOOST_FIXTURE_TEST_CASE(an_overtaken_process_refuses_its_first_entry, line_of_three) {
+    all.run_for(5s);
+    add(options(1, {"10.0.0.2:7000"}));
+    all.run_for(1s);
+    BOOST_TEST(join_error(lobby(one), "Ann").starts_with("presence: a later process runs as node 1"));
+}
+
 BOOST_FIXTURE_TEST_CASE(an_overtaken_process_loses_its_entries, line_of_three) {
     lobby_log here(one);
     lobby_log far(three);
@@ -315,6 +332,35 @@ BOOST_FIXTURE_TEST_CASE(a_cluster_without_entries_sends_nothing_and_keeps_its_ti
     BOOST_TEST(
         found.value("phoenix_protocol_frames_total", {{"direction", "out"}, {"protocol", "presence"}}) == 0);
     BOOST_TEST(found.value("phoenix_link_sessions_total", {{"peer", "1"}}) == 1);
+}
+
+BOOST_FIXTURE_TEST_CASE(a_silent_link_is_replaced_after_two_seconds_so_a_short_cut_hides_nothing,
+                        line_of_three) {
+    lobby_log events(two);
+    const user ann = lobby(one).join("Ann");
+    all.run_for(5s);
+    all.cut(one.machine(), two.machine());
+    all.run_for(1700ms);
+    BOOST_TEST(two.is_linked(1));
+    all.run_for(600ms);
+    BOOST_TEST(!two.is_linked(1));
+    all.run_for(699ms);
+    all.heal(one.machine(), two.machine());
+    all.run_for(10s);
+    BOOST_TEST(events.take() == "+Ann ");
+}
+
+BOOST_FIXTURE_TEST_CASE(a_restarted_node_stays_idle_if_no_entry_is_left, line_of_three) {
+    const user ann = lobby(one).join("Ann");
+    all.run_for(1s);
+    all.kill(one.machine());
+    all.start(one.machine());
+    all.run_for(5s);
+    const scrape found(*one);
+    BOOST_TEST(found.value("phoenix_protocol_frames_total", {{"direction", "in"}, {"protocol", "presence"}}) >
+               0);
+    BOOST_TEST(
+        found.value("phoenix_protocol_frames_total", {{"direction", "out"}, {"protocol", "presence"}}) == 0);
 }
 
 BOOST_FIXTURE_TEST_CASE(a_node_without_support_for_presence_is_left_alone, line_of_three) {
