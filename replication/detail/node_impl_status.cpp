@@ -9,6 +9,7 @@ void node_impl::write_metrics(telemetry::metric_writer& out) const {
     const node_status now = status(status_scope::brief);
     write_node_metrics(out, now);
     write_peer_metrics(out, now);
+    write_consistency_metrics(out, writes_.waits(), reads_.waits(), tokens_.waits(), tokens_.issued());
     write_loop_metrics(out, loop_.statistics());
     protocols_.write_metrics(out);
 }

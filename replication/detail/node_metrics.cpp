@@ -152,6 +152,22 @@ void write_node_metrics(metric_writer& out, const node_status& status) {
     write_buffers(out, status);
 }
 
+void write_consistency_metrics(telemetry::metric_writer& out, const wait_totals& writes,
+                               const wait_totals& reads, const wait_totals& tokens,
+                               std::uint64_t tokens_issued) {
+    auto waits = out.counter("phoenix_consistency_waits_total", "Finished waits for a level or a token.");
+    auto time = out.counter("phoenix_consistency_wait_seconds_total", "Time that these waits took.");
+    const auto add = [&](const char* kind, const wait_totals& counted) {
+        waits.add({{"kind", kind}, {"outcome", "met"}}, counted.met);
+        waits.add({{"kind", kind}, {"outcome", "timed_out"}}, counted.timed_out);
+        time.add({{"kind", kind}}, counted.time);
+    };
+    add("write", writes);
+    add("read", reads);
+    add("token", tokens);
+    out.counter("phoenix_tokens_issued_total", "Causal tokens that this node has issued.").add(tokens_issued);
+}
+
 void write_loop_metrics(metric_writer& out, const net::loop_statistics& counted) {
     out.counter("phoenix_loop_turns_total", "Iterations of the event loop.").add(counted.turns);
     out.counter("phoenix_loop_operations_total", "Operations on sockets and files.").add(counted.operations);

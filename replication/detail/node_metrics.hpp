@@ -2,6 +2,7 @@
 #pragma once
 
 #include <phoenix/net/loop.hpp>
+#include <phoenix/replication/detail/quorum.hpp>
 #include <phoenix/replication/node_status.hpp>
 #include <phoenix/replication/telemetry/metric_writer.hpp>
 
@@ -12,6 +13,11 @@ void write_node_metrics(telemetry::metric_writer& out, const node_status& status
 
 /// Writes the metrics that have the label `peer` or `address`.
 void write_peer_metrics(telemetry::metric_writer& out, const node_status& status);
+
+/// Writes the metrics of consistency levels and tokens.
+void write_consistency_metrics(telemetry::metric_writer& out, const wait_totals& writes,
+                               const wait_totals& reads, const wait_totals& tokens,
+                               std::uint64_t tokens_issued);
 
 void write_loop_metrics(telemetry::metric_writer& out, const net::loop_statistics& counted);
 

@@ -11,6 +11,7 @@
 #include <phoenix/replication/level.hpp>
 #include <phoenix/replication/membership/report_exchange.hpp>
 
+#include <cstdint>
 #include <functional>
 #include <utility>
 
@@ -38,6 +39,18 @@ private:
     const report_exchange& reports_;
     std::function<bool()> expects_peers_;
     bool counts_self_ = true;
+};
+
+/// Totals of the waits for a level or a token. A wait that is cancelled or refused is not counted.
+struct wait_totals {
+    std::uint64_t met = 0;
+    std::uint64_t timed_out = 0;
+    net::nanoseconds time{0};
+
+    void add(bool is_met, net::nanoseconds took) noexcept {
+        ++(is_met ? met : timed_out);
+        time += took;
+    }
 };
 
 /// Lets coroutines wait until something has changed. Unlike net::event, it keeps no state, and has a deadline.

@@ -12,7 +12,8 @@ net::task<acknowledgements> read_tracker::read_barrier(level wanted, net::nanose
         throw_error(errc::invalid_options,
                     "reading: expected a level without durable(), which is for writes");
     }
-    const net::monotonic_time deadline = net::later(loop_.now(), timeout);
+    const net::monotonic_time began = loop_.now();
+    const net::monotonic_time deadline = net::later(began, timeout);
     poll read;
     for (bool has_time = true;;) {
         if (read.self != delta_.self()) {
@@ -26,6 +27,7 @@ net::task<acknowledgements> read_tracker::read_barrier(level wanted, net::nanose
                 return is_complete && has_acknowledged(read, peer);
             });
         if (found.is_met || !has_time || deadline <= loop_.now()) {
+            waits_.add(found.is_met, loop_.now() - began);
             co_return found;
         }
         ask(read, wanted);

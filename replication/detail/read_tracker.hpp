@@ -35,6 +35,8 @@ public:
 
     [[nodiscard]] net::task<acknowledgements> read_barrier(level wanted, net::nanoseconds timeout);
 
+    [[nodiscard]] const wait_totals& waits() const noexcept { return waits_; }
+
     /// Resumes the waiting coroutines. Call it after each tick.
     void update() noexcept { ticked_.notify(); }
 
@@ -61,6 +63,7 @@ private:
     const quorum& members_;
     net::event& work_;
     change_signal ticked_;
+    wait_totals waits_;
 };
 
 } // namespace phoenix::replication::detail

@@ -59,6 +59,7 @@ causal_token token_tracker::issue() {
     for (const auto& [node, below] : agreed_below_) {
         token.former_.push_back({node, below, hash_former(seen, node, below)});
     }
+    ++issued_;
     return token;
 }
 
@@ -119,13 +120,16 @@ std::string token_tracker::find_missing(const causal_token& token) const {
 }
 
 net::task<> token_tracker::reach(causal_token token, net::nanoseconds timeout) {
-    const net::monotonic_time deadline = net::later(loop_.now(), timeout);
+    const net::monotonic_time began = loop_.now();
+    const net::monotonic_time deadline = net::later(began, timeout);
     for (bool has_time = true;;) {
         const std::string missing = find_missing(token);
         if (missing.empty()) {
+            waits_.add(true, loop_.now() - began);
             co_return;
         }
         if (!has_time || deadline <= loop_.now()) {
+            waits_.add(false, loop_.now() - began);
             throw std::system_error(net::errc::timed_out, "reaching a token: " + missing);
         }
         has_time = co_await ticked_.wait_until(deadline);

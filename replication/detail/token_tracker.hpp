@@ -35,6 +35,10 @@ public:
     /// Must be called before the node drops its state, so that later tokens still cover what clients have seen.
     void remember_state() { dropped_.merge(delta_.covered()); }
 
+    [[nodiscard]] const wait_totals& waits() const noexcept { return waits_; }
+
+    [[nodiscard]] std::uint64_t issued() const noexcept { return issued_; }
+
     /// Resumes the waiting coroutines. Call it after each tick.
     void update() noexcept { ticked_.notify(); }
 
@@ -52,6 +56,8 @@ private:
     /// One incarnation for each node. All members have reported the same batches of that node's earlier incarnations.
     std::map<std::uint64_t, std::uint64_t> agreed_below_;
     change_signal ticked_;
+    wait_totals waits_;
+    std::uint64_t issued_ = 0;
 };
 
 } // namespace phoenix::replication::detail

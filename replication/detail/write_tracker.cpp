@@ -40,7 +40,8 @@ acknowledgements write_tracker::acknowledged(const write_mark& mark, level wante
 net::task<acknowledgements> write_tracker::until_acknowledged(write_mark mark, level wanted,
                                                               net::nanoseconds timeout,
                                                               crdt::version_vector received) {
-    const net::monotonic_time deadline = net::later(loop_.now(), timeout);
+    const net::monotonic_time began = loop_.now();
+    const net::monotonic_time deadline = net::later(began, timeout);
     if (wanted.is_durable() && mark.origin == delta_.self() && mark.number != unsendable_batch) {
         const bool needs_peers = wanted.depends_on_members() || !wanted.is_met_by(on_disk_.has_disk(), 0, 1);
         on_disk_.request_sync(mark.number, needs_peers);
@@ -48,6 +49,7 @@ net::task<acknowledgements> write_tracker::until_acknowledged(write_mark mark, l
     for (bool has_time = true;;) {
         acknowledgements found = acknowledged(mark, wanted, received);
         if (found.is_met || !has_time || deadline <= loop_.now()) {
+            waits_.add(found.is_met, loop_.now() - began);
             co_return found;
         }
         has_time = co_await reported_.wait_until(deadline);

@@ -44,6 +44,8 @@ public:
         return until_acknowledged(mark, wanted, timeout, delta_.covered());
     }
 
+    [[nodiscard]] const wait_totals& waits() const noexcept { return waits_; }
+
     /// Resumes the waiting coroutines if the acknowledgements or the members may have changed.
     void update();
 
@@ -57,6 +59,7 @@ private:
     std::uint64_t changes_seen_ = 0;
     codec::node_phase phase_seen_ = codec::node_phase::loading;
     change_signal reported_;
+    wait_totals waits_;
 };
 
 } // namespace phoenix::replication::detail

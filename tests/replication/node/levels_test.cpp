@@ -4,6 +4,7 @@
 #include <phoenix/replication/core/error.hpp>
 #include <phoenix/replication/level.hpp>
 
+#include "../telemetry/scrape.hpp"
 #include "sim_lab.hpp"
 
 #include <boost/test/unit_test.hpp>
@@ -403,6 +404,33 @@ BOOST_AUTO_TEST_CASE(a_token_names_the_state_that_a_reloading_node_has_dropped) 
     BOOST_TEST_REQUIRE(lab.all.run_until([&] { return lab.hits(3) == 0; }, 20s));
     BOOST_TEST(lab.reach(3, lab[3]->token()) == "reached");
     BOOST_TEST(lab.hits(3) == 1U);
+}
+
+BOOST_AUTO_TEST_CASE(the_metrics_count_the_waits_for_levels_and_tokens) {
+    levels_lab lab({.count = 2});
+    lab.all.isolate(lab.machine(2));
+    lab.write(2, level::local);
+    lab.write(1, level::local);
+    lab.write(1, level::local);
+    lab.write(1, level::all, 100ms);
+    lab.read(1, level::local);
+    lab.read(1, level::all, 200ms);
+    lab.reach(1, lab[1]->token());
+    lab.reach(1, lab[2]->token());
+
+    const scrape found(*lab[1]);
+    const auto expect = [&](const char* kind, double met, double seconds) {
+        BOOST_TEST(found.value("phoenix_consistency_waits_total", {{"kind", kind}, {"outcome", "met"}}) ==
+                   met);
+        BOOST_TEST(
+            found.value("phoenix_consistency_waits_total", {{"kind", kind}, {"outcome", "timed_out"}}) == 1);
+        BOOST_TEST(found.value("phoenix_consistency_wait_seconds_total", {{"kind", kind}}) == seconds,
+                   boost::test_tools::tolerance(0.05));
+    };
+    expect("write", 2, 0.1);
+    expect("read", 1, 0.2);
+    expect("token", 1, 5);
+    BOOST_TEST(found.value("phoenix_tokens_issued_total") == 1);
 }
 
 BOOST_AUTO_TEST_CASE(a_damaged_token_is_refused) {
