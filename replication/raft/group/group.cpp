@@ -99,6 +99,14 @@ void group::recover() {
     recover_alone(*hosted_);
 }
 
+net::task<> group::discard(net::nanoseconds timeout) {
+    return discard_group(hosted_, timeout);
+}
+
+void group::prefer_founding(std::uint64_t founding) noexcept {
+    hosted_->preferred_founding = founding;
+}
+
 group_status group::status() const {
     return hosted_->status();
 }

@@ -106,8 +106,17 @@ public:
     /// Lets this node continue alone after a majority of the voters has been lost for good. Any command that is missing
     /// from this node's log is discarded, so do this on the survivor with the highest `group_status::last_term`; break
     /// ties by the highest `last`. Refused while this node can reach a majority. Add other nodes afterwards; former
-    /// members first need empty directories.
+    /// members first need discard(), or empty directories.
     void recover();
+
+    /// Deletes this node's data of the group, so that the node can found or join another group of the same name. The
+    /// node forgets its votes, so use this only if its present group is given up for good. The node's other groups
+    /// keep their data, but restart, which ends their pending requests. Refused if the service has no directory.
+    [[nodiscard]] net::task<> discard(net::nanoseconds timeout = default_timeout);
+
+    /// Names the valid one among the groups of this name, by its `configuration::founding`; 0 names none. If this node
+    /// belongs to another group, it does a discard() as soon as the leader of the valid one adds it. Not kept on disk.
+    void prefer_founding(std::uint64_t founding) noexcept;
 
     // --- Inspection.
 

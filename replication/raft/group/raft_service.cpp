@@ -10,6 +10,7 @@
 #include <phoenix/replication/raft/group/detail/group_runner.hpp>
 #include <phoenix/replication/raft/log/disk_id.hpp>
 
+#include <algorithm>
 #include <array>
 #include <optional>
 #include <system_error>
@@ -107,14 +108,22 @@ net::task<> raft_service::run() {
         lock = co_await lock_directory(context_->options.directory);
     }
     std::string doubt;
+    const auto is_discarded = [](const auto& each) {
+        return each.second->is_discarded;
+    };
     do {
         doubt = co_await run_as_member(doubt);
-    } while (!doubt.empty());
+    } while (!doubt.empty() || std::ranges::any_of(groups_, is_discarded));
 }
 
 net::task<std::string> raft_service::run_as_member(std::string doubt) {
     std::optional<directory_content> content;
     if (!context_->options.directory.empty()) {
+        for (const auto& [id, each] : groups_) {
+            if (each->is_discarded) {
+                co_await mark_discarded(context_->options.directory, id);
+            }
+        }
         content = co_await open_directory(context_.get(), doubt);
     } else {
         context_->self.disk = new_disk_id(context_->loop);

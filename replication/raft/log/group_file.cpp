@@ -8,7 +8,7 @@ namespace phoenix::replication::raft {
 namespace {
 
 /// Indexed by group_file::kind.
-constexpr std::array<std::string_view, 3> file_prefixes{"snapshot-", "incoming-", "entries-"};
+constexpr std::array<std::string_view, 4> file_prefixes{"snapshot-", "incoming-", "entries-", "discarded-"};
 constexpr std::size_t name_digits = 16;
 
 [[nodiscard]] std::string padded_hex(std::uint64_t number) {
@@ -20,7 +20,8 @@ constexpr std::size_t name_digits = 16;
 [[nodiscard]] std::string name_of(const group_file& file) {
     std::string name =
         std::string(file_prefixes.at(static_cast<std::size_t>(file.what))) + padded_hex(file.group);
-    return file.what == group_file::kind::snapshot ? name : name + "-" + padded_hex(file.index.value);
+    const bool has_index = file.what == group_file::kind::incoming || file.what == group_file::kind::segment;
+    return has_index ? name + "-" + padded_hex(file.index.value) : name;
 }
 
 } // namespace
@@ -30,7 +31,7 @@ std::string group_file::path_in(const std::string& folder) const {
 }
 
 std::optional<group_file> group_file::parse(std::string_view name) {
-    for (const kind each : {kind::snapshot, kind::incoming, kind::segment}) {
+    for (const kind each : {kind::snapshot, kind::incoming, kind::segment, kind::discarded}) {
         const std::string_view prefix = file_prefixes.at(static_cast<std::size_t>(each));
         if (!name.starts_with(prefix)) {
             continue;

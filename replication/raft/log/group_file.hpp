@@ -15,9 +15,10 @@ inline constexpr std::string_view unfinished_ending = ".new";
 
 struct group_file {
     enum class kind : std::uint8_t {
-        snapshot, ///< the latest snapshot; `index` is 0
-        incoming, ///< the part received so far of another member's snapshot at `index`
-        segment,  ///< committed entries up to `index` that were moved out of the shared log
+        snapshot,  ///< the latest snapshot; `index` is 0
+        incoming,  ///< the part received so far of another member's snapshot at `index`
+        segment,   ///< committed entries up to `index` that were moved out of the shared log
+        discarded, ///< an empty file: all other data of the group is void, and is being removed; `index` is 0
     };
 
     kind what;

@@ -8,6 +8,7 @@
 #include <phoenix/replication/raft/log/snapshot_stream.hpp>
 
 #include <algorithm>
+#include <set>
 #include <tuple>
 #include <utility>
 
@@ -39,6 +40,27 @@ constexpr std::string_view damaged_prefix = "damaged-";
     }
 }
 
+/// Removes the files of all discarded groups, except the marks. Returns the ids of these groups.
+[[nodiscard]] net::task<std::set<std::uint64_t>> remove_discarded(std::string folder,
+                                                                  std::vector<group_file>* files) {
+    std::set<std::uint64_t> discarded;
+    for (const group_file& each : *files) {
+        if (each.what == group_file::kind::discarded) {
+            discarded.insert(each.group);
+        }
+    }
+    const auto is_void = [&](const group_file& each) {
+        return each.what != group_file::kind::discarded && discarded.contains(each.group);
+    };
+    for (const group_file& each : *files) {
+        if (is_void(each)) {
+            co_await net::remove_file(each.path_in(folder));
+        }
+    }
+    std::erase_if(*files, is_void);
+    co_return discarded;
+}
+
 } // namespace
 
 net::task<directory_content> read_directory(std::string folder) {
@@ -59,13 +81,16 @@ net::task<directory_content> read_directory(std::string folder) {
     }
     std::ranges::sort(found.files, {},
                       [](const group_file& each) { return std::tuple(each.what, each.group, each.index); });
-    log_replay replay;
+    std::set<std::uint64_t> discarded = co_await remove_discarded(folder, &found.files);
+    log_replay replay(std::move(discarded));
     for (const group_file& each : found.files) {
         if (each.what == group_file::kind::snapshot) {
             snapshot_point point = co_await verify_snapshot(each.path_in(folder));
             replay.add_snapshot(each.group, std::move(point));
         } else if (each.what == group_file::kind::segment && each.index > replay.snapshot_of(each.group)) {
             co_await replay_segment(each.path_in(folder), &replay);
+        } else if (each.what == group_file::kind::discarded) {
+            replay.add_snapshot(each.group, {}); // a checkpoint needs at least one group
         }
     }
     const auto visit = [&](const record& each) {
@@ -96,6 +121,12 @@ net::task<> write_checkpoint_file(std::string folder, std::uint64_t first_record
     const std::string path = checkpoint_path(folder);
     record_writer file = co_await record_writer::create(path + std::string(unfinished_ending));
     co_await file.add(only);
+    co_await file.commit(path);
+}
+
+net::task<> mark_discarded(std::string folder, std::uint64_t group) {
+    const std::string path = group_file{group_file::kind::discarded, group}.path_in(folder);
+    record_writer file = co_await record_writer::create(path + std::string(unfinished_ending));
     co_await file.commit(path);
 }
 

@@ -5,6 +5,7 @@
 //   segment-N        the write-ahead log that all groups share (journal/journal.hpp)
 //   checkpoint       the number of the first record in that log that is still needed
 //   snapshot-GROUP, entries-GROUP-INDEX, incoming-GROUP-INDEX      the files of each group (group_file.hpp)
+//   discarded-GROUP  exists while the data of a group is being removed
 #pragma once
 
 #include <phoenix/net/task.hpp>
@@ -44,6 +45,10 @@ struct directory_content {
 
 /// Writes the checkpoint file, which states that the write-ahead log is needed only from `first_record` on.
 [[nodiscard]] net::task<> write_checkpoint_file(std::string folder, std::uint64_t first_record);
+
+/// Makes read_directory() ignore all data that a group has, and remove the group's files. shared_log then completes the
+/// removal. Do not call this while a shared_log uses the directory.
+[[nodiscard]] net::task<> mark_discarded(std::string folder, std::uint64_t group);
 
 /// Renames all data files to "damaged-NUMBER-NAME", so that a new member can use the directory.
 [[nodiscard]] net::task<> set_aside(std::string folder, std::uint64_t number);

@@ -116,6 +116,9 @@ void log_replay::take(std::span<const std::byte> payload) {
     crdt::byte_reader in(payload);
     const log_record head = read_head(in);
     saved_state& log = groups_[head.group];
+    if (discarded_.contains(head.group)) {
+        return;
+    }
     log.vote = head.vote.value_or(log.vote);
     if (head.snapshot) {
         take_checkpoint(log, head);

@@ -11,6 +11,7 @@
 #include <cstdint>
 #include <map>
 #include <optional>
+#include <set>
 #include <span>
 #include <utility>
 #include <vector>
@@ -42,6 +43,9 @@ void write_point(crdt::byte_writer& out, const snapshot_point& from);
 
 class log_replay {
 public:
+    /// The groups in `discarded` end up empty, whatever their records contain.
+    explicit log_replay(std::set<std::uint64_t> discarded = {}) noexcept : discarded_(std::move(discarded)) {}
+
     /// Sets the snapshot after which the log of a group begins. Call this before take().
     void add_snapshot(std::uint64_t group, snapshot_point point) {
         groups_[group].snapshot = std::move(point);
@@ -58,6 +62,7 @@ public:
     [[nodiscard]] std::map<std::uint64_t, saved_state> finish() noexcept { return std::move(groups_); }
 
 private:
+    std::set<std::uint64_t> discarded_;
     std::map<std::uint64_t, saved_state> groups_;
 };
 

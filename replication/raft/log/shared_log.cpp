@@ -28,7 +28,15 @@ shared_log::shared_log(net::loop& owner, std::string folder, const log_options& 
     for (const group_file& each : before.files) {
         if (each.what == group_file::kind::segment) {
             groups_.at(each.group).segments.push_back(each.index);
+        } else if (each.what == group_file::kind::discarded) {
+            discard_marks_.push_back(each);
         }
+    }
+    if (discard_marks_.empty()) {
+        is_purged_.set();
+    } else {
+        checkpoint_due_.set();
+        is_used_.set();
     }
     if (!before.has_checkpoint) {
         checkpoint_due_.set(); // without a checkpoint file, a lost journal would look like an unused one
@@ -36,6 +44,11 @@ shared_log::shared_log(net::loop& owner, std::string folder, const log_options& 
     if (journal_.last() > 0) {
         is_used_.set();
     }
+}
+
+net::task<> shared_log::until_ready() {
+    co_await is_purged_.wait();
+    co_await flush();
 }
 
 saved_state shared_log::take(std::uint64_t group) {
@@ -134,10 +147,23 @@ net::task<> shared_log::checkpoint() {
     bytes_since_checkpoint_ = 0;
     co_await flush();
     co_await write_checkpoint_file(folder_, first);
+    if (!is_purged_.is_set()) {
+        co_await remove_discard_marks();
+    }
     if (bytes_since_checkpoint_ < options_.checkpoint_after_bytes) {
         checkpoint_due_.reset();
     }
     journal_.forget_before(first);
+}
+
+net::task<> shared_log::remove_discard_marks() {
+    while (!discard_marks_.empty()) {
+        co_await net::remove_file(discard_marks_.back().path_in(folder_));
+        discard_marks_.pop_back();
+    }
+    // If a mark returned after a loss of power, it would void the group's new data.
+    co_await net::sync_directory(folder_);
+    is_purged_.set();
 }
 
 net::task<> shared_log::remove_covered_segments(std::uint64_t group, group_log* of) {

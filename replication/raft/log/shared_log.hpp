@@ -28,6 +28,7 @@
 #include <optional>
 #include <span>
 #include <string>
+#include <vector>
 
 namespace phoenix::replication::raft {
 
@@ -39,6 +40,10 @@ public:
 
     /// Writes records and checkpoints until the task is cancelled.
     [[nodiscard]] net::task<> run();
+
+    /// Waits until the records of discarded groups (mark_discarded()) are gone, and then like flush(). Call this before
+    /// any group appends a record.
+    [[nodiscard]] net::task<> until_ready();
 
     /// Returns the data that a group had before the restart. The data of a group that is never taken stays on disk.
     [[nodiscard]] saved_state take(std::uint64_t group);
@@ -89,6 +94,7 @@ private:
     /// again is cheaper.
     [[nodiscard]] net::task<> write_segment(std::uint64_t group, group_log* of);
     [[nodiscard]] net::task<> remove_covered_segments(std::uint64_t group, group_log* of);
+    [[nodiscard]] net::task<> remove_discard_marks();
     std::uint64_t append_record(std::span<const std::byte> payload);
 
     net::loop& loop_;
@@ -100,6 +106,9 @@ private:
     /// Set once there is a record. Until then, no disk space is allocated for the journal.
     net::event is_used_;
     net::event checkpoint_due_;
+    /// The marks of discarded groups. They are removed after the first checkpoint; `is_purged_` is set then.
+    std::vector<group_file> discard_marks_;
+    net::event is_purged_;
 };
 
 } // namespace phoenix::replication::raft

@@ -7,6 +7,7 @@
 
 #include <algorithm>
 #include <optional>
+#include <set>
 #include <string>
 #include <vector>
 
@@ -57,6 +58,52 @@ BOOST_AUTO_TEST_CASE(groups_that_were_founded_twice_never_mix) {
     BOOST_TEST(here.at(2).has_said("was founded twice"));
     BOOST_TEST(here.state(2).all() == texts{"2"});
     BOOST_TEST(here.propose(1, "tea").is_committed());
+}
+
+BOOST_AUTO_TEST_CASE(a_node_gives_up_its_group_for_the_preferred_one_and_keeps_its_other_groups) {
+    service_lab here({.nodes = 2, .is_founded = false, .groups = 2, .snapshot_after = 10});
+    here.found(1);
+    BOOST_TEST(here.await(2, here.group(2, 1).propose(bytes_of("kept"))).is_committed());
+    for (const std::uint64_t id : {1, 2}) {
+        here.await(id, here.group(id).found());
+    }
+    here.write(2, "milk", 30);
+    here.written.clear();
+    here.write(1, "tea");
+
+    here.group(2).prefer_founding(here.status(1).members.founding);
+    here.await(1, here.group(1).add_member(2));
+    BOOST_TEST(here.has_converged());
+    here.kill(1);
+    here.restart(2);
+    BOOST_TEST(here.status(2).members.voters.size() == 2U);
+    here.restart(1);
+    BOOST_TEST(here.has_converged());
+    BOOST_TEST(here.await(2, here.group(2, 1).propose(bytes_of("added"))).is_committed());
+    BOOST_TEST(here.state(2, 1).all() == (texts{"kept", "added"}));
+    BOOST_TEST(!here.at(2).has_said("cannot be trusted"));
+}
+
+BOOST_AUTO_TEST_CASE(a_crash_during_a_discard_leaves_all_of_the_group_or_nothing) {
+    std::set<std::size_t> sizes;
+    bool has_finished = false;
+    for (net::nanoseconds delay = 0ms; !has_finished; delay += 500us) {
+        service_lab here({.nodes = 1, .groups = 2, .snapshot_after = 10});
+        here.found(1);
+        BOOST_TEST(here.await(1, here.group(1, 1).propose(bytes_of("kept"))).is_committed());
+        here.write(1, "tea", 15);
+        here.machine(1).here().spawn(here.group(1).discard());
+        here.all.run_for(delay);
+        has_finished = here.status(1).is_running && here.status(1).members.voters.empty();
+        here.all.lose_power(here.machine(1));
+        here.restart(1);
+        here.all.run_for(1s);
+        sizes.insert(here.state(1).all().size());
+        BOOST_TEST(here.status(1).members.voters.empty() == here.state(1).all().empty());
+        BOOST_TEST(here.state(1, 1).all() == texts{"kept"});
+        BOOST_TEST_REQUIRE((delay < 200ms));
+    }
+    BOOST_TEST(sizes == (std::set<std::size_t>{0, 15}));
 }
 
 // --- Changes.

@@ -9,6 +9,7 @@
 #include <string>
 #include <system_error>
 #include <utility>
+#include <variant>
 
 namespace phoenix::replication::raft {
 
@@ -25,12 +26,21 @@ group_driver::group_driver(hosted_group& group, shared_log* log, net::scope& wor
 
 void group_driver::receive(const message& received, std::uint64_t founding) {
     const std::uint64_t own = group_.core().log().members().founding;
-    if (own != 0 && founding != 0 && own != founding) {
+    const bool is_foreign = own != 0 && founding != 0 && own != founding;
+    if (is_foreign && founding == group_.preferred_founding && log_ != nullptr) {
+        // Only a leader shows that the other group works, and that it wants this node as a member.
+        if (std::holds_alternative<append_request>(received.body)) {
+            group_.discard("node " + std::to_string(received.from.node) +
+                           " leads the group that replaces it");
+        }
+    } else if (is_foreign) {
         group_.context().loop.log(net::log_level::error, raft_component, "raft_founded_twice",
                                   "group " + group_.name() + " was founded twice, or recovered: node " +
                                       std::to_string(received.from.node) +
                                       " belongs to a different group of the same name. Keep one group, and "
-                                      "empty the Raft directories of the other group's nodes",
+                                      "empty the Raft directories of the other group's nodes. This deletes "
+                                      "their data of all groups, so first check that each has a majority "
+                                      "without them",
                                   {{"group", group_.name()}, {"peer", received.from.node}});
     } else if (foundings_ == 0 || own != 0) {
         group_.step(received);

@@ -61,7 +61,7 @@ net::task<> group_runner::serve(net::scope& children, group_runner* self) {
     if (self->log_) {
         children.spawn(self->log_->run());
         // The previous process's last records may exist only in the page cache, so flush them before relying on them.
-        const auto first = co_await net::when_any(self->log_->flush(), self->stop_requested_.wait());
+        const auto first = co_await net::when_any(self->log_->until_ready(), self->stop_requested_.wait());
         if (first.index() == 1 && !self->log_->has_failed()) {
             co_return;
         }
@@ -239,6 +239,9 @@ void group_runner::run_group(std::uint64_t group) {
         // Until this node rejoins as a new member, clients must not read a state that is known to be wrong.
         hosted.stop_applying(hosted.doubt);
         renew(hosted.doubt);
+    }
+    if (hosted.is_discarded) {
+        stop_requested_.set();
     }
 }
 

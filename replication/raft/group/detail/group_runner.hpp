@@ -29,9 +29,9 @@ public:
     /// `content` is empty if the node has no directory. The other arguments must outlive the runner.
     group_runner(service_context& with, const group_map& groups, std::optional<directory_content> content);
 
-    /// Runs the groups until the task is cancelled, then hands over leadership and returns an empty string. If this
-    /// node must drop its data and rejoin as a new member, returns the reason instead. Throws errc::not_durable if the
-    /// disk fails.
+    /// Runs the groups until the task is cancelled or a group is discarded, then hands over leadership and returns an
+    /// empty string. If this node must drop its data and rejoin as a new member, returns the reason instead. Throws
+    /// errc::not_durable if the disk fails.
     [[nodiscard]] net::task<std::string> run();
 
     /// True while the groups are running. The functions below may be called only then.

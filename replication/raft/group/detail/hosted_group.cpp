@@ -22,6 +22,7 @@ void hosted_group::start(group_host& host, saved_state before) {
     state_.reset();
     failure_.clear();
     doubt.clear();
+    is_discarded = false;
     skipped_.clear();
     history_.clear();
     was_member_ = false;
@@ -43,6 +44,15 @@ void hosted_group::close(const std::string& why) {
 void hosted_group::wake() {
     if (is_running()) {
         host_->wake();
+    }
+}
+
+void hosted_group::discard(const std::string& why) {
+    if (!std::exchange(is_discarded, true)) {
+        with_.loop.log(net::log_level::warning, raft_component, "raft_group_discarded",
+                       "group " + name_ + ": this node discards its data of the group, because " + why,
+                       {{"node", with_.self.node}, {"group", name_}, {"reason", why}});
+        wake();
     }
 }
 

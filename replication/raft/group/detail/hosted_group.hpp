@@ -89,6 +89,9 @@ public:
     /// Asks for a call of tick(), if the group is running.
     void wake();
 
+    /// Makes the service restart all groups, and this one without its data. Precondition: there is a directory.
+    void discard(const std::string& why);
+
     /// Ends this process's session, and hands over if this member is the leader.
     void prepare_stop();
 
@@ -135,6 +138,10 @@ public:
 
     /// The reason why this member must drop its data and join again; empty if all is well.
     std::string doubt;
+    /// See group::prefer_founding().
+    std::uint64_t preferred_founding = 0;
+    /// True from discard() until the group has started again, without its data.
+    bool is_discarded = false;
     group_counters counters;
     /// Allows only one backup at a time.
     net::semaphore backups{1};

@@ -117,6 +117,20 @@ net::task<> found_group(hosted_group* group, std::string backup) {
     co_await group->wait_while(founding, "founding", net::nanoseconds::max());
 }
 
+net::task<> discard_group(hosted_group* group, net::nanoseconds timeout) {
+    if (group->context().options.directory.empty()) {
+        refuse_request(*group, "discarding", "expected a service with a directory");
+    }
+    bool has_asked = false;
+    const hosted_group::obstacle discarding = [&]() -> std::string {
+        if (!std::exchange(has_asked, true)) {
+            group->discard("the program has asked for it");
+        }
+        return group->is_discarded ? "the groups of this node are still stopping" : "";
+    };
+    co_await group->wait_while(discarding, "discarding", timeout);
+}
+
 net::task<> add_to_group(hosted_group* group, std::uint64_t node, bool votes, std::uint32_t priority,
                          net::nanoseconds timeout) {
     const auto edit = [group, node, votes, priority](configuration& members) {

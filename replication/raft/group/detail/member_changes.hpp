@@ -23,6 +23,8 @@ namespace phoenix::replication::raft {
 
 void recover_alone(hosted_group& group);
 
+[[nodiscard]] net::task<> discard_group(hosted_group* group, net::nanoseconds timeout);
+
 /// If this member is the leader, begins to replace a member whose node has announced a different directory. The new
 /// member joins as a learner. Returns true if a member needs to be replaced.
 bool replace_lost_member(hosted_group& group);
