@@ -90,13 +90,14 @@ agreed_list decode<agreed_list>(std::span<const std::byte> payload, const limits
 
 frame encode(const list_status& message, const limits& bounds) {
     detail::message_builder out(list_status::kind, bounds, 0);
-    return out.finish(wire::CreateListStatus(out.flat(), message.founding, message.number, message.admits));
+    return out.finish(wire::CreateListStatus(out.flat(), message.founding, message.number, message.admits,
+                                             message.can_vote));
 }
 
 template <>
 list_status decode<list_status>(std::span<const std::byte> payload, const limits& bounds) {
     const auto& flat = detail::verified<wire::ListStatus>(list_status::kind, payload, bounds);
-    return {flat.founding(), flat.number(), flat.admits()};
+    return {flat.founding(), flat.number(), flat.admits(), flat.can_vote()};
 }
 
 frame encode(const list_request& message, const limits& bounds) {

@@ -57,6 +57,8 @@ struct list_status {
     std::uint64_t number = 0;
     /// True if the sender is ready to exchange data with the receiver on this connection.
     bool admits = false;
+    /// True if the sender has a disk for the Raft group.
+    bool can_vote = false;
 
     friend bool operator==(const list_status&, const list_status&) = default;
 };

@@ -319,7 +319,9 @@ net::task<list_outcome> member_service::remove(std::uint64_t node, departure how
     }
     const codec::list_row* const present = find_row(lists.current(), node);
     if (present == nullptr) {
-        co_return list_outcome::rejected("expected the id of a member, but " + name + " has never been one");
+        co_return list_outcome::rejected(lists.current().number == 0 ? "this node has no member list"
+                                                                     : "expected the id of a member, but " +
+                                                                           name + " has never been one");
     }
     const codec::list_row removed = removing_row(*present, how);
     // A higher listing shows that the node was removed, and has joined again since.

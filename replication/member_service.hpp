@@ -118,7 +118,7 @@ public:
 
     /// Creates the first list from this node's present members. Rejected if this node cannot vote, or if there is a
     /// list already. Also rejected unless all members and dialled peers are linked to this node and have a
-    /// member_service.
+    /// member_service. Of the members that can vote, only the one with the lowest id may found the list.
     [[nodiscard]] net::task<list_outcome> found(net::nanoseconds timeout = default_timeout);
 
     /// Waits until the list contains this node with its present address. Rejected if the node has left, or if the list

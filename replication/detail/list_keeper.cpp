@@ -1,6 +1,7 @@
 #include <phoenix/replication/detail/list_keeper.hpp>
 
 #include <phoenix/net/error.hpp>
+#include <phoenix/replication/core/scope_exit.hpp>
 #include <phoenix/replication/detail/protocol_host.hpp>
 #include <phoenix/replication/membership/list_rules.hpp>
 
@@ -20,6 +21,10 @@ constexpr net::nanoseconds keeper_timeout = std::chrono::seconds(1);
 /// A recovered group skips at least this many numbers. The lost voters may have committed lists that the survivor has
 /// never seen, and no number may be used for two lists.
 constexpr std::uint64_t numbers_skipped = 1'000'000;
+
+[[nodiscard]] bool is_sole_voter(const raft::group_status& in) noexcept {
+    return in.members.voters.size() == 1 && !in.members.is_joint() && in.members.is_voter(in.self);
+}
 
 } // namespace
 
@@ -41,6 +46,7 @@ std::vector<std::byte> list_keeper::apply(const raft::command& next) {
         return {};
     }
     number_ = list.number;
+    committed_by_ = list.group;
     encoded_.assign(next.data.begin(), next.data.end());
     exchange_.offer(list);
     return {std::byte{1}};
@@ -55,6 +61,7 @@ void list_keeper::restore(crdt::byte_reader& in) {
     const std::span<const std::byte> saved = in.read_raw(in.read_count(1, "bytes of a member list"));
     const codec::agreed_list list = saved.empty() ? codec::agreed_list() : read_list(saved);
     number_ = list.number;
+    committed_by_ = list.group;
     encoded_.assign(saved.begin(), saved.end());
     exchange_.offer(list);
 }
@@ -74,7 +81,12 @@ net::task<list_outcome> list_keeper::commit(codec::agreed_list next, net::nanose
 // --- Founding and recovering.
 
 net::task<list_outcome> list_keeper::found(net::nanoseconds timeout) {
+    if (std::exchange(is_founding_, true)) {
+        co_return list_outcome::rejected("this node is founding a list already");
+    }
+    const scope_exit guard([this] { is_founding_ = false; });
     co_await group_.allow_stale_read(timeout);
+    co_await discard_lost_group(timeout);
     std::string obstacle = exchange_.founding_obstacle();
     if (obstacle.empty()) {
         // The group exists already if an earlier founding was interrupted.
@@ -93,10 +105,29 @@ net::task<list_outcome> list_keeper::found(net::nanoseconds timeout) {
     co_return co_await commit(std::move(first), timeout);
 }
 
+net::task<> list_keeper::discard_lost_group(net::nanoseconds timeout) {
+    const raft::group_status now = status();
+    const bool has_data = !now.members.voters.empty() || now.term != raft::term();
+    if (!has_data || is_sole_voter(now) || !exchange_.founding_obstacle().empty()) {
+        co_return;
+    }
+    // All members are linked. So if the group still has a majority, it answers, and supplies its list.
+    const bool is_alive = co_await attempt(group_.catch_up(2 * keeper_timeout));
+    if (!is_alive && exchange_.founding_obstacle().empty()) {
+        co_await group_.discard(timeout);
+    }
+}
+
+bool list_keeper::is_recovering() const {
+    const raft::group_status now = status();
+    return is_sole_voter(now) && (now.applied != now.last || committed_by_ == exchange_.latest().group);
+}
+
 net::task<list_outcome> list_keeper::recover(net::nanoseconds timeout) {
     // The group has a new founding id already if an earlier recovery was interrupted.
     if (!status().is_leader() || status().members.founding == exchange_.latest().group) {
         group_.recover();
+        group_.prefer_founding(0);
     }
     co_await group_.catch_up(timeout);
     codec::agreed_list next = exchange_.latest();
@@ -136,6 +167,8 @@ std::uint64_t list_keeper::find_misplaced() const {
 }
 
 net::task<> list_keeper::serve() {
+    // This node may be left with another group: from a founding that failed, or from before a recovery.
+    group_.prefer_founding(is_recovering() ? 0 : exchange_.latest().group);
     list_exchange::requests wanted = exchange_.take_requests();
     if (!leads() || (wanted.empty() && find_misplaced() == 0)) {
         co_return;

@@ -45,6 +45,10 @@ private:
     void snapshot(crdt::byte_writer& out) const override;
     void restore(crdt::byte_reader& in) override;
 
+    /// Discards the data of a group that has neither a list nor a majority, so that a new one can be founded.
+    [[nodiscard]] net::task<> discard_lost_group(net::nanoseconds timeout);
+    /// True if this node has recovered the group, and may not have committed a list in it yet.
+    [[nodiscard]] bool is_recovering() const;
     /// True if this node leads the group that has committed the latest list.
     [[nodiscard]] bool leads() const;
     /// Returns a node that must enter or leave the group; 0 if there is none.
@@ -61,9 +65,11 @@ private:
     net::loop& loop_;
     list_exchange& exchange_;
     const std::size_t voters_max_;
-    /// The number and the encoding of the list in the group's state.
+    /// The number, the field `group` and the encoding of the list in the group's state.
     std::uint64_t number_ = 0;
+    std::uint64_t committed_by_ = 0;
     std::vector<std::byte> encoded_;
+    bool is_founding_ = false;
     /// Initialized last, since opening the group takes a snapshot of the state.
     raft::group group_;
 };

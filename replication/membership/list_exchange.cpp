@@ -36,6 +36,13 @@ void check_list(const codec::agreed_list& list) {
            " does not contain node " + std::to_string(has_member(list, self) ? peer : self);
 }
 
+[[nodiscard]] std::string describe_refusal(const codec::agreed_list& list, std::uint64_t self,
+                                           std::uint64_t peer) {
+    return describe_exclusion(list, self, peer) + ". Node " + std::to_string(peer) +
+           " does not take part in agreed lists: restart it with a member_service (phoenix-peer "
+           "--agreed-members)";
+}
+
 } // namespace
 
 list_exchange::list_exchange(std::string address, bool can_vote, std::function<void()> changed)
@@ -140,6 +147,15 @@ std::string list_exchange::founding_obstacle() const {
                    " is not linked to this node, or does not take part in agreed member lists";
         }
     }
+    // All members see the same candidates, so only one of them founds a list, even if all try at once.
+    std::uint64_t founder = self_;
+    for (const auto& [id, link] : links_) {
+        founder = link.theirs && link.theirs->can_vote ? std::min(founder, link.node) : founder;
+    }
+    if (founder != self_) {
+        return "only node " + std::to_string(founder) +
+               " can found the list, since it has the lowest id among the members that can vote";
+    }
     const codec::agreed_list first = draft_first();
     if (first.rows.size() > list_rows_max || count_members(first) > list_members_max) {
         return "expected at most " + std::to_string(list_members_max) + " members, and " +
@@ -179,9 +195,9 @@ void list_exchange::link_up(net::monotonic_time /*now*/, link_id link, const lin
     const bool takes_part = (peer.features & codec::feature::agreed_list) != 0;
     if (!takes_part && !may_link(peer.replica.node)) {
         throw handshake_refused(close_reason::not_member,
-                                has_adopted_ ? describe_exclusion(current_, self_, peer.replica.node) +
-                                                   ", and the other side does not take part in agreed lists"
-                                             : "the member list has not been read from disk yet");
+                                has_adopted_ ? describe_refusal(current_, self_, peer.replica.node)
+                                             : "node " + std::to_string(self_) +
+                                                   " has not read its member list from disk yet");
     }
     links_[link] = {.node = peer.replica.node,
                     .takes_part = takes_part,
@@ -276,7 +292,7 @@ void list_exchange::serve(link_id id, link_state& link, protocol_output& out) {
         }
         link.is_admitted = link.is_admitted || may_link(link.node);
     }
-    const codec::list_status status{current_.founding, current_.number, link.is_admitted};
+    const codec::list_status status{current_.founding, current_.number, link.is_admitted, can_vote_};
     if (std::exchange(link.ours, status) != status) {
         out.send(id, codec::encode(status));
     }

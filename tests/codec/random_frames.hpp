@@ -242,7 +242,7 @@ inline agreed_list some(random_frames& from) {
 
 template <>
 inline list_status some(random_frames& from) {
-    return {from.number(), from.number(), from.coin()};
+    return {from.number(), from.number(), from.coin(), from.coin()};
 }
 
 template <>
