@@ -320,7 +320,11 @@ void node_impl::advance_life() {
             named.push_back({each.node, each.is_linked && !is_held_back(each.node)});
         }
     }
-    if (!life_.advance(loop_.now(), named)) {
+    const bool was_blocked = life_.is_blocked();
+    if (!life_.advance(loop_.now(), named, needs_open_peer())) {
+        if (life_.is_blocked() && !was_blocked) {
+            log_blocked_loading(targets);
+        }
         return;
     }
     work_.set();
@@ -338,7 +342,8 @@ void node_impl::advance_life() {
     }
     if (const std::uint64_t left = life_.undelivered()) {
         loop_.log(disk_ ? net::log_level::info : net::log_level::warning, node_component, "undelivered",
-                  "stopping with " + std::to_string(left) + " batches of changes that no linked peer has: " +
+                  "stopping with " + std::to_string(left) + (left == 1 ? " batch" : " batches") +
+                      " of changes that no linked peer has: " +
                       (disk_ ? "peers get them when this node returns" : "they may be lost with this node"),
                   {{"node", objects_.self().node}, {"batches", left}});
     }

@@ -216,6 +216,9 @@ private:
 
     void set_source(member_source& source);
     [[nodiscard]] bool is_held_back(std::uint64_t node) const noexcept;
+    /// True if this node seems to be outside a cluster with an agreed list, and so must not finish loading alone.
+    [[nodiscard]] bool needs_open_peer() const;
+    void log_blocked_loading(const std::vector<target_status>& targets);
 
     // --- change_observer
     void changed_here(const stored_object& object) noexcept override {
@@ -285,6 +288,8 @@ private:
     member_source* source_ = nullptr;
     /// The links that `source_` has not opened yet.
     std::set<link_id> held_back_;
+    /// Without `source_`: the last node that has refused this one as a non-member, until it accepts a link; else 0.
+    std::uint64_t refused_by_ = 0;
     /// True until `source_` has supplied a list, and while that list does not contain this node.
     bool is_outsider_ = false;
     /// True while this node is stale and is waiting for a peer to receive all of this node's changes.

@@ -45,6 +45,7 @@ void node_impl::received(session& from, const codec::received_frame& frame) {
         publish_abilities();
     }
     if (is_report(frame.kind())) {
+        refused_by_ = refused_by_ == from.peer().replica.node ? 0 : refused_by_;
         life_.report_received(protocol_host::link_of(from), loop_.now(), wall_us(loop_));
     }
     work_.set();
@@ -151,6 +152,10 @@ void node_impl::session_down(session& gone, const std::string& why) noexcept {
     if (held_back_.erase(protocol_host::link_of(gone)) == 0 && !gone.peer().is_visitor()) {
         record_peer(gone.peer().replica, false, why);
         detector_.link_down(loop_.now(), gone.peer().replica);
+    }
+    if (const std::uint64_t node = gone.peer().replica.node;
+        source_ == nullptr && mesh_.history_of(node).last_reason == close_reason::not_member) {
+        refused_by_ = node;
     }
     life_.link_down(protocol_host::link_of(gone));
     protocols_.link_down(loop_.now(), gone);

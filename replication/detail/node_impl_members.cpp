@@ -48,6 +48,24 @@ bool node_impl::is_held_back(std::uint64_t node) const noexcept {
     return found != nullptr && held_back_.contains(protocol_host::link_of(*found));
 }
 
+bool node_impl::needs_open_peer() const {
+    if (source_ == nullptr) {
+        return refused_by_ != 0;
+    }
+    // The peers may have a list. This node cannot tell, unless it has met one of them, now or before a restart.
+    const member_list& members = others().members();
+    return members.number() == 0 && members.rows().size() <= 1 && is_alone() && expects_peers();
+}
+
+void node_impl::log_blocked_loading(const std::vector<target_status>& targets) {
+    const std::string why =
+        source_ == nullptr
+            ? "node " + std::to_string(refused_by_) + " has refused it as a non-member"
+            : "it has no member list, and has never reached one of its peers: " + describe_missing(targets);
+    loop_.log(net::log_level::warning, node_component, "loading_blocked",
+              "this node keeps loading, because " + why, {{"node", objects_.self().node}, {"reason", why}});
+}
+
 void node_impl::open_link(link_id link) {
     session* const opened = protocols_.find(link);
     PHOENIX_ASSERT(opened != nullptr && held_back_.contains(link), "only a link that is held back is opened",

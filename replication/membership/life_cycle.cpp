@@ -89,8 +89,8 @@ void life_cycle::link_down(link_id link) {
     check();
 }
 
-bool life_cycle::advance(net::monotonic_time now, const named_peers& named) {
-    if (loading_ && loading_->is_done(now, named)) {
+bool life_cycle::advance(net::monotonic_time now, const named_peers& named, bool needs_open_peer) {
+    if (loading_ && loading_->is_done(now, named, needs_open_peer)) {
         open();
     } else if (handover_ && !is_over_ && handover_->is_done(now, named)) {
         is_over_ = true;

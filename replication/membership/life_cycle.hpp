@@ -56,13 +56,16 @@ public:
     /// Must be called before the link is removed from the reports.
     void link_down(link_id link);
 
-    /// Makes the next transition if it is due. Returns true if there was one.
-    bool advance(net::monotonic_time now, const named_peers& named);
+    /// Makes the next transition if it is due. Returns true if there was one. For `needs_open_peer`, see loading.hpp.
+    bool advance(net::monotonic_time now, const named_peers& named, bool needs_open_peer = false);
 
     /// Begins the handover. Precondition: all local writes are in batches.
     void stop(net::monotonic_time now);
 
     [[nodiscard]] codec::node_phase phase() const noexcept { return reports_.phase(); }
+
+    /// Returns loading::is_blocked(); false in other phases.
+    [[nodiscard]] bool is_blocked() const noexcept { return loading_ && loading_->is_blocked(); }
 
     /// True if the handover has ended and the process may exit.
     [[nodiscard]] bool is_over() const noexcept { return is_over_; }

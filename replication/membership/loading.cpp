@@ -22,12 +22,15 @@ void loading_options::validate() const {
     expect(links_max_beside_open >= net::nanoseconds(0), "links_max_beside_open", "no less than zero");
 }
 
-net::monotonic_time loading::links_due(const named_peers& named) const noexcept {
-    const bool is_beside_open = std::ranges::any_of(reports_.links(), [](const auto& each) {
+bool loading::is_beside_open() const noexcept {
+    return std::ranges::any_of(reports_.links(), [](const auto& each) {
         return each.second.has_reported && each.second.phase == codec::node_phase::open;
     });
-    return net::later(began_,
-                      named.empty() || is_beside_open ? options_.links_max_beside_open : options_.links_max);
+}
+
+net::monotonic_time loading::links_due(const named_peers& named) const noexcept {
+    return net::later(began_, named.empty() || is_beside_open() ? options_.links_max_beside_open
+                                                                : options_.links_max);
 }
 
 void loading::link_down(const peer_link& gone) {
@@ -74,11 +77,21 @@ void loading::update_links(net::monotonic_time now, const named_peers& named) {
     check();
 }
 
-bool loading::is_done(net::monotonic_time now, const named_peers& named) {
+bool loading::is_done(net::monotonic_time now, const named_peers& named, bool needs_open_peer) {
     next_ = net::no_deadline;
+    const bool must_wait = needs_open_peer && !is_beside_open();
+    if (is_blocked_ && !must_wait) {
+        // The first link has just come up, so the other peers get time to follow.
+        began_ = now;
+        waited_ = false;
+    }
     update_links(now, named);
+    is_blocked_ = must_wait && waited_;
+    if (is_blocked_) {
+        return false;
+    }
     const bool is_linked = !reports_.links().empty() && std::ranges::all_of(named, &named_peer::is_linked);
-    if ((!is_linked || is_interrupted_) && !waited_) {
+    if ((!is_linked || is_interrupted_ || must_wait) && !waited_) {
         next_ = links_due(named);
         return false;
     }

@@ -6,8 +6,8 @@
 // A node has caught up once it is linked with all of its configured peers and has joined everything that they had when
 // the last link came up. Peers that are still loading count as well, so nodes that start together finish loading at
 // about the same time. The wait is limited if a peer is unreachable, or if a link breaks before this node has joined
-// everything that the peer had. A node without configured peers waits for an incoming link, with a shorter timeout. Not
-// thread-safe.
+// everything that the peer had. A node without configured peers waits for an incoming link, with a shorter timeout.
+// The wait has no limit while the node must not open alone. Not thread-safe.
 #pragma once
 
 #include <phoenix/crdt/replica.hpp>
@@ -30,7 +30,12 @@ public:
     loading(report_exchange& reports, const loading_options& how, net::monotonic_time now) noexcept
         : reports_(reports), options_(how), began_(now) {}
 
-    [[nodiscard]] bool is_done(net::monotonic_time now, const named_peers& named);
+    /// While `needs_open_peer` is true, loading ends only if a linked peer is open.
+    [[nodiscard]] bool is_done(net::monotonic_time now, const named_peers& named,
+                               bool needs_open_peer = false);
+
+    /// True if the wait for links has reached its time limit, but `needs_open_peer` keeps the node loading.
+    [[nodiscard]] bool is_blocked() const noexcept { return is_blocked_; }
 
     void link_down(const peer_link& gone);
 
@@ -38,6 +43,7 @@ public:
     [[nodiscard]] net::monotonic_time next() const noexcept { return next_; }
 
 private:
+    [[nodiscard]] bool is_beside_open() const noexcept;
     [[nodiscard]] net::monotonic_time links_due(const named_peers& named) const noexcept;
     /// True if every batch in `promised_` is available, either on this node or on a linked peer.
     [[nodiscard]] bool is_promise_kept() const;
@@ -56,6 +62,7 @@ private:
     std::optional<std::uint64_t> asked_among_;
     /// True if the wait for links has reached its time limit.
     bool waited_ = false;
+    bool is_blocked_ = false;
     /// How often the link to each process has broken since the start.
     std::map<crdt::replica_id, std::size_t> breaks_;
     /// The batches that the peers with broken links had. Cleared when the wait for links reaches its time limit.
