@@ -1,6 +1,7 @@
 #include <phoenix/replication/membership/handover.hpp>
 
 #include <phoenix/config.hpp>
+#include <phoenix/replication/membership/holders.hpp>
 
 #include <algorithm>
 
@@ -10,6 +11,7 @@ void handover::link_down(const peer_link& link) {
     if (link.phase == codec::node_phase::stopping) {
         met_.erase(link.peer.node);
         ended_.insert(link.peer.node);
+        add_holdings(link, at_ended_);
     }
     check();
 }
@@ -24,14 +26,18 @@ bool handover::is_delivered() const {
     });
 }
 
+void handover::add_holdings(const peer_link& link, crdt::version_vector& to) const {
+    if (reports_.is_complete(link)) {
+        to.merge(link.has);
+    }
+    to.advance(link.peer, wanted_.at(link.peer));
+}
+
 std::uint64_t handover::undelivered() const {
-    // Only linked nodes count, since others may be gone.
-    crdt::version_vector elsewhere;
+    // Only nodes that are linked, or have stopped together with this one, count. Others may have lost their data.
+    crdt::version_vector elsewhere = at_ended_;
     for (const auto& [id, link] : reports_.links()) {
-        if (reports_.is_complete(link)) {
-            elsewhere.merge(link.has);
-        }
-        elsewhere.advance(link.peer, wanted_.at(link.peer));
+        add_holdings(link, elsewhere);
     }
     std::uint64_t count = 0;
     for (const auto& [origin, number] : wanted_) {
@@ -41,13 +47,22 @@ std::uint64_t handover::undelivered() const {
 }
 
 bool handover::is_everybody_stopping(const named_peers& named) const {
-    const auto is_stopping = [&](std::uint64_t node) {
-        return std::ranges::any_of(reports_.links(), [&](const auto& each) {
-            return each.second.peer.node == node && each.second.phase == codec::node_phase::stopping;
-        });
+    const member_list& members = reports_.members();
+    const auto is_going = [&](std::uint64_t node) {
+        bool is_linked = false;
+        for (const auto& [id, link] : reports_.links()) {
+            if (link.peer.node == node && link.phase == codec::node_phase::stopping) {
+                return true;
+            }
+            is_linked = is_linked || link.peer.node == node;
+        }
+        return ended_.contains(node) || (!is_linked && !members.is_listed(node));
     };
-    return std::ranges::all_of(met_, is_stopping) && std::ranges::all_of(named, [&](const named_peer& each) {
-               return each.node != 0 && (ended_.contains(each.node) || is_stopping(each.node));
+    // An agreed list shows whether an address that has never answered can belong to a further member.
+    const bool are_members_going =
+        members.number() != 0 && std::ranges::all_of(other_members(reports_.peers(), members), is_going);
+    return std::ranges::all_of(met_, is_going) && std::ranges::all_of(named, [&](const named_peer& each) {
+               return each.node != 0 ? is_going(each.node) : are_members_going;
            });
 }
 

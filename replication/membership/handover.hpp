@@ -5,7 +5,8 @@
 //
 // The process may end once a peer has everything that this node had when the handover began. That peer must not be
 // stopping itself. The node waits a limited time for such a peer. It does not wait if all other nodes are stopping,
-// too; this means all configured peers, and all nodes that were ever linked to this one. Not thread-safe.
+// too; this means all configured peers, and all nodes that were ever linked to this one, except former members.
+// Not thread-safe.
 #pragma once
 
 #include <phoenix/crdt/version_vector.hpp>
@@ -43,13 +44,16 @@ public:
 
 private:
     [[nodiscard]] bool is_everybody_stopping(const named_peers& named) const;
+    /// Adds the batches that the peer on a link has.
+    void add_holdings(const peer_link& link, crdt::version_vector& to) const;
     void check() const noexcept;
 
     const report_exchange& reports_;
     /// Nodes that were linked before the handover began, except those in `ended_`.
     std::set<std::uint64_t> met_;
-    /// Nodes that were stopping and went down after this handover began.
+    /// Nodes that were stopping and went down after this handover began, and the batches that they had.
     std::set<std::uint64_t> ended_;
+    crdt::version_vector at_ended_;
     crdt::version_vector wanted_;
     net::monotonic_time due_;
 };

@@ -207,6 +207,19 @@ BOOST_AUTO_TEST_CASE(a_stopping_node_waits_for_an_absent_peer) {
     BOOST_TEST(lives.bench().set(1, "basket").contains("tea"));
 }
 
+BOOST_AUTO_TEST_CASE(batches_count_as_delivered_to_a_peer_that_has_stopped_at_the_same_time) {
+    life_lab lives(3);
+    open_pair(lives);
+    add(lives.bench(), 0, "basket", "tea");
+    lives.pass(1s);
+    lives.names(1, {0}); // only node 0 goes on waiting for node 2
+    lives.stop(0);
+    lives.stop(1);
+    lives.pass(1s);
+    BOOST_TEST_REQUIRE((lives.runs(0) && !lives.is_linked(0, 1)));
+    BOOST_TEST(lives.life(0).undelivered() == 0U);
+}
+
 BOOST_AUTO_TEST_CASE(a_stop_without_peers_takes_a_bounded_time_and_counts_undelivered_batches) {
     life_lab lives(2);
     open_pair(lives);

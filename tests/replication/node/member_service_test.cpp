@@ -1,6 +1,9 @@
 #include <phoenix/crdt/or_set.hpp>
 #include <phoenix/net/file_system.hpp>
+#include <phoenix/net/signals.hpp>
 #include <phoenix/net/sim/world.hpp>
+#include <phoenix/net/sleep.hpp>
+#include <phoenix/net/when_any.hpp>
 #include <phoenix/net/with_scope.hpp>
 #include <phoenix/replication/core/error.hpp>
 #include <phoenix/replication/core/scope_exit.hpp>
@@ -14,7 +17,9 @@
 
 #include <boost/test/unit_test.hpp>
 
+#include <array>
 #include <chrono>
+#include <csignal>
 #include <deque>
 #include <optional>
 #include <string>
@@ -39,6 +44,8 @@ struct host {
     std::uint16_t port = 7000;
     /// Changing the directory empties the disk.
     std::string directory = "/first";
+    /// If true, the file with the member list is deleted.
+    bool forgets_list = false;
     net::sim::node* machine = nullptr;
     node* self = nullptr;
     member_service* members = nullptr;
@@ -81,6 +88,9 @@ net::task<> run_host(net::loop& here, host* own) {
     if (has_disk && !has_directory) {
         co_await net::create_directory(own->directory);
     }
+    if (has_directory && own->forgets_list) {
+        co_await net::remove_file(own->directory + "/members");
+    }
     raft::service_options raft_how{.directory = own->directory};
     raft_how.log.journal.segment_bytes = 16UL * 1024;
     raft::raft_service voting(here, own->id, raft_how);
@@ -103,11 +113,21 @@ net::task<> run_host(net::loop& here, host* own) {
     own->self = &self;
     own->members = &members;
     const scope_exit at_end([own] { own->self = nullptr; });
-    co_await net::with_scope(&run_parts, own, &voting);
+    co_await net::when_any(net::until_signal(), net::with_scope(&run_parts, own, &voting));
 }
 
 net::task<> store_outcome(net::task<list_outcome> change, std::optional<list_outcome>* into) {
     *into = co_await std::move(change);
+}
+
+net::task<> until_voter(const member_service* members) {
+    while (members->status().voters.empty()) {
+        co_await net::sleep_for(10us);
+    }
+}
+
+net::task<> found_until_group_exists(member_service* members, std::optional<list_outcome>* into) {
+    co_await net::when_any(store_outcome(members->found(), into), until_voter(members));
 }
 
 struct lab {
@@ -220,6 +240,128 @@ BOOST_AUTO_TEST_CASE(a_running_cluster_changes_to_an_agreed_list_one_node_at_a_t
     const host& stranger = here.add(no_service, &first);
     BOOST_TEST(second.holds("old"));
     BOOST_TEST(!stranger.holds("old"));
+}
+
+BOOST_AUTO_TEST_CASE(a_newcomer_keeps_loading_while_its_only_peer_is_down) {
+    lab here;
+    here.found({disk, disk});
+    here[1].write("old");
+    here.all.run_for(1s);
+    here.all.kill(*here[1].machine);
+    const host& newcomer = here.add(disk, &here[1]);
+    here.all.run_for(15s);
+    BOOST_TEST(newcomer.self->is_loading());
+
+    here.all.start(*here[1].machine);
+    BOOST_TEST(here.all.run_until([&] { return !newcomer.self->is_loading(); }, 30s));
+    BOOST_TEST(newcomer.holds("old"));
+}
+
+BOOST_AUTO_TEST_CASE(a_node_without_the_service_keeps_loading_while_it_is_refused) {
+    lab here;
+    here.found({memory});
+    const host& stranger = here.add(no_service, &here[1]);
+    here.all.run_for(15s);
+    BOOST_TEST(stranger.self->is_loading());
+    BOOST_TEST(stranger.self->status().targets.at(0).failure.find("Node 3 does not take part") !=
+               std::string::npos);
+
+    here.all.kill(*here[1].machine);
+    here.all.run_for(15s);
+    BOOST_TEST(stranger.self->is_loading());
+}
+
+BOOST_AUTO_TEST_CASE(only_one_list_is_founded_if_all_nodes_try_at_once) {
+    lab here;
+    here.add(memory);
+    for (std::size_t id = 2; id <= 4; ++id) {
+        const host& added = here.add(disk, &here[1]);
+        for (std::size_t other = 2; other < id; ++other) {
+            added.self->dial(here[other].address());
+        }
+    }
+    here.all.run_for(1s);
+    BOOST_TEST(is_outcome(here.finish(here[2], here[2].members->remove(9)), rejected, "no member list"));
+    std::array<std::optional<list_outcome>, 3> found;
+    for (std::size_t id = 2; id <= 4; ++id) {
+        here[id].machine->here().spawn(store_outcome(here[id].members->found(), &found.at(id - 2)));
+    }
+    here.all.run_for(3s);
+    BOOST_TEST(is_outcome(found[0].value_or(list_outcome()), committed, ""));
+    BOOST_TEST(is_outcome(found[1].value_or(list_outcome()), rejected, "only node 2 can found"));
+    BOOST_TEST(is_outcome(found[2].value_or(list_outcome()), rejected, "only node 2 can found"));
+    BOOST_TEST(here[4].members->status().voters == (ids{2, 3, 4}));
+}
+
+BOOST_AUTO_TEST_CASE(a_node_whose_founding_was_overtaken_becomes_a_voter) {
+    lab here;
+    const host& first = here.add(disk);
+    const host& second = here.add(disk);
+    BOOST_TEST(here.finish(first, first.members->found()).is_committed());
+    // A founding creates the Raft group first, and then commits the list.
+    std::optional<list_outcome> overtaken;
+    second.machine->here().spawn(found_until_group_exists(second.members, &overtaken));
+    here.all.run_for(1s);
+    BOOST_REQUIRE(!overtaken && second.members->status().voters == ids{2});
+
+    second.self->dial(first.address());
+    here.all.run_for(5s);
+    BOOST_TEST(second.members->status().voters == (ids{1, 2}));
+    BOOST_TEST(here.finish(first, first.members->leave()).is_committed());
+}
+
+BOOST_AUTO_TEST_CASE(a_new_list_can_be_founded_beside_the_remains_of_a_lost_group) {
+    lab here;
+    here.found({disk, disk});
+    for (host& each : here.hosts) {
+        each.peers = {here[1].address(), here[2].address(), here[3].address()};
+        each.forgets_list = true;
+        here.all.kill(*each.machine);
+    }
+    here[2].directory = here[3].directory = "/second";
+    for (const host& each : here.hosts) {
+        here.all.start(*each.machine);
+    }
+    here.all.run_for(2s);
+
+    BOOST_TEST(is_outcome(here.finish(here[1], here[1].members->found()), committed, ""));
+    here.all.run_for(3s);
+    BOOST_TEST(here[3].members->status().voters == (ids{1, 2, 3}));
+}
+
+BOOST_AUTO_TEST_CASE(former_voters_vote_again_after_a_recovery) {
+    lab here;
+    here.found({disk, disk});
+    here.all.run_for(2s);
+    here.all.kill(*here[1].machine);
+    here.all.kill(*here[2].machine);
+    here.all.run_for(1s);
+    BOOST_TEST(here.finish(here[3], here[3].members->recover()).is_committed());
+
+    here.all.start(*here[1].machine);
+    here.all.start(*here[2].machine);
+    here.all.run_for(8s);
+    here.all.kill(*here[3].machine);
+    here.all.run_for(1s);
+    BOOST_TEST(here.finish(here[1], here[1].members->remove(3)).is_committed());
+}
+
+BOOST_AUTO_TEST_CASE(nodes_that_stop_together_do_not_wait_for_a_former_member) {
+    lab here;
+    here.found({disk, disk});
+    here[1].write("tea");
+    BOOST_TEST(here.finish(here[1], here[1].members->leave()).is_committed());
+    here.all.kill(*here[1].machine);
+    here.restart(here[3]); // it still dials node 1, but has never had an answer from that address
+    here.all.run_for(5s);
+
+    // Each node hears that the other is stopping before its own last write is acknowledged.
+    for (const std::size_t id : {2, 3}) {
+        here[id].write("last");
+        here.all.signal(*here[id].machine, SIGTERM);
+    }
+    BOOST_TEST(
+        here.all.run_until([&] { return !here[2].machine->is_up() && !here[3].machine->is_up(); }, 2s));
 }
 
 BOOST_AUTO_TEST_CASE(a_founder_with_an_emptied_disk_founds_no_second_list) {
