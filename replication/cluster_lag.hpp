@@ -23,7 +23,7 @@ namespace phoenix::replication {
 
 enum class member_route : std::uint8_t {
     linked,
-    relayed,     ///< a peer is linked to the member, or has relayed news of it in the last 30 s
+    relayed, ///< a peer is linked to the member, or may lead to it and has relayed news of it in the last 30 s
     unreachable, ///< neither of these
 };
 
@@ -58,7 +58,7 @@ struct cluster_lag {
     [[nodiscard]] std::size_t up_to_date() const noexcept;
 
     /// True if all members are known to have the same changes. An unreachable member may have made further ones, so the
-    /// result is false while there is such a member. A member that has just died may count as relayed for 30 s.
+    /// result is false while there is such a member. In a partial mesh, a dead member may count as relayed for 30 s.
     [[nodiscard]] bool has_converged() const noexcept;
 };
 

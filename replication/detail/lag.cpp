@@ -4,6 +4,7 @@
 
 #include <algorithm>
 #include <optional>
+#include <set>
 #include <utility>
 
 namespace phoenix::replication::detail {
@@ -88,6 +89,21 @@ void add_backlog(lag_status& lag, net::monotonic_time now, const batch_log& log,
     return lag;
 }
 
+/// Returns the ids of the nodes that are exactly two hops away.
+[[nodiscard]] std::set<std::uint64_t> second_hop_of(const report_exchange& reports) {
+    std::set<std::uint64_t> found;
+    for (const auto& [id, link] : reports.links()) {
+        if (const known_peer* const peer = reports.peers().find(link.peer)) {
+            found.insert(peer->neighbours.begin(), peer->neighbours.end());
+        }
+    }
+    for (const auto& [id, link] : reports.links()) {
+        found.erase(link.peer.node);
+    }
+    found.erase(reports.members().self());
+    return found;
+}
+
 } // namespace
 
 lag_status lag_of_link(net::monotonic_time now, const delta_machine& delta,
@@ -121,6 +137,8 @@ cluster_lag lag_of_cluster(net::monotonic_time now, const delta_machine& delta, 
     all.is_incomplete = !reports.has_opened() || std::ranges::any_of(reports.links(), [](const auto& each) {
         return !each.second.has_reported;
     });
+    // Peers also relay the last news of a node that has died. But every route without a direct link has a second hop.
+    const bool has_relays = !second_hop_of(reports).empty();
     crdt::version_vector anywhere;
     for (const std::uint64_t node : other_members(reports.peers(), reports.members())) {
         const known_peer* const known = reports.peers().find(node);
@@ -136,7 +154,7 @@ cluster_lag lag_of_cluster(net::monotonic_time now, const delta_machine& delta, 
         if (std::ranges::any_of(reports.links(),
                                 [&](const auto& each) { return each.second.peer.node == node; })) {
             row.reached = member_route::linked;
-        } else if (reports.is_present(now, *known)) {
+        } else if (has_relays && reports.is_present(now, *known)) {
             row.reached = member_route::relayed;
         }
         const auto result = std::ranges::find(compared.peers, known->replica, &peer_convergence::peer);

@@ -237,6 +237,19 @@ BOOST_AUTO_TEST_CASE(the_lag_includes_evicted_batches_and_members_that_were_neve
     BOOST_TEST(to_text(absent).ends_with("behind (unreachable)"));
 }
 
+BOOST_AUTO_TEST_CASE(a_dead_member_of_a_full_mesh_is_unreachable_at_once) {
+    partial_mesh lab({{2, 3}, {1, 3}, {1, 2}});
+    lab.deliver(3, 1);
+    // Node 2 hears of node 3 for longer than node 1 does, and relays this.
+    lab[1]->cut(3);
+    lab.deliver(3, 1);
+    BOOST_TEST(to_text(lab[1]->lag().members.at(1)) == "node 3 is up to date (no direct link)");
+    lab.all.kill(lab.machine(3));
+    lab.all.run_for(1s);
+    BOOST_TEST(to_text(lab[1]->lag().members.at(1)) == "node 3 may be behind (unreachable)");
+    BOOST_TEST(!lab[1]->lag().has_converged());
+}
+
 BOOST_AUTO_TEST_CASE(a_node_that_is_loading_has_not_converged) {
     net::loop owner;
     node_options how;
