@@ -101,7 +101,8 @@ net::task<read_result<key_space::bytes>> key_space::read_object(const object_typ
     co_return result;
 }
 
-const type_registry& key_space::types() const noexcept {
+const type_registry& key_space::types() const {
+    space_.expect_node();
     return space_.shared().node.types;
 }
 

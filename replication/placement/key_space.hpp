@@ -105,7 +105,7 @@ public:
 private:
     using bytes = std::vector<std::byte>;
 
-    [[nodiscard]] const type_registry& types() const noexcept;
+    [[nodiscard]] const type_registry& types() const;
     [[nodiscard]] const object_store* find_store(std::uint32_t group) const;
     [[nodiscard]] net::task<write_result> operate(std::uint64_t id, std::string key, bytes argument,
                                                   level wanted, net::nanoseconds timeout);

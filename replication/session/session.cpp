@@ -119,6 +119,8 @@ net::task<> session::run(session_receiver& receiver) {
         // A stopped coroutine cannot wait, so try_write() copies the frame into the send buffer, if there is room.
         static_cast<void>(frames_.try_write(
             session_closed(close_reason::leaving, "the program is stopping the node").bye()));
+    } else if (ending_) {
+        throw_end(); // the peer may have closed the connection for the same reason, before the bye was sent
     }
     std::rethrow_exception(failure);
 }

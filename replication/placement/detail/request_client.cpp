@@ -39,10 +39,7 @@ constexpr net::nanoseconds retry_pause_max = std::chrono::milliseconds(50);
 
 net::task<codec::placement_reply>
 request_client::call(space_machine& space, codec::placement_request& request, net::nanoseconds timeout) {
-    if (shared_.node.loop == nullptr) {
-        throw_error(errc::invalid_options, "using key space '" + space.options().name +
-                                               "': expected its service to be passed to node::add() first");
-    }
+    space.expect_node();
     net::loop& owner = *shared_.node.loop;
     const net::monotonic_time deadline = net::later(owner.now(), timeout);
     const std::uint32_t group = group_of(request.key, space.options().groups);
@@ -69,8 +66,7 @@ request_client::call(space_machine& space, codec::placement_request& request, ne
         co_await net::sleep_until(std::min(deadline, net::later(owner.now(), pause)));
     }
     if (!last) {
-        last = own_reply(reply_status::elsewhere, "no holder of group " + std::to_string(group) +
-                                                      " was linked, loaded and ready for a request in time");
+        last = own_reply(reply_status::elsewhere, space.describe_unserved(group));
     }
     co_return *std::move(last);
 }

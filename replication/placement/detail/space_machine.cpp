@@ -203,6 +203,27 @@ bool space_machine::delays_stop() const noexcept {
         slots_, [](const slot& each) { return each.group.is_handing_over() || !each.requests.empty(); });
 }
 
+void space_machine::expect_node() const {
+    if (shared().node.loop == nullptr) {
+        throw_error(errc::invalid_options, "using key space '" + options().name +
+                                               "': expected its service to be passed to node::add() first");
+    }
+}
+
+std::string space_machine::describe_unserved(std::uint32_t number) const {
+    std::string text = "no holder of group " + std::to_string(number) +
+                       " was linked, loaded and ready for a request in time";
+    const auto add_nodes = [&text](const char* label, const std::vector<std::uint64_t>& nodes) {
+        for (const std::uint64_t node : nodes) {
+            text += (node == nodes.front() ? label : ", ") + std::to_string(node);
+        }
+    };
+    add_nodes("; holders: ", group(number).holders());
+    add_nodes("; members that are unreachable, lack the key space or have another member list: ",
+              space_.awaited);
+    return text;
+}
+
 space_status space_machine::status() const {
     space_status now{.name = options().name,
                      .has_started = shared().has_started,

@@ -43,6 +43,12 @@ public:
 
     [[nodiscard]] bool delays_stop() const noexcept;
 
+    /// Throws errc::invalid_options unless the service was added to a node.
+    void expect_node() const;
+
+    /// Returns the reason why no node has accepted a request for a group.
+    [[nodiscard]] std::string describe_unserved(std::uint32_t number) const;
+
     [[nodiscard]] const service_state& shared() const noexcept { return space_.shared; }
 
     [[nodiscard]] const space_options& options() const noexcept { return space_.options; }

@@ -624,6 +624,21 @@ BOOST_AUTO_TEST_CASE(members_without_the_same_key_space_count_as_unreachable) {
     BOOST_TEST(here.read(1, "key:0") == 1);
 }
 
+BOOST_AUTO_TEST_CASE(a_request_that_no_holder_accepts_names_the_awaited_members) {
+    placement_lab here(2, 1);
+    here.peer(2).own_protocol = nullptr;
+    here.world().run_for(5s);
+    const write_result refused = here.increment(1, here.key_held_by({1}, {1, 2}));
+    BOOST_TEST(mentions(refused.reason, "holders: 1; members that are unreachable"), refused.reason);
+    BOOST_TEST(refused.reason.ends_with(": 2"), refused.reason);
+
+    key_space& unused = here[2].space;
+    BOOST_CHECK_EXCEPTION((void)unused.remove<word_set>("k", level::local, 1s), std::system_error,
+                          is_invalid("node::add()"));
+    BOOST_CHECK_EXCEPTION((void)here.finish(2, unused.read<word_set>("k", level::local, 1s)),
+                          std::system_error, is_invalid("node::add()"));
+}
+
 BOOST_AUTO_TEST_CASE(mistakes_are_reported_with_what_was_expected) {
     placement_lab here(2, 1);
     BOOST_CHECK_EXCEPTION(here[1].service.add_space({"lab"}), std::system_error, is_invalid("unused name"));

@@ -129,6 +129,16 @@ net::task<> close_here(net::loop& here) {
     BOOST_TEST(nothing.empty());
 }
 
+net::task<> close_as_peer_hangs_up(net::loop& here) {
+    lone_session one(here, {}, 20);
+    one->send(control("fills the transport"));
+    co_await net::sleep_for(1ms);
+    one->end(session_closed(close_reason::replaced, "a better connection"));
+    one.hang_up();
+    const std::exception_ptr end = co_await one.ended();
+    check_end(end, close_reason::replaced, false);
+}
+
 net::task<> close_unread(net::loop& here) {
     session_options how;
     how.close_timeout = 3s;
@@ -270,6 +280,10 @@ BOOST_AUTO_TEST_CASE(a_closed_session_drops_bulk_frames_and_sends_the_reason) {
 
 BOOST_AUTO_TEST_CASE(a_peer_that_does_not_read_delays_the_end_only_until_the_timeout) {
     run_simulated(&close_unread);
+}
+
+BOOST_AUTO_TEST_CASE(a_closed_session_keeps_its_reason_if_the_peer_hangs_up_first) {
+    run_simulated(&close_as_peer_hangs_up);
 }
 
 BOOST_AUTO_TEST_CASE(a_session_ends_with_the_reason_that_the_peer_sent) {
