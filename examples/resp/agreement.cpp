@@ -113,7 +113,7 @@ net::task<> agreement::answer(client_state& client, std::span<const std::string_
         if (what.name == "phoenix.raft" && !is_revision_request(request)) {
             co_await administer(request, reply);
         } else if (what.name == "phoenix.members") {
-            co_await answer_members(members_, self_, request, reply);
+            co_await answer_members(members_, self_, group_, request, reply);
         } else if (what.name == "watch") {
             co_await watch(client, request, reply);
         } else if (what.name == "exec" || what.has(command_flag::write)) {
@@ -315,6 +315,12 @@ void agreement::reply_status(reply_writer& reply) const {
     }
     reply.map(count);
     reply.append(fields);
+}
+
+bool agreement::is_outside_list() const {
+    const replication::members_status now =
+        members_ != nullptr ? members_->status() : replication::members_status();
+    return now.number != 0 && !now.is_member;
 }
 
 std::string agreement::describe() const {

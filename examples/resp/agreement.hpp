@@ -34,6 +34,9 @@ public:
     /// Returns the lines of INFO about the group.
     [[nodiscard]] std::string describe() const;
 
+    /// True if this peer has an agreed member list that does not contain it.
+    [[nodiscard]] bool is_outside_list() const;
+
 private:
     [[nodiscard]] net::task<> read(std::span<const std::string_view> request, bool may_be_stale,
                                    reply_writer& reply);

@@ -491,6 +491,7 @@ void wait_for_copies(call& c, outcome::kind what, std::string_view nodes, std::s
     if (c.client.has_written) {
         c.client.mark = c.owner.peers().mark();
         c.client.has_written = false;
+        c.client.needs_barrier = std::exchange(c.client.has_skipped_write, false);
     }
     c.then.what = what;
     c.then.mark = c.client.mark;

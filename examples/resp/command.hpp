@@ -71,6 +71,9 @@ struct call {
         reply.bulk(argument);
     }
 
+    /// Records that a write has left something out, because the data was already as wanted or a condition has failed.
+    void skip_write() const noexcept { client.has_skipped_write = true; }
+
     /// Runs a long command up to its first pause, in which other clients are served. executor::resume() continues it.
     void begin(steps work);
 

@@ -273,6 +273,10 @@ namespace {
     return is_agreed ? key_kind::agreed : key_kind::ordinary;
 }
 
+[[noreturn, gnu::noinline]] void refuse_loading(const cluster& peers) {
+    refuse("LOADING " + peers.describe_loading());
+}
+
 } // namespace
 
 executor::~executor() {
@@ -337,7 +341,7 @@ outcome executor::refuse_request(client_state& client, std::span<const std::stri
 
 void executor::refuse_if_loading(const command& what) const {
     if (is_loading() && !what.has(command_flag::loading)) [[unlikely]] {
-        refuse("LOADING Redis is loading the dataset in memory");
+        refuse_loading(peers_);
     }
 }
 

@@ -76,6 +76,11 @@ public:
     /// on ordinary keys.
     [[nodiscard]] virtual bool is_loading() const noexcept = 0;
 
+    /// Returns the text of the error -LOADING, without that code.
+    [[nodiscard]] virtual std::string describe_loading() const {
+        return "Redis is loading the dataset in memory";
+    }
+
     /// Returns the number of bytes that the process has allocated. The value may be some milliseconds old.
     [[nodiscard]] virtual std::size_t used_memory() = 0;
 
@@ -106,6 +111,11 @@ struct client_state {
     replication::write_mark mark;
     /// True if the client has written since `mark` was taken.
     bool has_written = false;
+    /// True if a write since `mark` was taken has had no effect, or only a partial one. Its outcome then rests on
+    /// the writes of other peers.
+    bool has_skipped_write = false;
+    /// True if `mark` stands for such a write. WAIT then waits for all data of this peer.
+    bool needs_barrier = false;
     /// True if the client has written since its last replies were sent.
     bool needs_commit = false;
     /// The requests queued since MULTI; null outside a block.

@@ -12,6 +12,8 @@ void run_expire_in(call& c, time_unit unit) {
     const bool changes = found != nullptr && found->types() > 0 && options.allow(found->deadline(), at);
     if (changes) {
         expire(c, c[1], at);
+    } else {
+        c.skip_write();
     }
     c.reply.integer(changes ? 1 : 0);
 }
@@ -69,6 +71,8 @@ void run_persist(call& c) {
     const bool expires = found != nullptr && found->types() > 0 && found->deadline() != never;
     if (expires) {
         c.keys().edit(c[1], [](redis_value::editor& value) { value.set_deadline(never); });
+    } else {
+        c.skip_write();
     }
     c.reply.integer(expires ? 1 : 0);
 }

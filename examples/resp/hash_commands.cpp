@@ -102,6 +102,8 @@ void run_hdel(call& c) {
             if (field_of(found, name).exists()) {
                 on.keys().edit(on[1], [&](redis_value::editor& value) { value.remove_field(name); });
                 ++on.found;
+            } else {
+                on.skip_write();
             }
         }
     };

@@ -82,7 +82,11 @@ void run_exists(call& c) {
 void run_del(call& c) {
     const auto remove = [](call& on, std::size_t from, std::size_t to) {
         for (; from < to; ++from) {
-            on.found += on.keys().remove(on[from]) ? 1 : 0;
+            if (on.keys().remove(on[from])) {
+                ++on.found;
+            } else {
+                on.skip_write();
+            }
         }
     };
     handle_elements(c, 1, 1, remove, reply_found);
@@ -92,6 +96,7 @@ void run_flushall(call& c) {
     if (c.count() > 2 || (c.count() == 2 && !c.is(1, "ASYNC") && !c.is(1, "SYNC"))) {
         refuse_syntax();
     }
+    c.skip_write(); // for the keys that other peers have deleted
     c.begin(remove_all(c));
 }
 

@@ -60,16 +60,33 @@ void reply_members(const replication::members_status& now, const replication::fo
     refuse("ERR expected PHOENIX.MEMBERS LIST, FOUND, LEAVE, REMOVE id [FOREVER] or RECOVER");
 }
 
+/// A peer is stopped after it has left, so the group of the "raft:" keys must not need its vote.
+[[nodiscard]] net::task<> refuse_if_voter(replication::raft::group keys) {
+    if (!keys.status().is_running && keys.status().failure.empty()) {
+        co_await keys.allow_stale_read();
+    }
+    const replication::raft::group_status now = keys.status();
+    if (now.members.is_voter(now.self)) {
+        refuse("ERR this peer is a voter for the keys that begin with raft:. Run PHOENIX.RAFT REMOVE " +
+               std::to_string(now.self.node) + " first" +
+               (now.members.voters.size() == 1 ? ", after PHOENIX.RAFT ADD of another peer" : ""));
+    }
+}
+
 } // namespace
 
 net::task<> answer_members(replication::member_service* members, const replication::node& self,
-                           std::span<const std::string_view> request, reply_writer& reply) {
+                           replication::raft::group keys, std::span<const std::string_view> request,
+                           reply_writer& reply) {
     if (members == nullptr) {
         refuse("ERR expected a peer with --agreed-members");
     }
     if (request.size() == 2 && equals_nocase(request[1], "list")) {
         reply_members(members->status(), self.brief_status().forgetting, reply);
         co_return;
+    }
+    if (request.size() == 2 && equals_nocase(request[1], "leave")) {
+        co_await refuse_if_voter(keys);
     }
     const replication::list_outcome found = co_await change_members(*members, request);
     if (found.kind == replication::list_outcome::result::unknown) {

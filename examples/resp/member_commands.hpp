@@ -4,6 +4,7 @@
 #include <phoenix/net/task.hpp>
 #include <phoenix/replication/member_service.hpp>
 #include <phoenix/replication/node.hpp>
+#include <phoenix/replication/raft/group/group.hpp>
 
 #include "executor.hpp"
 
@@ -12,9 +13,10 @@
 
 namespace resp {
 
-/// Writes the reply. `members` is null if the peer runs without --agreed-members. Throws command_error. All arguments
-/// must stay valid until the task ends.
+/// Writes the reply. `members` is null if the peer runs without --agreed-members. `keys` is the group of the "raft:"
+/// keys. Throws command_error. All arguments must stay valid until the task ends.
 [[nodiscard]] net::task<> answer_members(replication::member_service* members, const replication::node& self,
+                                         replication::raft::group keys,
                                          std::span<const std::string_view> request, reply_writer& reply);
 
 } // namespace resp

@@ -81,6 +81,12 @@ public:
 
     [[nodiscard]] bool is_loading() const noexcept override { return self_.is_loading(); }
 
+    [[nodiscard]] std::string describe_loading() const override {
+        return agreed_.is_outside_list()
+                   ? "this peer is not in the member list: it has left, or has not joined yet"
+                   : cluster::describe_loading();
+    }
+
     [[nodiscard]] std::size_t used_memory() override { return heap_.used(); }
 
     void measure_turns(net::histogram* into) override { loop_.measure_turns(into); }

@@ -61,6 +61,9 @@ constexpr net::nanoseconds loading_pause = 100ms;
 /// Maximum time for which the reply to a write is delayed when the disk cannot keep up.
 constexpr net::nanoseconds behind_pause_max = 1s;
 
+/// The pause between two checks of a condition for which there is no event.
+constexpr net::nanoseconds poll_interval = 50ms;
+
 /// Maximum total size of the requests that are read ahead during a WAIT.
 constexpr std::size_t ahead_bytes_max = 256UL * 1024;
 
@@ -159,10 +162,28 @@ net::task<> abort_connection() {
 /// Waits for a condition, at most for the given time. The task returns whether the condition holds.
 using timed_wait = std::function<net::task<bool>(net::nanoseconds)>;
 
-net::task<bool> is_acknowledged_within(replication::node& self, replication::write_mark mark,
-                                       replication::level wanted, net::nanoseconds timeout) {
-    const replication::acknowledgements found = co_await self.until_acknowledged(mark, wanted, timeout);
+/// Awaits acknowledgements, and sets `copies` to the number of those from other nodes.
+net::task<bool> count_copies(net::task<replication::acknowledgements> wait, std::size_t& copies) {
+    const replication::acknowledgements found = co_await std::move(wait);
+    copies = found.others;
     co_return found.is_met;
+}
+
+/// Waits until `wanted` other members can be reached, and sets `reachable` to their number.
+net::task<bool> count_reachable(const replication::node& self, std::size_t wanted, net::nanoseconds timeout,
+                                std::size_t& reachable) {
+    net::loop& here = co_await net::this_loop();
+    const net::monotonic_time due = net::later(here.now(), timeout);
+    for (;;) {
+        reachable = 0;
+        for (const replication::member_lag& each : self.lag().members) {
+            reachable += each.reached != replication::member_route::unreachable ? 1 : 0;
+        }
+        if (reachable >= wanted || here.now() >= due) {
+            co_return reachable >= wanted;
+        }
+        co_await net::sleep_until(std::min(due, net::later(here.now(), poll_interval)));
+    }
 }
 
 net::task<bool> is_reached_within(replication::node& self, const replication::causal_token& token,
@@ -227,6 +248,12 @@ private:
     /// Reads ahead until the client has left. Returns false if `ahead_bytes_max` is reached first.
     net::task<bool> has_left();
     [[nodiscard]] bool has_hung_up() const;
+    /// Runs a task that reads nothing from the client. If the client leaves meanwhile, its presence entries are removed.
+    /// The task goes on, since the client may have closed only its sending side.
+    net::task<> watching_presence(net::task<> work);
+    net::task<> run_beside_watch(net::task<> work);
+    /// Removes the presence entries once the client has left. Ends only if it is cancelled.
+    net::task<> watch_presence();
 
     /// Sends the replies, or queues them if the client is not reading. Returns false if too many are queued.
     net::task<bool> flush();
@@ -411,7 +438,7 @@ net::task<bool> connection::agree() {
     if (all_.agreed == nullptr) {
         reply_.error("ERR this server has no keys that begin with raft:");
     } else {
-        co_await all_.agreed->answer(state_, requests_.arguments(), reply_);
+        co_await watching_presence(all_.agreed->answer(state_, requests_.arguments(), reply_));
     }
     co_return true;
 }
@@ -433,6 +460,26 @@ bool connection::has_hung_up() const {
     return socket.fd < 0 || ::poll(&socket, 1, 0) != 0;
 }
 
+net::task<> connection::watching_presence(net::task<> work) {
+    if (state_.presence.empty()) {
+        return work;
+    }
+    return run_beside_watch(std::move(work));
+}
+
+net::task<> connection::run_beside_watch(net::task<> work) {
+    co_await net::when_any(std::move(work), watch_presence());
+}
+
+net::task<> connection::watch_presence() {
+    for (;;) {
+        co_await net::sleep_for(poll_interval);
+        if (has_hung_up()) {
+            state_.presence.clear();
+        }
+    }
+}
+
 net::task<bool> connection::wait_for(const outcome& asked) {
     const bool has_room = co_await flush();
     if (!has_room) {
@@ -449,8 +496,16 @@ net::task<bool> connection::wait_for_copies(const outcome& asked) {
     const bool is_durable = asked.what == outcome::kind::wait_durable;
     const replication::level joined = replication::level::others(asked.nodes);
     const replication::level wanted = is_durable ? joined.durable() : joined;
+    // Every member has all writes of a client that has made none. As in Redis, the peers that are gone do not count.
+    const bool counts_peers = asked.mark.origin.node == 0 && !is_durable;
+    std::size_t copies = 0;
     const timed_wait wait = [&](net::nanoseconds timeout) {
-        return is_acknowledged_within(self, asked.mark, wanted, timeout);
+        if (counts_peers) {
+            return count_reachable(self, asked.nodes, timeout, copies);
+        }
+        return count_copies(state_.needs_barrier ? self.write_barrier(wanted, timeout)
+                                                 : self.until_acknowledged(asked.mark, wanted, timeout),
+                            copies);
     };
     const net::monotonic_time due = net::later(loop_.now(), asked.at_most);
     // This first attempt also asks the peers to sync their disks, which then work at the same time as this peer's.
@@ -469,7 +524,10 @@ net::task<bool> connection::wait_for_copies(const outcome& asked) {
         reply_.array(2);
         reply_.integer(here);
     }
-    reply_.integer(static_cast<std::int64_t>(self.acknowledged(asked.mark, wanted).others));
+    if (!counts_peers && !state_.needs_barrier) {
+        copies = self.acknowledged(asked.mark, wanted).others; // more may have arrived during the commit
+    }
+    reply_.integer(static_cast<std::int64_t>(copies));
     co_return true;
 }
 
@@ -518,7 +576,7 @@ net::task<bool> connection::wait_while_connected(const timed_wait& wait, net::mo
 
 net::task<std::int64_t> connection::commit_within(net::nanoseconds at_most) {
     try {
-        co_await net::with_deadline(all_.self.until_durable(), at_most);
+        co_await net::with_deadline(watching_presence(all_.self.until_durable()), at_most);
         co_return 1;
     } catch (const std::system_error& e) {
         if (e.code() != net::errc::timed_out && e.code() != replication::errc::not_durable) {
@@ -532,7 +590,7 @@ net::task<bool> connection::commit() {
     state_.needs_commit = false;
     std::string failure;
     try {
-        co_await all_.self.until_durable();
+        co_await watching_presence(all_.self.until_durable());
     } catch (const std::system_error& e) {
         if (e.code() != replication::errc::not_durable) {
             throw;

@@ -29,6 +29,8 @@ void run_srem(call& c) {
             if (found != nullptr && found->set().contains(each)) {
                 on.keys().edit(on[1], [&](redis_value::editor& value) { value.remove_member(each); });
                 ++on.found;
+            } else {
+                on.skip_write();
             }
         }
     };

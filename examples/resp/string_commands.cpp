@@ -137,6 +137,7 @@ void run_set(call& c) {
     const bool depends_on_key = options.only_new || options.only_known || options.keeps_deadline;
     const bool exists = depends_on_key && c.keys().type_of(c[1]) != redis_value::type::none;
     if ((options.only_new && exists) || (options.only_known && !exists)) {
+        c.skip_write();
         if (!options.gets) {
             c.reply.null();
         }
@@ -167,6 +168,8 @@ void run_getdel(call& c) {
     reply_with(c, found);
     if (found != nullptr) {
         (void)c.keys().remove(c[1]);
+    } else {
+        c.skip_write();
     }
 }
 
@@ -174,6 +177,7 @@ void run_getex(call& c) {
     const string_options options(c.arguments, string_options::command_kind::getex);
     const redis_value* const found = c.find(c[1], redis_value::type::string);
     if (found == nullptr) {
+        c.skip_write();
         c.reply.null();
         return;
     }
@@ -182,6 +186,8 @@ void run_getex(call& c) {
     reply_with(c, found);
     if (options.unit || (options.persists && found->deadline() != never)) {
         expire(c, c[1], deadline);
+    } else {
+        c.skip_write();
     }
 }
 
@@ -189,6 +195,8 @@ void run_setnx(call& c) {
     const bool is_new = c.keys().type_of(c[1]) == redis_value::type::none;
     if (is_new) {
         set(c, c[1], c[2]);
+    } else {
+        c.skip_write();
     }
     c.reply.integer(is_new ? 1 : 0);
 }

@@ -5,7 +5,7 @@
 
 Three peers have a disk, and one has none. Each is told only the address of the peer that was started before it. A killed
 peer blocks the forgetting of a deleted key until it is removed. It then returns at another address, with a write that
-no other peer has.
+no other peer has. A second cluster checks WAIT, presence and LEAVE while peers are cut off or dead.
 """
 
 import time
@@ -13,7 +13,7 @@ import time
 import judge
 from judge import expect
 from peers.processes import HOST, Cluster, free_ports, within
-from peers.resp import ReplyError
+from peers.resp import ReplyError, encode
 from raft_group import ask, until_served
 
 
@@ -83,16 +83,75 @@ def one_round(cluster):
 
     ask(one, "SET", "last", "tea")
     ask(one, "PHOENIX.MEMBERS", "LEAVE")
-    expect_error(one, "LOADING", "SET", "late", "tea")
+    expect_error(one, "LOADING this peer is not in the member list", "SET", "late", "tea")
     expect(one.stop() == 0, "expected a peer that has left to stop without an error")
     until_listed([two, three, four])
     until(lambda: ask(three, "EXISTS", "last") == 1, "the last write of the peer that has left")
 
 
+def check_wait_after_writes_without_effect(one, two, three):
+    """A client repeats writes at peer 1 that peer 2 has made already. Peer 3 is cut off, and so must not count."""
+    with one.client() as client:
+        client.pipeline([("SET", "gone", 1), ("SET", "kept", 1, "EX", 1000), ("SADD", "set", "a", "b"),
+                         ("HSET", "hash", "a", 1, "b", 2)])
+        expect(client("WAIT", 2, 10_000) == 2, "expected both other peers to receive the keys")
+    for other in (1, 2):
+        ask(three, "PHOENIX.LINK", "DOWN", other)
+    with two.client() as client:
+        client.pipeline([("DEL", "gone"), ("SET", "new", 1), ("PERSIST", "kept"), ("SREM", "set", "a"), ("HDEL", "hash", "a")])
+        expect(client("WAIT", 1, 10_000) == 1, "expected peer 1 to receive the writes")
+    for command in ("DEL gone", "UNLINK gone", "GETDEL gone", "GETEX gone", "GETEX kept PERSIST", "PERSIST kept",
+                    "EXPIRE gone 0", "SETNX new 1", "SET new 1 NX", "SET gone 1 XX", "SREM set a", "HDEL hash a"):
+        with one.client() as client:
+            client(*command.split())
+            found = [client("WAIT", 1, 10_000), client("WAIT", 2, 1)]
+            expect(found == [1, 1], f"expected only peer 2 to count for WAIT after {command}, found {found}")
+    with one.client() as client:
+        client("DEL", "gone")
+        found = client("WAITAOF", 1, 1, 10_000)
+        expect(found == [1, 1], f"expected only peer 2 to count for WAITAOF, found {found}")
+    for other in (1, 2):
+        ask(three, "PHOENIX.LINK", "UP", other)
+
+
+def check_leave_of_a_voter(one, two, three):
+    ask(one, "PHOENIX.RAFT", "FOUND")
+    expect_error(one, "after PHOENIX.RAFT ADD", "PHOENIX.MEMBERS", "LEAVE")
+    ask(one, "PHOENIX.RAFT", "ADD", 2)
+    until(lambda: ask(three, "EXISTS", "new") == 1 and "unknown" not in str(list_of(one)), "peer 3 to be linked again")
+    ask(one, "PHOENIX.RAFT", "ADD", 3)
+    expect_error(three, "Run PHOENIX.RAFT REMOVE 3 first", "PHOENIX.MEMBERS", "LEAVE")
+    ask(three, "PHOENIX.RAFT", "REMOVE", 3)
+    ask(three, "PHOENIX.MEMBERS", "LEAVE")
+
+
+def check_dead_peers(one, two, three):
+    two.kill()
+    three.kill()
+    until(lambda: ask(one, "WAIT", 2, 1) == 0, "dead peers not to count for a client that has not written")
+    with one.client() as client:
+        client("PHOENIX.PRESENCE", "JOIN", "room", "ann", "here")
+        client.socket.sendall(encode(["PHOENIX.MEMBERS", "REMOVE", 2]))  # waits for 10 s, since there is no majority
+    within(5, lambda: ask(one, "PHOENIX.PRESENCE", "COUNT", "room") == 0 or time.sleep(0.02),
+           "the entry of a client to go away before its command ends")
+
+
+def faults_round(cluster):
+    one = start(cluster, 1, None)
+    ask(one, "PHOENIX.MEMBERS", "FOUND")
+    peers = [one, start(cluster, 2, one), start(cluster, 3, one)]
+    until_listed(peers)
+    until(lambda: list_of(one)["voters"] == [1, 2, 3], "all peers to become voters")
+    check_wait_after_writes_without_effect(*peers)
+    check_leave_of_a_voter(*peers)
+    check_dead_peers(*peers)
+
+
 def main(given, _):
     for _ in range(given.rounds):
-        with Cluster(given.program) as cluster:
-            one_round(cluster)
+        for check in (one_round, faults_round):
+            with Cluster(given.program) as cluster:
+                check(cluster)
 
 
 if __name__ == "__main__":
