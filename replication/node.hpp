@@ -299,6 +299,7 @@ public:
     [[nodiscard]] net::task<acknowledgements> read_barrier(const level& wanted, net::nanoseconds timeout);
 
     /// Returns a token for everything that was written or could be read on this node so far. Include causal_token.hpp.
+    /// It covers only ordinary objects: no placed objects, causal operations, presence or Raft groups.
     /// Never call it within change_together(). Throws errc::limit_exceeded while a change is too large to be sent.
     [[nodiscard]] causal_token token();
 
@@ -352,7 +353,8 @@ public:
     /// those whose links ended most recently, then those that started most recently.
     [[nodiscard]] node_status brief_status() const;
 
-    /// Returns how far each member is behind this node, in changes and in seconds. Include cluster_lag.hpp.
+    /// Returns how far each member is behind this node, in changes and in seconds. Include cluster_lag.hpp. Like a
+    /// token, this covers only ordinary objects.
     [[nodiscard]] cluster_lag lag() const;
 
     /// Returns the last `count` writes of this node, newest first. Include update_log.hpp.

@@ -5,8 +5,8 @@
 //   replication::node self(loop, types, how);
 //   self.add(ordered);                              // on every member, before run()
 //   ordered.publish(question);
-//   const crdt::version_vector token = ordered.delivered();
-//   elsewhere.publish(answer, token);               // queued until that node has the question
+//   const crdt::version_vector seen = ordered.delivered();
+//   elsewhere.publish(answer, seen);                // queued until that node has the question
 //
 // README.md describes restarts, stability and the bounds. For sets, registers and counters, see pure_store.hpp. Use the
 // service only on the loop's thread. Source: K. Birman, A. Schiper, P. Stephenson, Lightweight Causal and Atomic Group
