@@ -25,7 +25,7 @@ struct delta_context {
     const codec::limits& lowest;
     joined_batches& joined;
     report_exchange& reports;
-    const watermarks& marks;
+    watermarks& marks;
     protocol_output& out;
     delta_counters& counters;
     /// Returns true if the memory of an object is damaged. This function may be unset.

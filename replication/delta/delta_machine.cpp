@@ -293,9 +293,13 @@ void delta_machine::serve_transfer(net::monotonic_time now, link_state& link) {
     if (link.transfer.has_room()) {
         // The peer must know which batches cover the transferred objects. So this node first puts every change into a
         // batch, including changes that arrived without one. It then reports these batches to the peer.
-        const bool is_ready = (!objects_.may_have_unsent() &&
-                               uncovered_.is_held_by(link.peer, incoming_.is_active_beside(link.peer))) ||
-                              (uncovered_.publish_some(incoming_.is_active()) && !objects_.may_have_unsent());
+        const bool is_held = !objects_.may_have_unsent() &&
+                             uncovered_.is_held_by(link.peer, incoming_.is_active_beside(link.peer));
+        if (!is_held && !marks_.probe_staleness()) {
+            return link.sender.set_progress(now);
+        }
+        const bool is_ready =
+            is_held || (uncovered_.publish_some(incoming_.is_active()) && !objects_.may_have_unsent());
         if (own_.is_open()) {
             own_.close(now);
             // Links that were served earlier in this tick need another tick to send the new batch.
@@ -349,6 +353,14 @@ void delta_machine::publish_leftovers(net::monotonic_time now) {
         uncovered_.publish_some(incoming_.is_active());
         own_.close(now);
     }
+}
+
+bool delta_machine::try_publish_leftovers(net::monotonic_time now) {
+    if (!uncovered_.is_elsewhere() && !marks_.probe_staleness()) {
+        return false;
+    }
+    publish_leftovers(now);
+    return true;
 }
 
 void delta_machine::begin_incarnation(net::monotonic_time now, std::uint64_t incarnation) {

@@ -116,9 +116,13 @@ public:
     [[nodiscard]] bool has_unpublished_state() const noexcept { return uncovered_.has_refused(); }
 
     /// Puts changes that arrived without their batches (uncovered_objects.hpp) into new batches of this node. Does
-    /// nothing if a peer that is not stopping has all of them. Called before a node stops, since the changes might
-    /// exist nowhere else.
+    /// nothing if a peer that is not stopping has all of them. Called before a node gives up its objects, since the
+    /// changes might exist nowhere else. Precondition: the node knows whether it is stale, or nothing is ever forgotten.
     void publish_leftovers(net::monotonic_time now);
+
+    /// Like publish_leftovers(), but returns false if the node must first learn whether it is stale. In that case, call
+    /// it again after each tick.
+    [[nodiscard]] bool try_publish_leftovers(net::monotonic_time now);
 
     /// Continues as a later incarnation of this node. Earlier writes keep their incarnation.
     void begin_incarnation(net::monotonic_time now, std::uint64_t incarnation);

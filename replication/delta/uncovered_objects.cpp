@@ -36,9 +36,9 @@ net::monotonic_time uncovered_objects::serve(net::monotonic_time now, bool is_re
     // No further objects are published until the peers have received last_batch(). Otherwise, the log could evict
     // batches that were not sent yet.
     net::monotonic_time due = refused_.empty() ? net::no_deadline : retry_refused(now);
-    if (!is_under_way) {
+    if (!is_under_way && has_unnumbered() && with_.marks.probe_staleness()) {
         publish_unnumbered();
-        due = unnumbered_.empty() && !with_.objects.may_have_unsent() ? due : now;
+        due = has_unnumbered() ? now : due;
     }
     check(is_receiving);
     if (is_receiving || publish_due_ == net::no_deadline) {
@@ -56,7 +56,7 @@ net::monotonic_time uncovered_objects::serve(net::monotonic_time now, bool is_re
     if (publish_due_ > now) {
         return std::min(due, publish_due_);
     }
-    if (!is_under_way) {
+    if (!is_under_way && with_.marks.probe_staleness()) {
         publish_some(is_receiving);
     }
     return due;
@@ -86,6 +86,10 @@ net::monotonic_time uncovered_objects::retry_refused(net::monotonic_time now) {
         }
     }
     return retry_due_;
+}
+
+bool uncovered_objects::has_unnumbered() const {
+    return !unnumbered_.empty() || with_.objects.may_have_unsent();
 }
 
 void uncovered_objects::publish_unnumbered() {
@@ -122,7 +126,7 @@ bool uncovered_objects::is_elsewhere() const {
         places_.empty() || std::ranges::any_of(with_.reports.links(), [&](const auto& each) {
             return each.second.phase != codec::node_phase::stopping && covered_by_.leq(each.second.has);
         });
-    return unnumbered_.empty() && is_covered && !with_.objects.may_have_unsent();
+    return is_covered && !has_unnumbered();
 }
 
 void uncovered_objects::publish_some(std::vector<std::size_t>& places) {

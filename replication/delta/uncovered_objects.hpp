@@ -7,6 +7,10 @@
 // A transfer may bring new changes even though this node already has all batches that the sender has reported. Such
 // changes belong to no batch, so this node publishes them at once.
 //
+// Publishing sends whole objects. If this node is stale (membership/watermarks.hpp), they may contain data that the
+// others have removed and forgotten, and a batch cannot be taken back. So nothing is published until the node has a
+// peer, and knows whether it is stale.
+//
 // Once all members know a new version of a type, this node also publishes the state that the previous version could not
 // express (object_store::find_unsent). Not thread-safe.
 #pragma once
@@ -48,6 +52,7 @@ public:
     net::monotonic_time serve(net::monotonic_time now, bool is_receiving, bool is_under_way);
 
     /// Publishes some objects, unless batches with their changes have arrived. Returns true if no objects remain.
+    /// The caller must know whether this node is stale (watermarks::probe_staleness).
     bool publish_some(bool is_receiving);
 
     /// True if all changes of the tracked objects are in batches that the peer is known to have. Set `is_fed_elsewhere`
@@ -70,6 +75,7 @@ public:
 private:
     /// Returns the latest time for the next call.
     net::monotonic_time retry_refused(net::monotonic_time now);
+    [[nodiscard]] bool has_unnumbered() const;
     void publish_unnumbered();
     /// Removes objects from the end of `places`, and publishes them. Stops after delta_options::batch_changes_max
     /// objects, or after about as many bytes as fit into the send window of a link.

@@ -247,11 +247,9 @@ void node_impl::begin_stop() {
         objects_.freeze(errc::stopping);
     }
     delta_.close_batch(loop_.now());
-    if (!disk_) {
-        delta_.publish_leftovers(loop_.now());
-    }
+    const bool has_leftovers = !disk_ && !delta_.try_publish_leftovers(loop_.now());
     delta_.request_reports();
-    life_.stop(loop_.now());
+    life_.stop(loop_.now(), has_leftovers);
     presence_->stop();
     if (source_ != nullptr && source_->has_handed_over() && is_outsider_) {
         is_over_.set();
@@ -312,6 +310,11 @@ void node_impl::tick() {
 void node_impl::advance_life() {
     if (life_.next() == net::no_deadline && life_.phase() == codec::node_phase::open) {
         return;
+    }
+    if (life_.awaits_leftovers() && delta_.try_publish_leftovers(loop_.now())) {
+        life_.leftovers_published();
+        delta_.request_reports();
+        work_.set();
     }
     const std::vector<target_status> targets = mesh_.targets();
     named_peers named;

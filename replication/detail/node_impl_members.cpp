@@ -89,8 +89,8 @@ std::optional<crdt::version_vector> node_impl::refuse_writes() {
         objects_.freeze(errc::stopping);
     }
     delta_.close_batch(loop_.now());
-    delta_.publish_leftovers(loop_.now());
-    if (delta_.has_unsendable_changes() || delta_.has_unpublished_state()) {
+    if (!delta_.try_publish_leftovers(loop_.now()) || delta_.has_unsendable_changes() ||
+        delta_.has_unpublished_state()) {
         return std::nullopt;
     }
     work_.set();

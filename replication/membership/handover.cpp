@@ -16,8 +16,14 @@ void handover::link_down(const peer_link& link) {
     check();
 }
 
+void handover::leftovers_published() {
+    wanted_ = reports_.joined();
+    has_leftovers_ = false;
+    check();
+}
+
 bool handover::is_delivered() const {
-    return std::ranges::any_of(reports_.links(), [&](const auto& each) {
+    return !has_leftovers_ && std::ranges::any_of(reports_.links(), [&](const auto& each) {
         const peer_link& link = each.second;
         // A peer that was replaced by a later process of its node does not count, even if it has everything.
         return link.has_reported && link.phase != codec::node_phase::stopping &&
@@ -39,7 +45,7 @@ std::uint64_t handover::undelivered() const {
     for (const auto& [id, link] : reports_.links()) {
         add_holdings(link, elsewhere);
     }
-    std::uint64_t count = 0;
+    std::uint64_t count = has_leftovers_ ? 1 : 0;
     for (const auto& [origin, number] : wanted_) {
         count += number - std::min(number, elsewhere.at(origin));
     }
@@ -68,8 +74,8 @@ bool handover::is_everybody_stopping(const named_peers& named) const {
 
 bool handover::is_done(net::monotonic_time now, const named_peers& named) const {
     check();
-    return PHOENIX_PLANTED(stop_at_once) || due_ <= now || wanted_.empty() || is_delivered() ||
-           is_everybody_stopping(named);
+    return PHOENIX_PLANTED(stop_at_once) || due_ <= now || (wanted_.empty() && !has_leftovers_) ||
+           is_delivered() || is_everybody_stopping(named);
 }
 
 void handover::check() const noexcept {

@@ -23,10 +23,16 @@ namespace phoenix::replication {
 class handover {
 public:
     /// `met` contains the nodes linked so far. `reports` must outlive this object. Precondition: no pending changes.
+    /// Set `has_leftovers` if some changes have yet to be put into batches (delta/uncovered_objects.hpp).
     handover(const report_exchange& reports, std::set<std::uint64_t> met, net::monotonic_time now,
-             net::nanoseconds at_most)
-        : reports_(reports), met_(std::move(met)), wanted_(reports.joined()), due_(net::later(now, at_most)) {
-    }
+             net::nanoseconds at_most, bool has_leftovers = false)
+        : reports_(reports), met_(std::move(met)), wanted_(reports.joined()), due_(net::later(now, at_most)),
+          has_leftovers_(has_leftovers) {}
+
+    [[nodiscard]] bool has_leftovers() const noexcept { return has_leftovers_; }
+
+    /// Adds the batches with the leftovers to the handover.
+    void leftovers_published();
 
     /// Records that a link went down. If the peer was stopping, it is not expected to return.
     void link_down(const peer_link& link);
@@ -36,7 +42,8 @@ public:
     /// Returns true if a peer that is not stopping has joined everything that this node had.
     [[nodiscard]] bool is_delivered() const;
 
-    /// Returns how many of the batches to hand over are not known to have reached any linked node.
+    /// Returns how many of the batches to hand over are not known to have reached any linked node. Leftovers count
+    /// as one batch.
     [[nodiscard]] std::uint64_t undelivered() const;
 
     /// The time at which to call is_done() again if no event occurs earlier.
@@ -56,6 +63,7 @@ private:
     crdt::version_vector at_ended_;
     crdt::version_vector wanted_;
     net::monotonic_time due_;
+    bool has_leftovers_;
 };
 
 } // namespace phoenix::replication

@@ -117,14 +117,20 @@ void life_cycle::open() {
     reports_.set_phase(node_phase::open);
 }
 
-void life_cycle::stop(net::monotonic_time now) {
+void life_cycle::stop(net::monotonic_time now, bool has_leftovers) {
     if (phase() == node_phase::stopping) {
         return;
     }
     loading_.reset();
     reports_.set_phase(node_phase::stopping);
-    handover_.emplace(reports_, met_, now, options_.handover_max);
+    handover_.emplace(reports_, met_, now, options_.handover_max, has_leftovers);
     check();
+}
+
+void life_cycle::leftovers_published() {
+    if (handover_) {
+        handover_->leftovers_published();
+    }
 }
 
 std::uint64_t life_cycle::undelivered() const {

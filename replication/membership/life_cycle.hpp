@@ -59,8 +59,15 @@ public:
     /// Makes the next transition if it is due. Returns true if there was one. For `needs_open_peer`, see loading.hpp.
     bool advance(net::monotonic_time now, const named_peers& named, bool needs_open_peer = false);
 
-    /// Begins the handover. Precondition: all local writes are in batches.
-    void stop(net::monotonic_time now);
+    /// Begins the handover. Precondition: all local writes are in batches. Set `has_leftovers` if other changes have
+    /// yet to be put into batches (delta/uncovered_objects.hpp), and call leftovers_published() once they are.
+    void stop(net::monotonic_time now, bool has_leftovers = false);
+
+    [[nodiscard]] bool awaits_leftovers() const noexcept {
+        return handover_ && !is_over_ && handover_->has_leftovers();
+    }
+
+    void leftovers_published();
 
     [[nodiscard]] codec::node_phase phase() const noexcept { return reports_.phase(); }
 

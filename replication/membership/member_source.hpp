@@ -42,7 +42,7 @@ public:
     [[nodiscard]] virtual std::string missing_peers() const = 0;
 
     /// Refuses all further writes, and returns a vector that covers everything that the node has. Returns nothing while
-    /// some changes are too large to be sent.
+    /// some changes are too large to be sent, or cannot be put into batches yet (delta/uncovered_objects.hpp).
     [[nodiscard]] virtual std::optional<crdt::version_vector> refuse_writes() = 0;
 
     /// Undoes refuse_writes(), unless the node is stopping or was overtaken.

@@ -24,6 +24,11 @@ public:
 
     [[nodiscard]] bool is_answered(std::uint64_t question) const noexcept { return answered_ >= question; }
 
+    [[nodiscard]] bool has_asked() const noexcept { return last_ > 0; }
+
+    /// True if the peer has answered any question, and so has received a report.
+    [[nodiscard]] bool has_answer() const noexcept { return answered_ > 0; }
+
     /// True if a question waits for the next report.
     [[nodiscard]] bool has_unsent() const noexcept { return sent_ != last_; }
 

@@ -171,6 +171,23 @@ watermarks::writers_to_hand_over(std::optional<link_id> link) const {
     return std::nullopt;
 }
 
+bool watermarks::probe_staleness() {
+    bool is_known = !reports_.links().empty();
+    for (const auto& [id, peer] : reports_.links()) {
+        // A peer sends its watermarks before it answers a report. Each of them consists of batches that the peer has.
+        const bool has_no_news = peer.has_reported && !peer.has_more && peer.has.leq(reports_.joined());
+        if (peer.questions.has_answer() || has_no_news) {
+            continue;
+        }
+        is_known = false;
+        if (!peer.questions.has_asked()) {
+            reports_.link(id).questions.ask();
+            reports_.schedule({}, peer.peer);
+        }
+    }
+    return is_known;
+}
+
 bool watermarks::can_catch_up_with(const crdt::version_vector& mark) const {
     return std::ranges::any_of(links_, [&](const auto& each) {
         return mark.leq(reports_.links().at(each.first).has) && !is_stale_for(each.second);

@@ -72,6 +72,10 @@ public:
     [[nodiscard]] std::optional<std::vector<crdt::replica_id>>
     writers_to_hand_over(std::optional<link_id> link = {}) const;
 
+    /// Returns true if this node has peers, and knows for each of them whether it is stale. Otherwise, asks the peers
+    /// in the next reports. Their answers cause a tick.
+    [[nodiscard]] bool probe_staleness();
+
     /// Returns the peer from which this node must reload, or null. That peer is in the phase `open`. No reload is
     /// needed while another peer still has the missing removals.
     [[nodiscard]] const peer_link* find_source() const;

@@ -31,6 +31,13 @@ struct part_lab {
     /// Adds a link to the peer with the id `node`. The link gets the same id.
     peer_link& link(std::uint64_t node) { return reports.link_up(now, link_id{node}, {node, 1}); }
 
+    /// Like link(), but the peer has already reported that it has no batches.
+    void link_empty_peer(std::uint64_t node) {
+        peer_link& added = link(node);
+        added.has_reported = true;
+        added.has_more = false;
+    }
+
     void add(const std::string& key, const std::string& element) {
         objects.edit<text_set>(key, [&](auto&& set) { set.add(element); });
     }

@@ -165,6 +165,7 @@ struct uncovered_lab : part_lab {
         const codec::frame batch = batch_of(3, 1, "basket");
         const codec::entry entry = codec::batch_view::read(batch.payload(), {}).entries()[0];
         objects.join(entry.type, key_text(entry.key), entry.delta);
+        link_empty_peer(4);
         whole.advance({3, 1}, 1);
         uncovered.add({0});
         uncovered.cover_by(whole, now);

@@ -117,6 +117,26 @@ void leave_additions_with_absent_remover(trio& here) {
     BOOST_TEST_REQUIRE(here[2]->status().objects == 0U);
 }
 
+/// Node 3 is isolated in the middle of a state transfer, so it has objects without their batches.
+void interrupt_transfer(trio& here) {
+    here.all.kill(here[3].machine());
+    for (int i = 0; i < 20; ++i) {
+        add(here[1], std::to_string(i), std::string(30'000, 'x'));
+        here.all.run_for(10ms);
+    }
+    here.all.start(here[3].machine());
+    BOOST_TEST_REQUIRE(
+        here.all.run_until([&] { return here[3].is_running() && here[3]->status().objects > 0; }, 1s));
+    here.all.isolate(here[3].machine());
+    here.all.run_for(7s);
+    BOOST_TEST_REQUIRE(here[3]->status().has.empty());
+}
+
+void with_slow_transfers(node_options& how) {
+    how.delta.buffer_batches_max = 2;
+    how.delta.transfer_window_bytes = 1;
+}
+
 } // namespace
 
 BOOST_AUTO_TEST_CASE(trap_gone_members_cost_nothing) {
@@ -236,6 +256,41 @@ BOOST_AUTO_TEST_CASE(a_node_whose_batches_were_evicted_hands_over_only_its_own_d
     BOOST_TEST(here.all_have(1));
     BOOST_TEST(here[2]->open<names>("basket")->size() == 10U);
     BOOST_TEST(here[3]->open<names>("basket")->size() == 10U);
+}
+
+BOOST_AUTO_TEST_CASE(a_returning_node_does_not_publish_removed_objects_of_an_interrupted_transfer) {
+    for (const bool is_stopping : {false, true}) {
+        BOOST_TEST_CONTEXT("is_stopping: " << is_stopping) {
+            trio here(with_slow_transfers);
+            interrupt_transfer(here);
+            BOOST_TEST(here[1]->forget(3));
+            for (int i = 0; i < 20; ++i) {
+                here[1]->open<names>(std::to_string(i)).remove();
+            }
+            here.all.run_for(is_stopping ? 5s : 40s);
+            BOOST_TEST_REQUIRE(here[2]->status().objects == 0U);
+            here.all.after(1ms, [&] { here.all.rejoin(here[3].machine()); });
+            if (is_stopping) {
+                here.all.stop(here[3].machine());
+            }
+            here.all.run_for(15s);
+            BOOST_TEST(here[2]->status().objects == 0U);
+            BOOST_TEST(!here[3].has_said("no linked peer has"));
+        }
+    }
+}
+
+BOOST_AUTO_TEST_CASE(a_stopping_node_waits_for_a_peer_to_publish_the_objects_of_an_interrupted_transfer) {
+    trio here(with_slow_transfers);
+    interrupt_transfer(here);
+    const std::size_t only_here = here[3]->status().objects;
+    here.all.kill(here[2].machine());
+    here.restart(1);
+    here.all.after(1ms, [&] { here.all.rejoin(here[3].machine()); });
+    here.all.stop(here[3].machine());
+    here.all.run_for(10s);
+    BOOST_TEST(here[1]->status().objects == only_here);
+    BOOST_TEST(!here[3].has_said("no linked peer has"));
 }
 
 BOOST_AUTO_TEST_CASE(a_stale_directory_is_recognized_after_all_nodes_have_restarted) {

@@ -46,6 +46,7 @@ struct host {
     std::string directory = "/first";
     /// If true, the file with the member list is deleted.
     bool forgets_list = false;
+    delta_options delta = {};
     net::sim::node* machine = nullptr;
     node* self = nullptr;
     member_service* members = nullptr;
@@ -103,7 +104,8 @@ net::task<> run_host(net::loop& here, host* own) {
                .cluster = "tea",
                .secret = "a secret of some length",
                .listen = net::endpoint::any_v4(own->port),
-               .peers = own->peers});
+               .peers = own->peers,
+               .delta = own->delta});
     if (has_disk) {
         self.add(voting);
     }
@@ -134,6 +136,7 @@ struct lab {
     /// Starts a node that knows at most one address.
     host& add(equipment has, const host* through = nullptr) {
         host& added = hosts.emplace_back(host{hosts.size() + 1, has});
+        added.delta = delta;
         if (through != nullptr) {
             added.peers = {through->address()};
         }
@@ -167,6 +170,8 @@ struct lab {
 
     host& operator[](std::size_t id) { return hosts.at(id - 1); }
 
+    /// Applies to the nodes that are added from now on.
+    delta_options delta;
     std::deque<host> hosts;
     net::sim::world all{1};
 };
@@ -487,6 +492,37 @@ BOOST_AUTO_TEST_CASE(a_leaving_node_that_stops_while_it_is_listed_hands_over_lat
     here.all.stop(*leaving.machine);
     here.all.run_for(3s);
     BOOST_TEST(here[1].holds("later"));
+}
+
+BOOST_AUTO_TEST_CASE(a_removed_node_that_leaves_does_not_bring_back_the_objects_of_an_interrupted_transfer) {
+    lab here;
+    here.delta.buffer_batches_max = 2;
+    here.delta.transfer_window_bytes = 1;
+    here.found({memory});
+    const host& absent = here[2];
+    const auto key = [](int i) {
+        return std::string(30'000, 'x') + std::to_string(i);
+    };
+    for (int i = 0; i < 20; ++i) {
+        here[1].write(key(i));
+        here.all.run_for(10ms);
+    }
+    here.restart(absent);
+    BOOST_TEST_REQUIRE(
+        here.all.run_until([&] { return absent.self != nullptr && absent.self->status().objects > 0; }, 1s));
+    here.all.isolate(*absent.machine);
+    here.all.run_for(7s);
+    BOOST_TEST_REQUIRE(absent.self->status().has.empty());
+    BOOST_TEST(here.finish(here[1], here[1].members->remove(2)).is_committed());
+    for (int i = 0; i < 20; ++i) {
+        here[1].self->open<names>(key(i)).remove();
+    }
+    BOOST_TEST(is_outcome(here.finish(absent, absent.members->leave(5s)), unknown, "too few members have"));
+    BOOST_TEST_REQUIRE(here[1].self->status().objects == 0U);
+
+    here.all.rejoin(*absent.machine);
+    BOOST_TEST(here.finish(absent, absent.members->leave(20s)).is_committed());
+    BOOST_TEST(here[1].self->status().objects == 0U);
 }
 
 BOOST_AUTO_TEST_CASE(a_voter_that_has_left_joins_again_with_its_old_directory) {
