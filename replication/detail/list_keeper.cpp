@@ -144,6 +144,11 @@ bool list_keeper::leads() const {
     return now.is_leader() && now.members.founding == exchange_.latest().group;
 }
 
+bool list_keeper::has_pending_entries() const {
+    const raft::group_status now = status();
+    return now.applied != now.last;
+}
+
 bool list_keeper::can_vote(std::uint64_t node) const noexcept {
     const codec::list_row* const row = find_row(exchange_.latest(), node);
     return row != nullptr && row->is_member() && row->can_vote;
@@ -179,10 +184,11 @@ net::task<> list_keeper::serve() {
     }
     co_await change_list(std::move(wanted));
     const std::uint64_t node = leads() ? find_misplaced() : 0;
-    if (node != 0 && can_vote(node)) {
-        co_await attempt(group_.add_member(node, raft::member_kind::voter, 0, keeper_timeout));
-    } else if (node != 0) {
+    if (node != 0 && !can_vote(node)) {
         co_await dismiss_voter(node);
+    } else if (node != 0 && !has_pending_entries()) {
+        // A pending list may remove this node. The node would then stop, although the group needs its vote.
+        co_await attempt(group_.add_member(node, raft::member_kind::voter, 0, keeper_timeout));
     }
 }
 

@@ -51,6 +51,8 @@ private:
     [[nodiscard]] bool is_recovering() const;
     /// True if this node leads the group that has committed the latest list.
     [[nodiscard]] bool leads() const;
+    /// True if the log has entries that are not applied yet, such as a list whose proposal has timed out.
+    [[nodiscard]] bool has_pending_entries() const;
     /// Returns a node that must enter or leave the group; 0 if there is none.
     [[nodiscard]] std::uint64_t find_misplaced() const;
     [[nodiscard]] bool can_vote(std::uint64_t node) const noexcept;

@@ -494,6 +494,27 @@ BOOST_AUTO_TEST_CASE(a_leaving_node_that_stops_while_it_is_listed_hands_over_lat
     BOOST_TEST(here[1].holds("later"));
 }
 
+BOOST_AUTO_TEST_CASE(a_node_gets_no_vote_while_the_list_that_removes_it_waits_for_the_disk) {
+    lab here;
+    here.found({memory, memory});
+    host& leaving = here[3];
+    here.all.cut(*here[1].machine, *leaving.machine);
+    leaving.has = disk;
+    leaving.peers = {here[2].address()};
+    here.restart(leaving);
+    here.all.run_for(2s);
+    BOOST_TEST_REQUIRE(here[1].members->status().members.back().can_vote);
+
+    here.all.stall_disk(*here[1].machine, 8s);
+    BOOST_TEST(is_outcome(here.finish(leaving, leaving.members->leave(100ms)), unknown, "have not agreed"));
+    here.all.heal(*here[1].machine, *leaving.machine);
+    BOOST_TEST(here.finish(leaving, leaving.members->leave(20s)).is_committed());
+    here.all.kill(*leaving.machine);
+    here.all.run_for(3s);
+    BOOST_TEST(here[1].members->status().voters == ids{1});
+    BOOST_TEST(here.add(memory, &here[2]).listed() == (ids{1, 2, 4}));
+}
+
 BOOST_AUTO_TEST_CASE(a_removed_node_that_leaves_does_not_bring_back_the_objects_of_an_interrupted_transfer) {
     lab here;
     here.delta.buffer_batches_max = 2;
