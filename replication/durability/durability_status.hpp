@@ -19,6 +19,9 @@ struct durability_status {
     bool is_damaged = false;
     /// True while changes are made faster than the disk can write them (node::is_disk_behind).
     bool is_behind = false;
+    /// True if the node has loaded its data again, and has not regained all changes that are on its disk, because the
+    /// peers that had them are gone. A restart restores these changes.
+    bool needs_restart = false;
 };
 
 } // namespace phoenix::replication

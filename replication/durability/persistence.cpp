@@ -82,6 +82,7 @@ journal_owner persistence::owner() const noexcept {
 }
 
 void persistence::update_owner() {
+    is_reloading_ = true;
     if (journal_) {
         journal_->set_owner(owner());
         append_members();
@@ -162,9 +163,8 @@ void persistence::tick() {
     }
     if (needs_snapshot()) {
         snapshot_due_.set();
-    } else if (has_gap_ && !is_writing_snapshot() && !delta_.is_receiving_transfer() &&
-               delta_.reports().phase() == codec::node_phase::open &&
-               !std::exchange(has_logged_stranded_, true)) {
+    }
+    if (is_open() && std::exchange(is_reloading_, false) && !has_all_durable()) {
         loop_.log(
             net::log_level::error, disk_component, "snapshots_suspended",
             "after loading again, this node lacks changes that are on its disk, so it writes no snapshots: "
@@ -284,7 +284,8 @@ durability_status persistence::status() const {
             .interruptions = journal_ ? journal_->interruptions() : 0,
             .accepts_changes = accepts_changes(),
             .is_damaged = is_damaged_,
-            .is_behind = is_behind()};
+            .is_behind = is_behind(),
+            .needs_restart = is_open() && !has_all_durable()};
 }
 
 } // namespace phoenix::replication

@@ -160,6 +160,14 @@ private:
     void commit();
     void journal_progressed();
     void fail_groups();
+
+    /// False if the node has dropped its objects to load them again, and still lacks batches that are on its disk.
+    [[nodiscard]] bool has_all_durable() const noexcept { return durable_.entries().leq(delta_.joined()); }
+
+    [[nodiscard]] bool is_open() const noexcept {
+        return delta_.reports().phase() == codec::node_phase::open;
+    }
+
     [[nodiscard]] bool needs_snapshot() const noexcept;
     [[nodiscard]] static net::task<> run_both(net::scope& children, persistence* self);
     [[nodiscard]] net::task<> write_snapshots();
@@ -203,7 +211,8 @@ private:
     std::uint64_t snapshots_ = 0;
     /// Size of the journal after the last snapshot.
     std::uint64_t journal_base_ = 0;
-    bool has_logged_stranded_ = false;
+    /// True from the start of a new incarnation until the node is open. The node may have dropped its objects.
+    bool is_reloading_ = false;
     net::event snapshot_due_;
     /// Reused by batch_joined().
     std::vector<std::span<const std::byte>> pieces_;

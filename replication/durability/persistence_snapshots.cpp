@@ -28,13 +28,10 @@ bool persistence::needs_snapshot() const noexcept {
         return false;
     }
     const std::uint64_t grown = journal_->bytes() - std::min(journal_base_, journal_->bytes());
-    if (journal_->is_full() && grown > 0) {
-        return true;
-    }
-    // If the node has dropped its objects to load them again, no snapshot is written until it has regained all batches
-    // that are on its disk.
-    return (has_gap_ || grown > std::max(options_.snapshot_after_bytes, snapshot_bytes_)) &&
-           (is_interrupted_ || durable_.entries().leq(delta_.joined()));
+    const bool is_due = has_gap_ || (journal_->is_full() && grown > 0) ||
+                        grown > std::max(options_.snapshot_after_bytes, snapshot_bytes_);
+    // Even if the journal cannot continue, a snapshot must not replace batches that may be durable only on this disk.
+    return is_due && has_all_durable();
 }
 
 net::task<> persistence::run() {

@@ -137,6 +137,25 @@ void with_slow_transfers(node_options& how) {
     how.delta.transfer_window_bytes = 1;
 }
 
+void with_disk_on_third(node_options& how) {
+    if (how.id == 3) {
+        with_disk(how);
+    }
+}
+
+/// Node 3 returns, hands over the object "durable", and drops its state. Then the other nodes die.
+void lose_peers_during_reload(trio& here) {
+    add(here[1], "basket");
+    here.send_away();
+    here[1]->open<names>("basket").remove();
+    add(here[3], "durable");
+    here.all.run_for(5s);
+    here.all.rejoin(here[3].machine());
+    BOOST_TEST_REQUIRE(here.all.run_until([&] { return here[3]->status().forgetting.reloads == 1; }, 15s));
+    here.all.kill(here[1].machine());
+    here.all.kill(here[2].machine());
+}
+
 } // namespace
 
 BOOST_AUTO_TEST_CASE(trap_gone_members_cost_nothing) {
@@ -291,6 +310,28 @@ BOOST_AUTO_TEST_CASE(a_stopping_node_waits_for_a_peer_to_publish_the_objects_of_
     here.all.run_for(10s);
     BOOST_TEST(here[1]->status().objects == only_here);
     BOOST_TEST(!here[3].has_said("no linked peer has"));
+}
+
+BOOST_AUTO_TEST_CASE(a_node_whose_peers_die_during_its_reload_asks_for_a_restart) {
+    trio here(with_disk_on_third);
+    lose_peers_during_reload(here);
+    here.all.run_for(15s);
+    BOOST_TEST(here[3].has_said("restart it"));
+    BOOST_TEST(here[3]->status().durability.value_or(durability_status()).needs_restart);
+    here.restart(3);
+    BOOST_TEST(here[3]->open<names>("durable")->contains("tea"));
+}
+
+BOOST_AUTO_TEST_CASE(a_disk_error_during_a_reload_does_not_erase_the_disk) {
+    trio here(with_disk_on_third);
+    lose_peers_during_reload(here);
+    here.all.change_disk(here[3].machine(), {.write_error_rate = 1'000'000});
+    add(here[3], "interrupted");
+    BOOST_TEST_REQUIRE(here.all.run_until([&] { return here[3].has_said("was interrupted"); }, 2s));
+    here.all.change_disk(here[3].machine(), {});
+    here.all.run_for(15s);
+    here.restart(3);
+    BOOST_TEST(here[3]->open<names>("durable")->contains("tea"));
 }
 
 BOOST_AUTO_TEST_CASE(a_stale_directory_is_recognized_after_all_nodes_have_restarted) {
