@@ -4,6 +4,9 @@
 // holders were, no deleted data may have returned, and all deletions must be forgotten.
 //
 // Machine 1 founds the list. It keeps its address, so that nodes can find each other even if all others have moved.
+//
+// If the plan damages data silently, it does so on the disk of one node that cannot vote. A damaged voter counts as a
+// lost one, and the group often has only one or two voters. The scenario `raft` damages the disks of voters.
 #include <phoenix/crdt/bytes.hpp>
 #include <phoenix/net/event.hpp>
 #include <phoenix/net/file_system.hpp>
@@ -49,6 +52,7 @@ struct member_machine {
     std::uint64_t id = 0;
     bool can_vote = false;
     bool keeps_data = false;
+    bool has_damaging_disk = false;
     std::uint16_t port = first_member_port;
     /// False until the machine is switched on, and after it has left.
     bool is_wanted = false;
@@ -57,6 +61,8 @@ struct member_machine {
     bool is_gone = false;
     net::sim::node* runs_on = nullptr;
     member_process* running = nullptr;
+
+    [[nodiscard]] bool has_disk() const noexcept { return can_vote || keeps_data; }
 
     [[nodiscard]] std::string address() const {
         return "10.0.0." + std::to_string(id) + ":" + std::to_string(port);
@@ -69,7 +75,7 @@ struct member_process {
         : voting(own.can_vote
                      ? std::make_unique<replication::raft::raft_service>(here, own.id, raft_options())
                      : nullptr),
-          members(here, {own.address(), own.can_vote ? "/" : "", voters_max}, voting.get()),
+          members(here, {own.address(), own.has_disk() ? "/" : "", voters_max}, voting.get()),
           watch(judge, members), peer(here, ledger::types(), how) {
         if (voting) {
             peer.add(*voting);
@@ -83,6 +89,12 @@ struct member_process {
         how.log.journal.segment_bytes = 16UL * 1024;
         how.group.trailing_entries = 5;
         return how;
+    }
+
+    /// True if the peers have died with the changes that this process handed over before a reload.
+    [[nodiscard]] bool needs_restart() const {
+        const auto disk = peer.status().durability;
+        return disk && disk->needs_restart;
     }
 
     const std::unique_ptr<replication::raft::raft_service> voting;
@@ -118,11 +130,17 @@ struct member_process {
     return all;
 }
 
+[[nodiscard]] net::sim::plan without_silent_damage(net::sim::plan plan) {
+    plan.disk.corrupt_rate = plan.disk.misdirect_rate = 0;
+    return plan;
+}
+
 class agreeing_cluster {
 public:
     agreeing_cluster(const net::sim::run_options& how, const net::sim::plan& plan)
         : random_(how.seed, "members"), voters_max_(random_.between(3, 7)),
-          ledger_(how.seed, random_.between(1, 4)), world_(how.seed, plan, how.journal) {
+          ledger_(how.seed, random_.between(1, 4)),
+          world_(how.seed, without_silent_damage(plan), how.journal) {
         const std::uint64_t size = random_.between(3, 9);
         const std::uint64_t founders = random_.between(1, 3);
         for (std::uint64_t id = 1; id <= size; ++id) {
@@ -131,6 +149,11 @@ public:
             added.keeps_data = added.can_vote && random_.below(2) == 0;
             added.is_wanted = id <= founders;
             added.runs_on = &world_.add_node([this, &added](net::sim::node&) { return serve(added); });
+        }
+        const auto damaged = std::ranges::find(machines_, false, &member_machine::can_vote);
+        if (plan.disk.corrupt_rate + plan.disk.misdirect_rate > 0 && damaged != machines_.end()) {
+            damaged->keeps_data = damaged->has_damaging_disk = true;
+            world_.change_disk(*damaged->runs_on, plan.disk);
         }
     }
 
@@ -143,7 +166,7 @@ public:
     [[nodiscard]] std::string describe() const {
         return std::to_string(machines_.size()) + " nodes, " +
                std::to_string(std::ranges::count(machines_, true, &member_machine::can_vote)) +
-               " with disks, " + std::to_string(judge_.latest()) + " lists" +
+               " that can vote, " + std::to_string(judge_.latest()) + " lists" +
                (has_stale_handover() ? ", a stale handover" : "");
     }
 
@@ -173,7 +196,8 @@ public:
 
     /// Stops the writes and the faults, and waits until the nodes converge. Returns an error, or an empty string.
     [[nodiscard]] std::string heal() {
-        is_writing_ = false;
+        // If full disks have refused all writes so far, the clients go on until one succeeds.
+        is_writing_ = writes() == 0;
         world_.calm();
         machines_.front().is_wanted = true;
         std::string wrong = "not judged yet";
@@ -183,6 +207,9 @@ public:
                 inside(machines_.front(), [](member_process& first) { first.peer.repair_now(); });
             }
             pass(1s);
+            if (std::exchange(is_writing_, writes() == 0)) {
+                continue;
+            }
             if (const std::string before = std::exchange(wrong, judge_convergence()); wrong != before) {
                 world_.note(wrong.empty() ? "all nodes hold the same list and content" : wrong);
             }
@@ -228,7 +255,7 @@ private:
         if (!own.is_wanted) {
             co_return;
         }
-        if (own.can_vote) {
+        if (own.has_disk()) {
             co_await ensure_directory("/raft");
             co_await ensure_directory("/data");
         }
@@ -438,11 +465,13 @@ private:
         const bool is_last_voter = std::ranges::none_of(machines_, [&](const member_machine& each) {
             return each.id != own.id && each.can_vote && judge_.members().contains(each.id);
         });
-        if (own.running->peer.is_overtaken() || (own.running->leave_wanted.is_set() && is_last_voter)) {
-            // Its clock was set back, or all other voters have left while it was leaving.
+        if (own.running->peer.is_overtaken() || own.running->needs_restart() ||
+            (own.running->leave_wanted.is_set() && is_last_voter)) {
+            // Its clock was set back, it asks for a restart, or all other voters have left while it was leaving.
             restart(own, false, false);
-        } else if (!judge_.members().contains(own.id)) {
-            // The member whose address it was given may be gone.
+        } else if (const auto row = judge_.members().find(own.id);
+                   row == judge_.members().end() || row->second.empty()) {
+            // No member dials this node, and the address that it was given may lead to no other member.
             inside(own, [address = machines_.front().address()](member_process& process) {
                 process.peer.dial(address);
             });
@@ -459,7 +488,8 @@ private:
                 continue;
             }
             if (each.running == nullptr || each.is_isolated || each.running->peer.is_loading() ||
-                each.running->stop_wanted.is_set() || each.running->leave_wanted.is_set()) {
+                each.running->stop_wanted.is_set() || each.running->leave_wanted.is_set() ||
+                each.running->needs_restart()) {
                 return "node " + std::to_string(each.id) + " is not open";
             }
             wanted[each.id] = each.address();
@@ -518,7 +548,9 @@ private:
         const crdt::version_vector joined = first.status().has;
         for (const auto& [origin, number] : ledger_.written()) {
             const auto excused = surviving_.find(origin);
-            const std::uint64_t on_disk = machines_[origin.node - 1].is_wanted ? durable_.at(origin) : 0;
+            const member_machine& writer = machines_[origin.node - 1];
+            const std::uint64_t on_disk =
+                writer.is_wanted && !writer.has_damaging_disk ? durable_.at(origin) : 0;
             const std::uint64_t held =
                 excused != surviving_.end() ? std::min(excused->second, number) : number;
             if (joined.at(origin) < std::max(held, on_disk)) {
@@ -559,8 +591,6 @@ private:
 net::sim::outcome run_members(const net::sim::run_options& how) {
     net::sim::plan plan = net::sim::plan::drawn_from(how.seed, members_faulty_time);
     plan.restart_after = 500ms;
-    // No group survives silent damage on all disks at once. The scenarios `raft` and `durable` damage single disks.
-    plan.disk.corrupt_rate = plan.disk.misdirect_rate = 0;
     agreeing_cluster nodes(how, how.adjusted(plan));
     while (nodes.world().elapsed() < members_faulty_time && nodes.violation().empty()) {
         nodes.disturb();
