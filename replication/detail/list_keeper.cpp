@@ -182,6 +182,7 @@ net::task<> list_keeper::serve() {
     if (!is_up_to_date || !leads()) {
         co_return;
     }
+    const bool is_leaving = take_own_removal(wanted);
     co_await change_list(std::move(wanted));
     const std::uint64_t node = leads() ? find_misplaced() : 0;
     if (node != 0 && !can_vote(node)) {
@@ -190,6 +191,20 @@ net::task<> list_keeper::serve() {
         // A pending list may remove this node. The node would then stop, although the group needs its vote.
         co_await attempt(group_.add_member(node, raft::member_kind::voter, 0, keeper_timeout));
     }
+    // The leader steps down only when its request is repeated. By then, it has served the requests of the others.
+    // Otherwise, two leaving voters could pass the leadership back and forth forever.
+    if (is_leaving && leads() && std::exchange(leaving_in_, status().term) == status().term) {
+        co_await dismiss_voter(exchange_.self());
+    }
+}
+
+bool list_keeper::take_own_removal(list_exchange::requests& from) const {
+    const auto own = from.find(exchange_.self());
+    if (own == from.end() || own->second.is_member() || !is_applicable(exchange_.latest(), own->second)) {
+        return false;
+    }
+    from.erase(own);
+    return true;
 }
 
 net::task<> list_keeper::change_list(list_exchange::requests wanted) {

@@ -56,6 +56,8 @@ private:
     /// Returns a node that must enter or leave the group; 0 if there is none.
     [[nodiscard]] std::uint64_t find_misplaced() const;
     [[nodiscard]] bool can_vote(std::uint64_t node) const noexcept;
+    /// Erases a valid request to remove this node. Returns true if there was one.
+    [[nodiscard]] bool take_own_removal(list_exchange::requests& from) const;
     [[nodiscard]] net::task<> change_list(list_exchange::requests wanted);
     /// Takes a node out of the group. Returns true if it is out.
     [[nodiscard]] net::task<bool> dismiss_voter(std::uint64_t node);
@@ -72,6 +74,8 @@ private:
     std::uint64_t committed_by_ = 0;
     std::vector<std::byte> encoded_;
     bool is_founding_ = false;
+    /// The last term in which this node, as the leader, was asked to remove itself.
+    raft::term leaving_in_;
     /// Initialized last, since opening the group takes a snapshot of the state.
     raft::group group_;
 };

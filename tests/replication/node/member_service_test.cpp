@@ -494,6 +494,18 @@ BOOST_AUTO_TEST_CASE(a_leaving_node_that_stops_while_it_is_listed_hands_over_lat
     BOOST_TEST(here[1].holds("later"));
 }
 
+BOOST_AUTO_TEST_CASE(of_two_voters_that_leave_at_the_same_moment_one_succeeds) {
+    lab here;
+    here.found({disk});
+    std::optional<list_outcome> first;
+    std::optional<list_outcome> second;
+    here[1].machine->here().spawn(store_outcome(here[1].members->leave(5s), &first));
+    here[2].machine->here().spawn(store_outcome(here[2].members->leave(5s), &second));
+    here.all.run_for(6s);
+    BOOST_TEST(first.value_or(list_outcome()).is_committed() !=
+               second.value_or(list_outcome()).is_committed());
+}
+
 BOOST_AUTO_TEST_CASE(a_node_gets_no_vote_while_the_list_that_removes_it_waits_for_the_disk) {
     lab here;
     here.found({memory, memory});
