@@ -17,7 +17,7 @@ struct delta_counters {
     std::uint64_t transfers_joined = 0;
     /// Objects whose whole state was sent in a batch of this node (see uncovered_objects.hpp).
     std::uint64_t objects_published = 0;
-    /// Transfers and whole objects that this node has sent while it was stale (membership/watermarks.hpp).
+    /// Transfers and whole objects that this node has sent or accepted while it was stale (membership/watermarks.hpp).
     std::uint64_t stale_handovers = 0;
     /// Received timestamps that were ignored because they were too far ahead of this node's time.
     std::uint64_t stamps_refused = 0;

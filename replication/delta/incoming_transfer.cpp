@@ -165,6 +165,7 @@ void incoming_transfer::receive_end(net::monotonic_time now, const peer_link& fr
             // since, and the transfer may lack those removals.
             return cancel(now, from);
         }
+        warn_if_stale(from);
         const auto& members = with_.reports.members().rows();
         if (const auto source = members.find(from.peer.node); source != members.end()) {
             // The peer had skipped changes of these types, so this node now lacks them, too. Mark a type as skipped
@@ -196,6 +197,17 @@ void incoming_transfer::receive_end(net::monotonic_time now, const peer_link& fr
                       {{"peer", from.peer.node}});
         with_.reports.schedule(now);
     }
+}
+
+void incoming_transfer::warn_if_stale(const peer_link& from) {
+    if (!with_.marks.writers_to_hand_over(from.id)) {
+        return;
+    }
+    ++with_.counters.stale_handovers;
+    with_.out.log(net::log_level::warning, "transfer_stale",
+                  "this node and node " + std::to_string(from.peer.node) +
+                      " have each missed removals that the other has forgotten: removed data may return",
+                  {{"peer", from.peer.node}});
 }
 
 void incoming_transfer::link_down(net::monotonic_time now, const peer_link& gone) {

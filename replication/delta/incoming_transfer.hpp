@@ -82,6 +82,8 @@ private:
     [[nodiscard]] transfer_target* find(const peer_link& from, std::uint64_t transfer) noexcept;
     void acknowledge(net::monotonic_time now, const peer_link& from, std::uint64_t messages);
     void advance_vector(const crdt::version_vector& has);
+    /// A stale node accepts a transfer only from a peer that has declared itself stale, too.
+    void warn_if_stale(const peer_link& from);
     void cancel(net::monotonic_time now, const peer_link& from);
     void end(net::monotonic_time now, const peer_link& from);
     /// Requests a transfer from a peer whose `behind` frame lists batches that this node lacks. Returns the time for

@@ -68,7 +68,7 @@ void write_delta(metric_writer& out, const node_status& status) {
     out.counter("phoenix_delta_published_objects_total", "Objects whose whole state was sent in a batch.")
         .add(counted.objects_published);
     out.counter("phoenix_delta_stale_handovers_total",
-                "Transfers and objects that this node sent while stale.")
+                "Transfers and objects that this node sent or accepted while stale.")
         .add(counted.stale_handovers);
     out.counter("phoenix_delta_refused_timestamps_total", "Received timestamps that were too far ahead.")
         .add(counted.stamps_refused);

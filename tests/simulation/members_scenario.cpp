@@ -563,7 +563,7 @@ private:
         return ledger_.judge(first, joined, is_exact);
     }
 
-    /// True if a returning node had to send whole objects. Removed data may then reappear, and nodes may differ until
+    /// True if a stale node had to send or accept whole objects. Removed data may then reappear, and nodes may differ until
     /// they compare their objects (replication/BEHAVIOUR.md).
     [[nodiscard]] bool has_stale_handover() const {
         return stale_handovers_ > 0 || std::ranges::any_of(machines_, [](const member_machine& each) {

@@ -334,6 +334,22 @@ BOOST_AUTO_TEST_CASE(a_disk_error_during_a_reload_does_not_erase_the_disk) {
     BOOST_TEST(here[3]->open<names>("durable")->contains("tea"));
 }
 
+BOOST_AUTO_TEST_CASE(nodes_that_are_stale_for_each_other_warn_that_removed_data_may_return) {
+    trio here;
+    add(here[1], "basket");
+    add(here[1], "shelf");
+    here.all.kill(here[2].machine());
+    here.send_away();
+    BOOST_TEST((here[1]->forget(2) && here[3]->forget(1) && here[3]->forget(2)));
+    here[1]->open<names>("basket").remove();
+    here[3]->open<names>("shelf").remove();
+    here.let_return();
+    const auto has_warned = [](const sim_peer& peer) {
+        return peer.has_said("have each missed removals");
+    };
+    BOOST_TEST((has_warned(here[1]) || has_warned(here[3])));
+}
+
 BOOST_AUTO_TEST_CASE(a_stale_directory_is_recognized_after_all_nodes_have_restarted) {
     trio here(with_disk);
     add(here[1], "basket");
