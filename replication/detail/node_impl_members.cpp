@@ -88,6 +88,10 @@ std::optional<crdt::version_vector> node_impl::refuse_writes() {
     if (!objects_.is_frozen()) {
         objects_.freeze(errc::stopping);
     }
+    const bool is_reloading = reloads_ > 0 && !delta_.reports().has_opened();
+    if (is_reloading || (disk_ && disk_->status().needs_restart)) {
+        return std::nullopt;
+    }
     delta_.close_batch(loop_.now());
     if (!delta_.try_publish_leftovers(loop_.now()) || delta_.has_unsendable_changes() ||
         delta_.has_unpublished_state()) {

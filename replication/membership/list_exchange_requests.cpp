@@ -96,7 +96,8 @@ void list_exchange::leave() {
 }
 
 void list_exchange::advance_leaving() {
-    if (!to_hand_over_) {
+    // A node that reloads drops its batches. It may never get them back, if the peer that took them over dies.
+    if (!to_hand_over_ || !to_hand_over_->leq(others_->joined())) {
         to_hand_over_ = node_->refuse_writes();
     }
     // A node that is removed too early joins again, since only members exchange data.

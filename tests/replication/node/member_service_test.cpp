@@ -558,6 +558,28 @@ BOOST_AUTO_TEST_CASE(a_removed_node_that_leaves_does_not_bring_back_the_objects_
     BOOST_TEST(here[1].self->status().objects == 0U);
 }
 
+BOOST_AUTO_TEST_CASE(a_node_can_leave_although_the_changes_that_it_handed_over_before_a_reload_are_lost) {
+    lab here;
+    here.found({memory, memory});
+    const host& absent = here[3];
+    here[1].write("deleted");
+    here.all.run_for(1s);
+    here.all.isolate(*absent.machine);
+    absent.write("lost");
+    BOOST_TEST(is_outcome(here.finish(absent, absent.members->leave(7s)), unknown, "too few members have"));
+    BOOST_TEST(here.finish(here[1], here[1].members->remove(3)).is_committed());
+    here[1].self->open<names>("deleted").remove();
+    here.all.run_for(5s);
+
+    here.all.kill(*here[2].machine);
+    here.all.rejoin(*absent.machine);
+    BOOST_TEST_REQUIRE(
+        here.all.run_until([&] { return absent.self->status().forgetting.reloads == 1; }, 15s));
+    here.restart(here[1]);
+    here.all.start(*here[2].machine);
+    BOOST_TEST(here.finish(absent, absent.members->leave(30s)).is_committed());
+}
+
 BOOST_AUTO_TEST_CASE(a_voter_that_has_left_joins_again_with_its_old_directory) {
     lab here;
     here.found({disk, disk});
