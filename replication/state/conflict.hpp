@@ -1,0 +1,36 @@
+// A conflict that the strategy of a field could not resolve, so that a person or a program must decide.
+//
+//   for (const field_conflict& each : co_await tiers.conflicts()) {
+//       const update_result done = co_await tiers.resolve(each, 0);      // keeps each.writes[0]
+//   }
+#pragma once
+
+#include <phoenix/crdt/hybrid_clock.hpp>
+#include <phoenix/crdt/replica.hpp>
+
+#include <cstdint>
+#include <string>
+#include <vector>
+
+namespace phoenix::replication::state {
+
+struct field_conflict {
+    struct write {
+        std::uint64_t node = 0;
+        crdt::timestamp time;
+        /// The value as readable text. A function `to_text(value)` in the value's namespace supplies it, if there is one.
+        std::string value;
+    };
+
+    /// The kind of the agent and the name of the field, such as "worker.owner".
+    std::string field;
+    std::string agent;
+    /// Identifies this set of writes, on all nodes. A decision is refused if the set has changed since.
+    std::uint64_t ticket = 0;
+    /// The reason why the field's strategy found no value.
+    std::string reason;
+    /// The concurrent writes, in the same order on all nodes.
+    std::vector<write> writes;
+};
+
+} // namespace phoenix::replication::state
