@@ -102,6 +102,16 @@ std::string_view to_text(frame_kind kind) noexcept {
         return "report_request";
     case frame_kind::batch_trace:
         return "batch_trace";
+    case frame_kind::field_schema:
+        return "field_schema";
+    case frame_kind::commit_query:
+        return "commit_query";
+    case frame_kind::commit_reply:
+        return "commit_reply";
+    case frame_kind::conflict_request:
+        return "conflict_request";
+    case frame_kind::conflict_reply:
+        return "conflict_reply";
     case frame_kind::placement_copies:
         return "placement_copies";
     case frame_kind::placement_frames:

@@ -85,6 +85,11 @@ enum class frame_kind : std::uint8_t {
     placement_reply = 173,
     compact_report = 176,
     batch_prune = 177,
+    field_schema = 182,
+    commit_query = 183,
+    commit_reply = 184,
+    conflict_request = 185,
+    conflict_reply = 186,
 };
 
 inline constexpr frame_kind first_optional_kind{128};

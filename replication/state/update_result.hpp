@@ -22,7 +22,9 @@ struct [[nodiscard]] update_result {
     /// The reason, unless the update is done.
     std::string reason = {};
 
-    static update_result unconfirmed(std::string why) { return {update_outcome::unconfirmed, std::move(why)}; }
+    static update_result unconfirmed(std::string why) {
+        return {update_outcome::unconfirmed, std::move(why)};
+    }
 
     static update_result rejected(std::string why) { return {update_outcome::rejected, std::move(why)}; }
 

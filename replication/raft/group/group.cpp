@@ -111,6 +111,10 @@ group_status group::status() const {
     return hosted_->status();
 }
 
+bool group::is_durable() const noexcept {
+    return !hosted_->context().options.directory.empty();
+}
+
 const consensus* group::core() const noexcept {
     return hosted_->is_running() ? &hosted_->core() : nullptr;
 }

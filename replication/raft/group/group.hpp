@@ -122,6 +122,9 @@ public:
 
     [[nodiscard]] group_status status() const;
 
+    /// True if this node's raft_service has a directory. The node then applies an entry only once it is on disk.
+    [[nodiscard]] bool is_durable() const noexcept;
+
     /// This member's instance of the Raft algorithm, for tests and diagnostics. Null unless the service is running.
     [[nodiscard]] const consensus* core() const noexcept;
 

@@ -1,0 +1,140 @@
+// The messages of fields with policies: the fields of a node, the progress of their Raft group, and their conflicts.
+//
+//   const frame told = encode(field_schema{.fields = {{"worker.owner", "string", "crdt, manual"}}});
+//   const commit_query asked = decode<commit_query>(received, bounds);
+#pragma once
+
+#include <phoenix/codec/identity.hpp>
+#include <phoenix/codec/message.hpp>
+
+#include <cstddef>
+#include <cstdint>
+#include <span>
+#include <string>
+#include <vector>
+
+namespace phoenix::codec {
+
+struct declared_field {
+    std::string name = {};
+    std::string type = {};
+    std::string policy = {};
+    bool is_local = false;
+
+    friend bool operator==(const declared_field&, const declared_field&) = default;
+};
+
+/// All fields of the sender.
+struct field_schema {
+    static constexpr frame_kind kind = frame_kind::field_schema;
+    static constexpr std::size_t fields_max = 4096;
+    /// The limit for the names, types and policies of all fields together.
+    static constexpr std::size_t text_bytes_max = 128UL * 1024;
+
+    /// Sorted by name, without duplicates.
+    std::vector<declared_field> fields = {};
+    /// True if the sender has a Raft group for its fields.
+    bool has_group = false;
+    /// True if the sender can keep fields on disk.
+    bool has_disk = false;
+
+    friend bool operator==(const field_schema&, const field_schema&) = default;
+};
+
+/// Asks for a commit_reply once the receiver has applied the entry `index`. Replaces an unanswered query.
+struct commit_query {
+    static constexpr frame_kind kind = frame_kind::commit_query;
+
+    std::uint64_t index = 0;
+
+    friend bool operator==(const commit_query&, const commit_query&) = default;
+};
+
+struct commit_reply {
+    static constexpr frame_kind kind = frame_kind::commit_reply;
+
+    /// The index of the last entry that the sender has applied.
+    std::uint64_t applied = 0;
+    /// True if the sender has all these entries on disk.
+    bool is_durable = false;
+
+    friend bool operator==(const commit_reply&, const commit_reply&) = default;
+};
+
+enum class conflict_action : std::uint8_t { list, resolve };
+
+/// A visitor's request. All fields but `action` are used only for `resolve`.
+struct conflict_request {
+    static constexpr frame_kind kind = frame_kind::conflict_request;
+
+    conflict_action action = conflict_action::list;
+    std::string field = {};
+    std::string agent = {};
+    std::uint64_t ticket = 0;
+    /// The index of the write to keep.
+    std::uint32_t write = 0;
+
+    friend bool operator==(const conflict_request&, const conflict_request&) = default;
+};
+
+struct conflicting_write {
+    std::uint64_t node = 0;
+    stamp time = {};
+    std::string value = {};
+
+    friend bool operator==(const conflicting_write&, const conflicting_write&) = default;
+};
+
+struct listed_conflict {
+    std::string field = {};
+    std::string agent = {};
+    std::uint64_t ticket = 0;
+    std::string reason = {};
+    std::vector<conflicting_write> writes = {};
+
+    /// Returns the number of bytes that this conflict adds to a conflict_reply.
+    [[nodiscard]] std::size_t bytes() const noexcept;
+
+    friend bool operator==(const listed_conflict&, const listed_conflict&) = default;
+};
+
+enum class conflict_outcome : std::uint8_t {
+    done,
+    unconfirmed, ///< the decision was applied, but a guarantee of the field's policy was not met in time
+    rejected,    ///< nothing was done
+    unknown,     ///< the decision may have been applied, or may still be
+};
+
+struct conflict_reply {
+    static constexpr frame_kind kind = frame_kind::conflict_reply;
+    /// An upper bound for the size of the payload without `reason` and `conflicts`.
+    static constexpr std::size_t overhead_bytes = 160;
+
+    conflict_outcome outcome = conflict_outcome::done;
+    /// The reason, unless the outcome is `done`.
+    std::string reason = {};
+    std::vector<listed_conflict> conflicts = {};
+    /// The number of conflicts that did not fit into the message.
+    std::uint64_t omitted = 0;
+
+    friend bool operator==(const conflict_reply&, const conflict_reply&) = default;
+};
+
+[[nodiscard]] frame encode(const field_schema& message, const limits& bounds = {});
+[[nodiscard]] frame encode(const commit_query& message, const limits& bounds = {});
+[[nodiscard]] frame encode(const commit_reply& message, const limits& bounds = {});
+[[nodiscard]] frame encode(const conflict_request& message, const limits& bounds = {});
+[[nodiscard]] frame encode(const conflict_reply& message, const limits& bounds = {});
+
+template <>
+field_schema decode<field_schema>(std::span<const std::byte> payload, const limits& bounds);
+template <>
+commit_query decode<commit_query>(std::span<const std::byte> payload, const limits& bounds);
+template <>
+commit_reply decode<commit_reply>(std::span<const std::byte> payload, const limits& bounds);
+template <>
+conflict_request decode<conflict_request>(std::span<const std::byte> payload, const limits& bounds);
+template <>
+conflict_reply decode<conflict_reply>(std::span<const std::byte> payload, const limits& bounds);
+
+} // namespace phoenix::codec

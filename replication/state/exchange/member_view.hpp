@@ -1,0 +1,58 @@
+// A copy of a node's member list, which a protocol may read at any time, even after the node is gone.
+//
+//   view.attach(others);                // in membership_client::attach()
+//   if (view.refresh()) { ... }         // in protocol::tick()
+#pragma once
+
+#include <phoenix/codec/delta_messages.hpp>
+
+#include <cstddef>
+#include <cstdint>
+#include <vector>
+
+namespace phoenix::replication {
+class membership;
+}
+
+namespace phoenix::replication::state {
+
+class member_view {
+public:
+    void attach(const membership& others);
+
+    /// Copies the list again if it may have changed, and returns true in that case. Call this only during a call from
+    /// the node. Precondition: attach() was called.
+    bool refresh();
+
+    /// The id of this node; 0 before attach().
+    [[nodiscard]] std::uint64_t self() const noexcept { return self_; }
+
+    /// The ids of the members and of this node, ascending.
+    [[nodiscard]] const std::vector<std::uint64_t>& all() const noexcept { return all_; }
+
+    [[nodiscard]] bool contains(std::uint64_t node) const noexcept;
+
+    /// True if the members are configured or agreed, or if the node has finished loading. A node that has finished
+    /// loading without meeting a peer takes itself for the only member.
+    [[nodiscard]] bool is_complete() const noexcept { return is_complete_; }
+
+private:
+    /// The list can change only if one of these numbers does.
+    struct version {
+        std::uint64_t changes = 0;
+        std::uint64_t agreed_list = 0;
+        std::size_t peers = 0;
+        codec::node_phase phase = codec::node_phase::loading;
+
+        friend bool operator==(const version&, const version&) = default;
+    };
+
+    const membership* others_ = nullptr;
+    version copied_;
+    std::uint64_t self_ = 0;
+    /// Empty until the list is copied for the first time.
+    std::vector<std::uint64_t> all_;
+    bool is_complete_ = false;
+};
+
+} // namespace phoenix::replication::state
