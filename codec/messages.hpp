@@ -18,4 +18,5 @@
 #include <phoenix/codec/raft_messages.hpp>
 #include <phoenix/codec/repair_messages.hpp>
 #include <phoenix/codec/session_messages.hpp>
+#include <phoenix/codec/state_messages.hpp>
 #include <phoenix/codec/trace_messages.hpp>

@@ -79,6 +79,8 @@ inline constexpr std::uint64_t agreed_list = 1024;
 inline constexpr std::uint64_t presence = 2048;
 /// Frames of the kinds `compact_report` (compact_report.hpp) and `batch_prune`.
 inline constexpr std::uint64_t partial_meshes = 8192;
+/// The sender answers a visitor's `conflict_request` (state_messages.hpp).
+inline constexpr std::uint64_t conflicts = 32768;
 
 } // namespace feature
 

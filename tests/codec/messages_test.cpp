@@ -73,6 +73,11 @@ BOOST_AUTO_TEST_CASE(every_message_survives_encoding_and_decoding) {
     expect_same_after_decoding<causal_operations>(from);
     expect_same_after_decoding<causal_fetch>(from);
     expect_same_after_decoding<causal_state>(from);
+    expect_same_after_decoding<field_schema>(from);
+    expect_same_after_decoding<commit_query>(from);
+    expect_same_after_decoding<commit_reply>(from);
+    expect_same_after_decoding<conflict_request>(from);
+    expect_same_after_decoding<conflict_reply>(from);
     expect_same_after_decoding<placement_copies>(from);
     expect_same_after_decoding<placement_request>(from);
     expect_same_after_decoding<placement_reply>(from);
@@ -280,7 +285,30 @@ BOOST_AUTO_TEST_CASE(kinds_have_the_numbers_of_the_specification) {
     BOOST_TEST(static_cast<int>(frame_kind::placement_reply) == 173);
     BOOST_TEST(static_cast<int>(frame_kind::compact_report) == 176);
     BOOST_TEST(static_cast<int>(frame_kind::batch_prune) == 177);
-    BOOST_TEST(named == 57);
+    BOOST_TEST(static_cast<int>(frame_kind::field_schema) == 182);
+    BOOST_TEST(static_cast<int>(frame_kind::conflict_reply) == 186);
+    BOOST_TEST(named == 62);
+}
+
+BOOST_AUTO_TEST_CASE(a_schema_has_ascending_names_and_a_bounded_size) {
+    (void)refusal(errc::malformed_message, [] { (void)encode(field_schema{{{"b"}, {"a"}}}); });
+    (void)refusal(errc::malformed_message, [] { (void)encode(field_schema{{{"a"}, {"a"}}}); });
+    (void)refusal(errc::limit_exceeded, [] {
+        (void)encode(field_schema{{{"a", std::string(field_schema::text_bytes_max, 't')}}});
+    });
+}
+
+BOOST_AUTO_TEST_CASE(the_size_of_a_list_of_conflicts_is_known_before_it_is_encoded) {
+    random_frames from(26);
+    for (int round = 0; round < 200; ++round) {
+        const auto reply = some<conflict_reply>(from);
+        std::size_t bytes = reply.reason.size();
+        for (const listed_conflict& each : reply.conflicts) {
+            bytes += each.bytes();
+        }
+        BOOST_TEST(encode(reply).payload().size() >= bytes);
+        BOOST_TEST(encode(reply).payload().size() <= bytes + conflict_reply::overhead_bytes);
+    }
 }
 
 BOOST_AUTO_TEST_CASE(an_envelope_carries_whole_frames_in_their_lane) {

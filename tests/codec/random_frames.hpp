@@ -266,6 +266,48 @@ inline batch_trace some(random_frames& from) {
 }
 
 template <>
+inline field_schema some(random_frames& from) {
+    field_schema made{.has_group = from.coin(), .has_disk = from.coin()};
+    std::string name;
+    for (std::size_t left = from.below(4); left > 0; --left) {
+        name += from.text(1 + from.below(8));
+        made.fields.push_back({name, from.text(from.below(20)), from.text(from.below(20)), from.coin()});
+    }
+    return made;
+}
+
+template <>
+inline commit_query some(random_frames& from) {
+    return {from.number()};
+}
+
+template <>
+inline commit_reply some(random_frames& from) {
+    return {from.number(), from.coin()};
+}
+
+template <>
+inline conflict_request some(random_frames& from) {
+    return {static_cast<conflict_action>(from.below(2)), from.text(from.below(20)), from.text(from.below(20)),
+            from.number(), static_cast<std::uint32_t>(from.number())};
+}
+
+template <>
+inline conflict_reply some(random_frames& from) {
+    conflict_reply made{
+        static_cast<conflict_outcome>(from.below(4)), from.text(from.below(20)), {}, from.number()};
+    for (std::size_t left = from.below(4); left > 0; --left) {
+        made.conflicts.push_back(
+            {from.text(from.below(20)), from.text(from.below(20)), from.number(), from.text(from.below(20))});
+        for (std::size_t writes = from.below(4); writes > 0; --writes) {
+            made.conflicts.back().writes.push_back(
+                {from.number(), from.some_stamp(), from.text(from.below(20))});
+        }
+    }
+    return made;
+}
+
+template <>
 inline placement_copies some(random_frames& from) {
     placement_copies made{from.number(), static_cast<std::uint32_t>(1 + from.below(4096)),
                           static_cast<std::uint32_t>(from.below(9)), from.number()};
@@ -560,7 +602,7 @@ inline raft_snapshot_ack some(random_frames& from) {
 }
 
 [[nodiscard]] inline frame some_frame(random_frames& from) {
-    switch (from.below(47)) {
+    switch (from.below(52)) {
     case 0:
         return encode(some<hello>(from));
     case 1:
@@ -653,6 +695,16 @@ inline raft_snapshot_ack some(random_frames& from) {
         return encode(some<presence_fetch>(from));
     case 45:
         return encode(some<presence_page>(from));
+    case 46:
+        return encode(some<field_schema>(from));
+    case 47:
+        return encode(some<commit_query>(from));
+    case 48:
+        return encode(some<commit_reply>(from));
+    case 49:
+        return encode(some<conflict_request>(from));
+    case 50:
+        return encode(some<conflict_reply>(from));
     default:
         return some_batch(from, 20);
     }

@@ -57,6 +57,16 @@ inline void copy_entries(entries_writer& to, const entries_view& from) {
         return encode(decode<watermark>(payload, reading), writing);
     case frame_kind::batch_trace:
         return encode(decode<batch_trace>(payload, reading), writing);
+    case frame_kind::field_schema:
+        return encode(decode<field_schema>(payload, reading), writing);
+    case frame_kind::commit_query:
+        return encode(decode<commit_query>(payload, reading), writing);
+    case frame_kind::commit_reply:
+        return encode(decode<commit_reply>(payload, reading), writing);
+    case frame_kind::conflict_request:
+        return encode(decode<conflict_request>(payload, reading), writing);
+    case frame_kind::conflict_reply:
+        return encode(decode<conflict_reply>(payload, reading), writing);
     case frame_kind::placement_copies:
         return encode(decode<placement_copies>(payload, reading), writing);
     case frame_kind::placement_request:
