@@ -78,6 +78,10 @@ const crdt::replica_id& visitor::node() const noexcept {
     return connection_->node.replica;
 }
 
+std::uint64_t visitor::features() const noexcept {
+    return connection_->node.features;
+}
+
 const codec::limits& visitor::limits() const noexcept {
     return connection_->who.frames;
 }

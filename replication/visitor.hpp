@@ -17,6 +17,7 @@
 #include <phoenix/net/time.hpp>
 
 #include <chrono>
+#include <cstdint>
 #include <memory>
 #include <string>
 
@@ -45,6 +46,9 @@ public:
 
     /// The connected node.
     [[nodiscard]] const crdt::replica_id& node() const noexcept;
+
+    /// The optional parts of the wire protocol that the connected node supports: codec::welcome::features.
+    [[nodiscard]] std::uint64_t features() const noexcept;
 
     /// The limits for questions and answers.
     [[nodiscard]] const codec::limits& limits() const noexcept;

@@ -138,6 +138,9 @@ void node_impl::add(protocol& added) {
         client->attach(objects_.self(), others());
         client->attach_detector(detector_);
     }
+    if (std::ranges::count(added.kinds(), codec::frame_kind::conflict_request) > 0) {
+        mesh_.announce_feature(codec::feature::conflicts);
+    }
     if (auto* const source = dynamic_cast<member_source*>(&added)) {
         set_source(*source);
     }

@@ -49,6 +49,8 @@ public:
     static constexpr net::nanoseconds request_timeout = std::chrono::seconds(10);
     /// Longer values and reasons are shortened to this size, and then end with "...".
     static constexpr std::size_t text_bytes_max = 512;
+    /// The size of the largest reply, unless the visitor's limit for frames is lower.
+    static constexpr std::uint32_t list_bytes_max = 256 * 1024;
 
     /// `source` must outlive run(). The server must outlive its node.
     explicit conflict_server(conflict_source& source) noexcept : source_(source) {}

@@ -52,8 +52,9 @@ public:
         friend bool operator==(const participant&, const participant&) = default;
     };
 
-    /// The number of disputes with one member that are logged at a time. One more line counts the others.
-    static constexpr std::size_t logged_max = 16;
+    /// The number of disputes with one member that are logged at a time. One more line counts the others. The rate
+    /// limit of the log applies, too.
+    static constexpr std::size_t logged_max = 8;
 
     /// The peers see `has_group` and `has_disk` in linked(). The exchange must outlive its node. Throws
     /// errc::invalid_options if two fields have the same name, and errc::limit_exceeded if the fields do not fit into
