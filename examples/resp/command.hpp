@@ -245,6 +245,10 @@ void run_multi(call& c);
 void run_unwatch(call& c);
 void run_watch(call& c);
 
+// --- conflict_commands.cpp
+
+void run_phoenix_conflicts(call& c);
+
 // --- presence_commands.cpp
 
 void run_phoenix_presence(call& c);

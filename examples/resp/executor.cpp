@@ -92,6 +92,8 @@ constexpr std::array commands{
             "Sets when a key expires, in milliseconds since 1970."},
     command{"pexpiretime", 2, fast_reading, 1, 1, 1, run_pexpiretime, "generic",
             "Returns when a key expires, in milliseconds since 1970."},
+    command{"phoenix.conflicts", -3, administrative, 0, 0, 0, run_phoenix_conflicts, "cluster",
+            "Manages conflicts of agents: LIST host:port, or RESOLVE host:port field agent ticket number."},
     command{"phoenix.forget", -2, administrative, 0, 0, 0, run_phoenix_forget, "cluster",
             "Removes a node from the members after it has left the cluster: id [FOREVER]."},
     command{"phoenix.lag", 1, administrative, 0, 0, 0, run_phoenix_lag, "cluster",

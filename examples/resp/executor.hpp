@@ -152,6 +152,7 @@ struct outcome {
         /// The caller waits until this node has reached client_state::awaited, or until `at_most` has passed.
         reach,
         agree, ///< the caller passes the request to agreement::answer()
+        visit, ///< the caller passes the request to answer_conflicts()
     };
 
     kind what = kind::done;

@@ -67,6 +67,16 @@ void check_peer(const std::string& text) {
     }
 }
 
+/// Reads a secret file, and warns if it is not private.
+std::vector<std::string> load_secrets(const std::string& path, const peer_options& of) {
+    std::vector<std::string> secrets = read_secrets(path);
+    if (is_open_to_all(path)) {
+        of.announce(net::log_level::warning, "secret_exposed",
+                    "every user of this machine can read or change " + path + ": chmod 600 it");
+    }
+    return secrets;
+}
+
 phoenix::replication::member_options complete_member_options(phoenix::replication::member_options given,
                                                              const peer_options& of) {
     given.directory = of.data;
@@ -195,6 +205,13 @@ parsed_options parse_options(int argc, char** argv) {
            "A file with the secrets of the cluster, one per line. This node prefers the first, but accepts "
            "peers that use any of them")
         ->required();
+    agents_cluster agents;
+    std::string agents_secret_file;
+    CLI::Option* const visited = app.add_option(
+        "--agents-cluster", agents.name, "The name of the cluster whose nodes PHOENIX.CONFLICTS may visit");
+    visited->needs(app.add_option("--agents-secret-file", agents_secret_file,
+                                  "A file with the secrets of that cluster, one per line")
+                       ->needs(visited));
     app.add_option("--log", level,
                    "The lowest level that is logged: trace, debug, info, warning, error or off")
         ->check(CLI::IsMember(levels))
@@ -310,10 +327,13 @@ parsed_options parse_options(int argc, char** argv) {
         made.durability = durabilities.at(kept);
         made.clients.commits_writes = !made.data.empty() && made.durability == durability::disk;
         made.compression = phoenix::replication::link_compression_of(compression).value();
-        made.secrets = read_secrets(secret_file);
-        if (is_open_to_all(secret_file)) {
-            made.announce(net::log_level::warning, "secret_exposed",
-                          "every user of this machine can read or change " + secret_file + ": chmod 600 it");
+        made.secrets = load_secrets(secret_file, made);
+        if (visited->count() > 0) {
+            if (agents.name.empty()) {
+                throw std::invalid_argument("--agents-cluster: expected a name, found an empty text");
+            }
+            agents.secrets = load_secrets(agents_secret_file, made);
+            made.clients.agents = std::move(agents);
         }
         made.to_node_options().validate();
     } catch (const CLI::ConfigError& e) {

@@ -96,6 +96,8 @@ struct service {
     net::turn_budget long_requests;
     /// Clients take turns in using `long_requests`. Only the one with the permit wakes up in each turn of the loop.
     net::semaphore long_request_line{1};
+    /// Limits the connections that PHOENIX.CONFLICTS has open, since the descriptors are needed for clients.
+    net::semaphore visits{4};
     backlog_pool backlogs{options.total_backlog_bytes_max};
     /// The size of the incomplete requests of all clients.
     std::size_t request_bytes = 0;
@@ -235,6 +237,8 @@ private:
     bool count_request();
     /// Answers a request on keys that begin with "raft:". Returns false if the connection must be closed.
     net::task<bool> agree();
+    /// Answers a PHOENIX.CONFLICTS. Returns false if the connection must be closed.
+    net::task<bool> visit();
     /// Answers a WAIT, WAITAOF or PHOENIX.REACH. Returns false if the connection must be closed.
     net::task<bool> wait_for(const outcome& asked);
     net::task<bool> wait_for_copies(const outcome& asked);
@@ -400,8 +404,9 @@ net::task<bool> connection::execute() {
             reply_.clear();
             co_return false;
         }
-        if (done.what == outcome::kind::agree) {
-            const bool has_room = co_await agree();
+        if (done.what == outcome::kind::agree || done.what == outcome::kind::visit) {
+            net::task<bool> answer = done.what == outcome::kind::agree ? agree() : visit();
+            const bool has_room = co_await std::move(answer);
             if (!has_room) {
                 co_return false;
             }
@@ -440,6 +445,16 @@ net::task<bool> connection::agree() {
     } else {
         co_await watching_presence(all_.agreed->answer(state_, requests_.arguments(), reply_));
     }
+    co_return true;
+}
+
+net::task<bool> connection::visit() {
+    const bool has_room = co_await flush();
+    if (!has_room) {
+        co_return false;
+    }
+    const auto permit = co_await all_.visits.acquire();
+    co_await answer_conflicts(all_.options.agents, requests_.arguments(), reply_);
     co_return true;
 }
 

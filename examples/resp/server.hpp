@@ -11,11 +11,13 @@
 #include <phoenix/replication/node.hpp>
 
 #include "agreement.hpp"
+#include "conflict_commands.hpp"
 #include "executor.hpp"
 #include "protocol.hpp"
 
 #include <chrono>
 #include <cstddef>
+#include <optional>
 #include <span>
 
 namespace resp {
@@ -43,6 +45,8 @@ struct server_options {
     /// If true, the reply to a write is sent only once the write is durable. Requires node_options::directory.
     bool commits_writes = false;
     request_limits requests;
+    /// If this is empty, PHOENIX.CONFLICTS is refused.
+    std::optional<agents_cluster> agents;
 };
 
 /// Returns listener options for TCP keepalive. A client that is silent for `keepalive` is probed, and is disconnected
