@@ -163,7 +163,8 @@ constexpr std::array commands{
 
 static_assert(std::ranges::is_sorted(commands, {}, &command::name));
 
-constexpr std::size_t command_name_max = 16;
+constexpr std::size_t command_name_max =
+    std::ranges::max(commands, {}, [](const command& each) { return each.name.size(); }).name.size();
 /// Limit on the bytes that an error message quotes: one such limit for the command's name, one for all its arguments.
 constexpr std::size_t quoted_bytes_max = 128;
 

@@ -299,8 +299,8 @@ BOOST_AUTO_TEST_CASE(a_schema_has_ascending_names_and_a_bounded_size) {
 }
 
 BOOST_AUTO_TEST_CASE(the_size_of_a_list_of_conflicts_is_known_before_it_is_encoded) {
-    random_frames from(26);
-    for (int round = 0; round < 200; ++round) {
+    random_source from;
+    for (std::size_t left = case_count(200); left > 0; --left) {
         const auto reply = some<conflict_reply>(from);
         std::size_t bytes = reply.reason.size();
         for (const listed_conflict& each : reply.conflicts) {

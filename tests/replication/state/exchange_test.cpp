@@ -95,10 +95,17 @@ struct agent_host {
     agent_process* operator->() const noexcept { return running; }
 };
 
+raft::service_options raft_options_of(const agent_host& host) {
+    raft::service_options how;
+    how.directory = host.has_disk ? "/" : "";
+    how.log.journal.segment_bytes = 65'536;
+    return how;
+}
+
 struct agent_process {
     agent_process(net::loop& here, agent_host& host)
-        : service(here, host.how.id, {.directory = host.has_disk ? "/" : ""}),
-          group(service.open("state", machine)), schema(host.fields, host.has_group, host.has_disk),
+        : service(here, host.how.id, raft_options_of(host)), group(service.open("state", machine)),
+          schema(host.fields, host.has_group, host.has_disk),
           commits(here, host.has_group ? std::optional(group) : std::nullopt), server(host.source),
           self(here, type_registry(), host.how) {
         // In this order, the group applies an entry only after the exchange's tick.
