@@ -1,0 +1,40 @@
+// Options of the cache (README.md). They may differ between nodes.
+#pragma once
+
+#include <phoenix/net/time.hpp>
+
+#include <chrono>
+#include <cstddef>
+
+namespace phoenix::replication::state {
+
+struct cache_options {
+    /// The longest lease that this node grants or uses: 10 ms to 1 h, and at least four round trips. An update waits
+    /// up to this long for a holder that does not answer.
+    net::nanoseconds lease = std::chrono::seconds(1);
+
+    /// The `lease` of this node's previous process, if it was longer. A new process waits until such leases have ended.
+    net::nanoseconds previous_lease{0};
+
+    /// The fraction by which the rates of two nodes' monotonic clocks may differ: 0 to 0.5. A holder shortens each
+    /// lease and each TTL by this fraction.
+    double clock_drift = 0.05;
+
+    /// Limit on the number of own entries, copies and lease records together.
+    std::size_t entries_max = 65'536;
+
+    /// Limit on their memory. Each counts with its key and its value, plus 256 bytes. Lease records take at most half
+    /// of either limit.
+    std::size_t bytes_max = 64UL * 1024 * 1024;
+
+    /// Limit on the size of a value: at most half of `bytes_max`, less 768 bytes. A value must also fit into a frame.
+    std::size_t value_bytes_max = 256UL * 1024;
+
+    /// Limit on the unanswered requests to each peer, and on the updates that wait for holders at this node.
+    std::size_t requests_max = 256;
+
+    /// Throws errc::invalid_options with the name of the invalid field.
+    void validate() const;
+};
+
+} // namespace phoenix::replication::state
