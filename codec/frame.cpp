@@ -120,6 +120,14 @@ std::string_view to_text(frame_kind kind) noexcept {
         return "placement_request";
     case frame_kind::placement_reply:
         return "placement_reply";
+    case frame_kind::cache_request:
+        return "cache_request";
+    case frame_kind::cache_reply:
+        return "cache_reply";
+    case frame_kind::cache_revocation:
+        return "cache_revocation";
+    case frame_kind::cache_promise:
+        return "cache_promise";
     case frame_kind::presence_owners:
         return "presence_owners";
     case frame_kind::presence_neighbours:

@@ -85,6 +85,10 @@ enum class frame_kind : std::uint8_t {
     placement_reply = 173,
     compact_report = 176,
     batch_prune = 177,
+    cache_request = 178,
+    cache_reply = 179,
+    cache_revocation = 180,
+    cache_promise = 181,
     field_schema = 182,
     commit_query = 183,
     commit_reply = 184,
@@ -134,6 +138,9 @@ enum class compression : std::uint8_t { none = 0, zlib = 1, lz4 = 2, snappy = 3,
     case frame_kind::short_batch:
     case frame_kind::placement_request:
     case frame_kind::placement_reply:
+    case frame_kind::cache_request:
+    case frame_kind::cache_reply:
+    case frame_kind::cache_revocation:
         return lane::bulk;
     default:
         return lane::control;

@@ -8,6 +8,7 @@
 #pragma once
 
 #include <phoenix/codec/batch.hpp>
+#include <phoenix/codec/cache_messages.hpp>
 #include <phoenix/codec/causal_messages.hpp>
 #include <phoenix/codec/delta_messages.hpp>
 #include <phoenix/codec/list_messages.hpp>

@@ -81,6 +81,10 @@ BOOST_AUTO_TEST_CASE(every_message_survives_encoding_and_decoding) {
     expect_same_after_decoding<placement_copies>(from);
     expect_same_after_decoding<placement_request>(from);
     expect_same_after_decoding<placement_reply>(from);
+    expect_same_after_decoding<cache_request>(from);
+    expect_same_after_decoding<cache_reply>(from);
+    expect_same_after_decoding<cache_revocation>(from);
+    expect_same_after_decoding<cache_promise>(from);
     expect_same_after_decoding<presence_owners>(from);
     expect_same_after_decoding<presence_neighbours>(from);
     expect_same_after_decoding<presence_fetch>(from);
@@ -285,9 +289,11 @@ BOOST_AUTO_TEST_CASE(kinds_have_the_numbers_of_the_specification) {
     BOOST_TEST(static_cast<int>(frame_kind::placement_reply) == 173);
     BOOST_TEST(static_cast<int>(frame_kind::compact_report) == 176);
     BOOST_TEST(static_cast<int>(frame_kind::batch_prune) == 177);
+    BOOST_TEST(static_cast<int>(frame_kind::cache_request) == 178);
+    BOOST_TEST(static_cast<int>(frame_kind::cache_promise) == 181);
     BOOST_TEST(static_cast<int>(frame_kind::field_schema) == 182);
     BOOST_TEST(static_cast<int>(frame_kind::conflict_reply) == 186);
-    BOOST_TEST(named == 62);
+    BOOST_TEST(named == 66);
 }
 
 BOOST_AUTO_TEST_CASE(a_schema_has_ascending_names_and_a_bounded_size) {
@@ -309,6 +315,16 @@ BOOST_AUTO_TEST_CASE(the_size_of_a_list_of_conflicts_is_known_before_it_is_encod
         BOOST_TEST(encode(reply).payload().size() >= bytes);
         BOOST_TEST(encode(reply).payload().size() <= bytes + conflict_reply::overhead_bytes);
     }
+}
+
+BOOST_AUTO_TEST_CASE(a_cache_revocation_fits_every_frame_and_cannot_overtake_a_reply) {
+    std::string key(cache_key_bytes_max, 'k');
+    BOOST_TEST((encode(cache_revocation{1, false, key}, {.frame_bytes_max = 1024}).on() ==
+                encode(cache_reply{}).on()));
+    key += 'k';
+    (void)refusal(errc::limit_exceeded, [&] { (void)encode(cache_request{.key = key}); });
+    (void)refusal(errc::malformed_message,
+                  [] { (void)encode(cache_reply{.lease = std::chrono::nanoseconds(-1)}); });
 }
 
 BOOST_AUTO_TEST_CASE(an_envelope_carries_whole_frames_in_their_lane) {

@@ -5,6 +5,7 @@
 
 #include <algorithm>
 #include <array>
+#include <chrono>
 #include <cstddef>
 #include <cstdint>
 #include <iterator>
@@ -61,6 +62,8 @@ public:
         std::ranges::copy(bytes(Size), made.begin());
         return made;
     }
+
+    [[nodiscard]] std::chrono::nanoseconds duration() { return std::chrono::nanoseconds(number() / 2); }
 
     [[nodiscard]] identity some_identity() { return {number(), number()}; }
 
@@ -342,6 +345,34 @@ inline placement_reply some(random_frames& from) {
 }
 
 template <>
+inline cache_request some(random_frames& from) {
+    return {from.number(),
+            static_cast<cache_action>(from.below(4)),
+            from.text(from.below(20)),
+            from.bytes(from.below(40)),
+            from.number(),
+            from.duration(),
+            from.duration()};
+}
+
+template <>
+inline cache_reply some(random_frames& from) {
+    return {from.number(),   static_cast<cache_outcome>(from.below(5)),
+            from.number(),   from.bytes(from.below(40)),
+            from.duration(), from.duration()};
+}
+
+template <>
+inline cache_revocation some(random_frames& from) {
+    return {from.number(), from.coin(), from.text(from.below(20))};
+}
+
+template <>
+inline cache_promise some(random_frames& from) {
+    return {static_cast<promise_step>(from.below(3)), from.number(), from.duration()};
+}
+
+template <>
 inline presence_owners some(random_frames& from) {
     presence_owners made;
     for (std::size_t left = from.below(4); left > 0; --left) {
@@ -602,7 +633,7 @@ inline raft_snapshot_ack some(random_frames& from) {
 }
 
 [[nodiscard]] inline frame some_frame(random_frames& from) {
-    switch (from.below(52)) {
+    switch (from.below(56)) {
     case 0:
         return encode(some<hello>(from));
     case 1:
@@ -705,6 +736,14 @@ inline raft_snapshot_ack some(random_frames& from) {
         return encode(some<conflict_request>(from));
     case 50:
         return encode(some<conflict_reply>(from));
+    case 51:
+        return encode(some<cache_request>(from));
+    case 52:
+        return encode(some<cache_reply>(from));
+    case 53:
+        return encode(some<cache_revocation>(from));
+    case 54:
+        return encode(some<cache_promise>(from));
     default:
         return some_batch(from, 20);
     }

@@ -73,6 +73,14 @@ inline void copy_entries(entries_writer& to, const entries_view& from) {
         return encode(decode<placement_request>(payload, reading), writing);
     case frame_kind::placement_reply:
         return encode(decode<placement_reply>(payload, reading), writing);
+    case frame_kind::cache_request:
+        return encode(decode<cache_request>(payload, reading), writing);
+    case frame_kind::cache_reply:
+        return encode(decode<cache_reply>(payload, reading), writing);
+    case frame_kind::cache_revocation:
+        return encode(decode<cache_revocation>(payload, reading), writing);
+    case frame_kind::cache_promise:
+        return encode(decode<cache_promise>(payload, reading), writing);
     case frame_kind::presence_owners:
         return encode(decode<presence_owners>(payload, reading), writing);
     case frame_kind::presence_neighbours:
