@@ -43,6 +43,9 @@ public:
 
     [[nodiscard]] constexpr bool is_durable() const noexcept { return is_durable_; }
 
+    /// True for level::local, unless it is durable.
+    [[nodiscard]] constexpr bool is_local() const noexcept { return kind_ == kind::local && !is_durable_; }
+
     /// True if the number of required nodes depends on the number of members.
     [[nodiscard]] constexpr bool depends_on_members() const noexcept {
         return kind_ == kind::majority || kind_ == kind::all;

@@ -170,10 +170,9 @@ public:
     /// Returns the objects with pending changes, sorted by type id and key; valid until a change or sweep_pending().
     [[nodiscard]] std::span<stored_object* const> sorted_pending();
 
-    /// Clears an object's pending delta once a batch contains it. Call sweep_pending() afterwards.
+    /// settle() clears an object's pending delta once a batch contains it. set_aside() keeps the delta out of batches
+    /// until the object changes. Call sweep_pending() after either.
     void settle(stored_object& object) noexcept;
-
-    /// Keeps a pending delta out of batches until its object changes. Call sweep_pending() afterwards.
     void set_aside(stored_object& object) noexcept;
 
     /// Makes the changes of an object pending again after set_aside().
@@ -218,13 +217,16 @@ public:
     /// While this is set, changing objects throws errc::storage_full, except for types with durability::memory.
     void set_disk_full(bool is_full) noexcept;
 
+    [[nodiscard]] bool is_disk_full() const noexcept { return is_disk_full_; }
+
     /// True if an object with durability::disk has had a local or remote change since reset_strict_changes().
     [[nodiscard]] bool has_strict_changes() const noexcept { return has_strict_changes_; }
 
     void reset_strict_changes() noexcept { has_strict_changes_ = false; }
 
-    /// Returns false if changing an object with this type and key would throw.
+    /// Returns false if changing an object with this type and key would throw. check_change() throws that error.
     [[nodiscard]] bool can_change(const object_type& type, std::string_view key) const noexcept;
+    void check_change(const object_type& type, std::string_view key) const;
 
     /// The number of the last change; 0 before the first. Joining a delta, publish() and resume() count as changes even
     /// if the state stays the same. So an object's last change is never older than the last batch containing it.
@@ -336,7 +338,6 @@ private:
     }
 
     [[nodiscard]] object_news* watched_news(const stored_object& object) const noexcept;
-    void check_change(const object_type& type, std::string_view key) const;
     void note_pending(stored_object& object);
     void update_restriction() noexcept;
 

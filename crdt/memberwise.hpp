@@ -1,0 +1,36 @@
+// Serialization of a struct, member by member, so that it needs no write() and read() of its own (bytes.hpp).
+//
+//   struct settings {
+//       static constexpr bool is_memberwise = true;
+//       std::string region;
+//       int workers = 4;
+//   };
+//
+// The struct must be an aggregate without base classes or arrays, and all its members must be serializable. The
+// encoding is that of a std::tuple of the members, so it changes when a member is added, removed or moved.
+#pragma once
+
+#include <phoenix/crdt/bytes.hpp>
+
+#include <boost/pfr/core.hpp>
+
+#include <type_traits>
+
+namespace phoenix::crdt {
+
+template <class T>
+    requires(T::is_memberwise && !has_byte_members<T>)
+struct value_bytes<T> {
+    static void write(byte_writer& out, const T& value) {
+        boost::pfr::for_each_field(value, [&](const auto& member) { write_value(out, member); });
+    }
+
+    static T read(byte_reader& in) {
+        T made{};
+        boost::pfr::for_each_field(made,
+                                   [&]<class Member>(Member& member) { member = read_value<Member>(in); });
+        return made;
+    }
+};
+
+} // namespace phoenix::crdt

@@ -1,0 +1,159 @@
+// An agent with one field of each kind, on three nodes, through a partition and a restart: agent [FIRST_PORT]
+// All three nodes run in this process, on loopback. In a real program, each process has one `server`.
+#include <phoenix/net/when_any.hpp>
+#include <phoenix/replication/state_node.hpp>
+
+#include <cstdlib>
+#include <filesystem>
+#include <iostream>
+#include <string>
+
+namespace example {
+
+using namespace phoenix;
+using namespace std::chrono_literals;
+using namespace replication::state;
+using replication::level;
+using replication::state::log; // hides the logarithm
+
+struct configuration {
+    static constexpr bool is_memberwise = true; // lets Phoenix serialize the struct
+    std::string region = "nowhere";
+    int threads = 1;
+};
+
+// Each field declares its policy once. replication/state/README.md lists the possible policies.
+struct worker_state {
+    field<pn_counter> request_count{policy::request_count};            // may lag
+    field<configuration> settings{policy::configuration};              // must be agreed on
+    field<log<std::string>> audit{policy::audit_log};                  // must be on disk
+    field<std::string> last_result{policy::cache_data.with_ttl(5min)}; // stays on its node
+    field<std::string> price_list{policy::cache.with_ttl(1min)};       // is shared, but may vanish
+};
+
+struct server {
+    server(net::loop& loop, const replication::node_options& how)
+        : self(loop, schema().add<worker_state>("worker"), how), worker(self.open<worker_state>("7")) {}
+
+    replication::state_node self;
+    agent<worker_state> worker;
+};
+
+void report(const std::string& action, const update_result& result) {
+    std::cout << "  " << action << ": " << (result ? "done" : "not done") << std::endl;
+    if (!result) {
+        std::cerr << "    " << to_text(result) << std::endl;
+    }
+}
+
+net::task<> work(agent<worker_state>* worker, std::string job) {
+    update_result result = co_await worker->request_count.update([](auto counter) { counter.increment(); });
+    if (result) {
+        result = co_await worker->last_result.set(job);
+    }
+    if (result) {
+        result = co_await worker->audit.update([&](auto entries) { entries.append(job); });
+    }
+    report(job, result);
+}
+
+net::task<> move_to(agent<worker_state>* worker, std::string region) {
+    const update_result result = co_await worker->settings.update([&](auto& next) { next.region = region; });
+    report("move " + region, result);
+}
+
+net::task<> show(server* at) {
+    const snapshot<worker_state> seen = co_await at->worker.snapshot();
+    std::cout << "  node " << at->self.base().self().node << " holds: requests "
+              << seen[&worker_state::request_count].value() << ", region "
+              << seen[&worker_state::settings].region << ", audit entries "
+              << seen[&worker_state::audit].size() << ", last result \"" << seen[&worker_state::last_result]
+              << '"' << std::endl;
+}
+
+net::task<> partition(server* one, server* three) {
+    std::cout << "Three nodes start." << std::endl;
+    co_await one->self.found(); // once in the life of a cluster, on one node
+    co_await move_to(&three->worker, "north");
+    report("cache the prices", co_await one->worker.price_list.set("tea 3"));
+    co_await work(&one->worker, "brew");
+
+    std::cout << "Node 3 is cut off. It can work, but only the majority can change the settings."
+              << std::endl;
+    (void)co_await three->self.base().read_barrier(level::all, 5s);
+    three->self.base().cut(1);
+    three->self.base().cut(2);
+    co_await work(&three->worker, "pour");
+    co_await move_to(&one->worker, "south");
+    co_await move_to(&three->worker, "west");
+    co_await show(one);
+    co_await show(three);
+
+    std::cout << "The partition heals." << std::endl;
+    three->self.base().heal(1);
+    three->self.base().heal(2);
+    const pn_counter requests = co_await one->worker.request_count.read(level::all, 20s);
+    std::cout << "  node 1 reads from all nodes: requests " << requests.value() << std::endl;
+}
+
+net::task<> restart(server* one, server* three) {
+    std::cout << "Node 3 restarts." << std::endl;
+    const configuration settings = co_await three->worker.settings.read();
+    std::cout << "  node 3 reads: region " << settings.region << std::endl;
+    co_await show(three);
+    report("cache new prices", co_await three->worker.price_list.set("tea 4"));
+    const std::string prices = co_await one->worker.price_list.read();
+    std::cout << "  node 1 reads: prices " << prices << std::endl;
+}
+
+replication::node_options options_for(int id, int first_port, const std::filesystem::path& folder) {
+    replication::node_options how;
+    how.id = id;
+    how.cluster = "agents";
+    how.secret = "a real cluster reads this from a file";
+    how.members = {1, 2, 3};
+    for (const int port : {first_port, first_port + 1, first_port + 2}) {
+        how.peers.push_back("127.0.0.1:" + std::to_string(port));
+    }
+    how.listen = net::endpoint::parse(how.peers[id - 1]);
+    how.directory = folder / std::to_string(id);
+    std::filesystem::create_directories(how.directory);
+    return how;
+}
+
+net::task<> run_node_3_twice(server* one, replication::node_options how) {
+    net::loop& loop = co_await net::this_loop();
+    for (const auto chapter : {partition, restart}) {
+        server three(loop, how);
+        co_await net::when_any(three.self.run(), chapter(one, &three));
+    }
+}
+
+void run(int first_port, const std::filesystem::path& folder) {
+    net::loop_options quiet;
+    quiet.log.level = net::log_level::error;
+    net::loop loop(quiet);
+    server one(loop, options_for(1, first_port, folder));
+    server two(loop, options_for(2, first_port, folder));
+    loop.run(net::when_any(one.self.run(), two.self.run(),
+                           run_node_3_twice(&one, options_for(3, first_port, folder))));
+}
+
+} // namespace example
+
+int main(int argc, char** argv) {
+    const std::string port = argc > 1 ? argv[1] : "7911";
+    std::string folder = std::filesystem::temp_directory_path() / "phoenix-agent-XXXXXX";
+    int status = 0;
+    try {
+        if (::mkdtemp(folder.data()) == nullptr) {
+            throw std::runtime_error("cannot create " + folder);
+        }
+        example::run(std::stoi(port), folder);
+    } catch (const std::exception& error) {
+        std::cerr << "agent: " << error.what() << '\n';
+        status = 1;
+    }
+    std::filesystem::remove_all(folder);
+    return status;
+}

@@ -1,0 +1,264 @@
+#include <phoenix/replication/state/core/agreed_fields.hpp>
+
+#include <phoenix/config.hpp>
+
+#include <algorithm>
+
+namespace phoenix::replication::state::detail {
+
+namespace {
+
+enum class field_command : std::uint8_t { write = 1, move = 2, confirm = 3 };
+
+/// An upper bound for the size of a write command without its key and its state.
+constexpr std::size_t write_overhead = 64;
+
+void write_blob(crdt::byte_writer& out, std::span<const std::byte> bytes) {
+    out.write_varint(bytes.size());
+    out.write_raw(bytes);
+}
+
+[[nodiscard]] std::span<const std::byte> read_blob(crdt::byte_reader& in) {
+    return in.read_raw(in.read_count(1, "bytes of a state"));
+}
+
+[[nodiscard]] std::uint64_t microseconds_of(std::chrono::microseconds time) noexcept {
+    return static_cast<std::uint64_t>(time.count());
+}
+
+void end_turn(agreed_field& field, std::chrono::microseconds now) {
+    field.turns.erase(field.turns.begin());
+    field.turn_ends = microseconds_of(now + agreed_fields::turn_length);
+}
+
+void queue_for_turn(agreed_field& field, std::uint64_t node, std::chrono::microseconds now) {
+    if (field.turns.empty()) {
+        field.turn_ends = microseconds_of(now + agreed_fields::turn_length);
+    }
+    if (std::ranges::find(field.turns, node) == field.turns.end()) {
+        field.turns.push_back(node);
+    }
+}
+
+} // namespace
+
+// --- Encoding.
+
+void agreed_field::write(crdt::byte_writer& out) const {
+    epoch.write(out);
+    crdt::write_value(out, previous);
+    crdt::write_value(out, awaited);
+    out.write_varint(version);
+    out.write_fixed64(type);
+    write_blob(out, state);
+    out.write_varint(deadline);
+    crdt::write_value(out, turns);
+    out.write_varint(turn_ends);
+}
+
+agreed_field agreed_field::read(crdt::byte_reader& in) {
+    agreed_field made;
+    made.epoch = tier_epoch::read(in);
+    made.previous = crdt::read_value<tier>(in);
+    made.awaited = crdt::read_value<std::vector<std::uint64_t>>(in);
+    made.version = in.read_varint();
+    made.type = in.read_fixed64();
+    const std::span<const std::byte> state = read_blob(in);
+    made.state.assign(state.begin(), state.end());
+    made.deadline = in.read_varint();
+    made.turns = crdt::read_value<std::vector<std::uint64_t>>(in);
+    made.turn_ends = in.read_varint();
+    return made;
+}
+
+std::vector<std::byte> agreed_fields::encode(const write_command& command) {
+    crdt::byte_writer out;
+    out.reserve(write_overhead + command.key.size() + command.state.size());
+    crdt::write_value(out, field_command::write);
+    out.write_string(command.key);
+    out.write_varint(command.node);
+    command.epoch.write(out);
+    out.write_varint(command.version);
+    out.write_varint(command.ttl);
+    out.write_fixed64(command.type);
+    write_blob(out, command.state);
+    return out.take();
+}
+
+std::vector<std::byte> agreed_fields::encode(const move_command& command) {
+    crdt::byte_writer out;
+    crdt::write_value(out, field_command::move);
+    out.write_string(command.key);
+    command.from.write(out);
+    crdt::write_value(out, command.to);
+    crdt::write_value(out, command.members);
+    return out.take();
+}
+
+std::vector<std::byte> agreed_fields::encode(const confirm_command& command) {
+    crdt::byte_writer out;
+    crdt::write_value(out, field_command::confirm);
+    out.write_string(command.key);
+    out.write_varint(command.epoch);
+    out.write_varint(command.node);
+    return out.take();
+}
+
+verdict agreed_fields::verdict_of(const raft::outcome& result) noexcept {
+    return result.result.empty() ? verdict::accepted : static_cast<verdict>(result.result.front());
+}
+
+// --- Commands.
+
+std::vector<std::byte> agreed_fields::apply(const raft::command& next) {
+    verdict found = verdict::invalid;
+    try {
+        found = execute(next);
+    } catch (const crdt::decode_error&) { // NOLINT(bugprone-empty-catch): the verdict reports it
+    }
+    return found == verdict::accepted ? std::vector<std::byte>() : std::vector{static_cast<std::byte>(found)};
+}
+
+verdict agreed_fields::execute(const raft::command& next) {
+    crdt::byte_reader in(next.data);
+    const auto kind = crdt::read_value<field_command>(in);
+    const std::string_view key = in.read_string();
+    // The elements of a braced list are evaluated in order.
+    switch (kind) {
+    case field_command::write:
+        return write({key, in.read_varint(), tier_epoch::read(in), in.read_varint(), in.read_varint(),
+                      in.read_fixed64(), read_blob(in)},
+                     next);
+    case field_command::move:
+        return move({key, tier_epoch::read(in),
+                     static_cast<tier>(in.read_varint(static_cast<std::uint64_t>(tier::consensus), "a tier")),
+                     crdt::read_value<std::vector<std::uint64_t>>(in)},
+                    next);
+    case field_command::confirm:
+        return confirm({key, in.read_varint(), in.read_varint()});
+    }
+    return verdict::invalid;
+}
+
+verdict agreed_fields::write(const write_command& command, const raft::command& entry) {
+    if (command.version != 0 && find(command.key) == nullptr) {
+        return verdict::outdated;
+    }
+    agreed_field& field = fields_.edit(command.key);
+    if (field.epoch > command.epoch) {
+        return verdict::outdated;
+    }
+    if (!field.turns.empty() && microseconds_of(entry.time) >= field.turn_ends) {
+        end_turn(field, entry.time);
+    }
+    const bool is_its_turn = field.turns.empty() || field.turns.front() == command.node;
+    if (!is_its_turn || (field.version != command.version && !PHOENIX_PLANTED(agreed_version_ignored))) {
+        queue_for_turn(field, command.node, entry.time);
+        return is_its_turn ? verdict::outdated : verdict::busy;
+    }
+    if (!field.turns.empty()) {
+        end_turn(field, entry.time);
+    }
+    if (field.epoch != command.epoch) {
+        // This is the field's first write, or the group has lost its data and the writer knows the epoch from its cell.
+        field.epoch = command.epoch;
+        ++moves_;
+    }
+    field.version = entry.index.value;
+    field.type = command.type;
+    field.state.assign(command.state.begin(), command.state.end());
+    set_deadline(command.key, field, command.ttl == 0 ? 0 : microseconds_of(entry.time) + command.ttl);
+    return verdict::accepted;
+}
+
+verdict agreed_fields::move(const move_command& command, const raft::command& entry) {
+    agreed_field& field = fields_.edit(command.key);
+    if (field.epoch > command.from) {
+        return verdict::outdated;
+    }
+    if (std::ranges::find_first_of(field.awaited, command.members) != field.awaited.end()) {
+        return verdict::busy;
+    }
+    if (command.from.where != tier::consensus) {
+        field.state = {};
+    }
+    field.previous = command.from.where;
+    field.epoch = {command.from.number + 1, command.to};
+    field.awaited = command.members;
+    field.version = entry.index.value;
+    field.turns.clear();
+    set_deadline(command.key, field, 0);
+    moving_.emplace(command.key);
+    note_move();
+    return verdict::accepted;
+}
+
+verdict agreed_fields::confirm(const confirm_command& command) {
+    const agreed_field* const found = find(command.key);
+    if (found == nullptr || found->epoch.number != command.epoch) {
+        return verdict::outdated;
+    }
+    agreed_field& field = fields_.edit(command.key);
+    std::erase(field.awaited, command.node);
+    if (field.awaited.empty()) {
+        moving_.erase(std::string(command.key));
+        if (field.epoch.where != tier::consensus) {
+            field.state = {};
+        }
+    }
+    return verdict::accepted;
+}
+
+void agreed_fields::note_move() {
+    ++moves_;
+    on_move_();
+}
+
+// --- Expiry.
+
+void agreed_fields::set_deadline(std::string_view key, agreed_field& field, std::uint64_t deadline) {
+    if (field.deadline != 0) {
+        deadlines_.erase({field.deadline, std::string(key)});
+    }
+    field.deadline = deadline;
+    if (deadline != 0) {
+        deadlines_.emplace(deadline, key);
+    }
+}
+
+void agreed_fields::pass_time(std::chrono::microseconds now) {
+    while (!deadlines_.empty() && deadlines_.begin()->first <= microseconds_of(now)) {
+        const auto expired = deadlines_.extract(deadlines_.begin());
+        moving_.erase(expired.value().second);
+        fields_.erase(expired.value().second);
+    }
+}
+
+std::optional<std::chrono::microseconds> agreed_fields::next_deadline() const {
+    if (deadlines_.empty()) {
+        return std::nullopt;
+    }
+    return std::chrono::microseconds(deadlines_.begin()->first);
+}
+
+// --- Snapshots.
+
+void agreed_fields::restore(crdt::byte_reader& /*in*/) {
+    fields_.clear();
+    moving_.clear();
+    deadlines_.clear();
+}
+
+void agreed_fields::restore_part(crdt::byte_reader& in) {
+    for (const auto& [key, field] : fields_.restore_part(in)) {
+        if (!field.awaited.empty()) {
+            moving_.insert(key);
+        }
+        if (field.deadline != 0) {
+            deadlines_.emplace(field.deadline, key);
+        }
+    }
+    note_move();
+}
+
+} // namespace phoenix::replication::state::detail

@@ -1,0 +1,388 @@
+// Reads and updates of a field. field_slot_agreed.cpp has those of the tier `consensus`.
+#include <phoenix/replication/state/core/field_slot.hpp>
+
+#include <phoenix/config.hpp>
+#include <phoenix/net/deadline.hpp>
+#include <phoenix/net/error.hpp>
+#include <phoenix/net/sleep.hpp>
+#include <phoenix/replication/state/core/field_context.hpp>
+
+#include <algorithm>
+#include <chrono>
+#include <system_error>
+#include <utility>
+
+namespace phoenix::replication::state::detail {
+
+namespace {
+
+void refuse_level(tier where, const level& wanted) {
+    if (!wanted.is_local()) {
+        throw refusal("the tier " + std::string(to_text(where)) +
+                      " has no consistency levels: leave the level out, or choose another tier");
+    }
+}
+
+} // namespace
+
+field_slot::field_slot(field_context& with, const field_definition& field, std::string_view agent)
+    : with_(with), field_(field), key_(key_of(field.name, agent)), epoch_{0, field.declared.consistency()} {
+    choose_local_writer();
+}
+
+field_slot::~field_slot() {
+    with_.slots.erase(key_);
+}
+
+std::string field_slot::key_of(std::string_view field, std::string_view agent) {
+    return std::string(field).append("/").append(agent);
+}
+
+std::uint64_t field_slot::node() const noexcept {
+    return with_.store->self().node;
+}
+
+crdt::timestamp field_slot::stamp() {
+    return with_.store->stamp();
+}
+
+// --- The present tier.
+
+bool field_slot::is_in_store() const noexcept {
+    return epoch_.where == tier::crdt || epoch_.where == tier::persistent;
+}
+
+durability_level field_slot::durability() const noexcept {
+    const durability_level declared = field_.declared.durability();
+    if (epoch_.where == tier::persistent) {
+        return std::max(declared, durability_level::disk);
+    }
+    // A field is demoted to `crdt` so that its updates need not wait.
+    return epoch_.where == field_.declared.consistency() ? declared : durability_level::memory;
+}
+
+void field_slot::refresh() {
+    const auto learn = [this](const tier_epoch& seen) {
+        if (seen != epoch_ && (!is_recorded_ || seen > epoch_)) {
+            epoch_ = seen;
+            is_adopted_ = false;
+        }
+        is_recorded_ = true;
+    };
+    if (epoch_.where == tier::cache) {
+        return;
+    }
+    const object_table& objects = with_.store->table();
+    if (object_ = objects.find_at(place_);
+        object_ == nullptr || &object_->type() != field_.stored || object_->key() != key_) {
+        object_ = objects.find(*field_.stored, key_);
+    }
+    if (object_ == nullptr) {
+        summary_ = {std::nullopt, never};
+    } else if (object_->changed() != seen_change_) {
+        place_ = object_->place();
+        seen_change_ = object_->changed();
+        summary_ = field_.cells->summarize(*object_);
+        if (summary_.mark) {
+            learn(*summary_.mark);
+        }
+    }
+    if (seen_moves_ != with_.agreed.moves()) [[unlikely]] {
+        seen_moves_ = with_.agreed.moves();
+        if (const agreed_field* const found = with_.agreed.find(key_)) {
+            learn(found->epoch);
+        }
+    }
+}
+
+bool field_slot::is_ready() {
+    refresh();
+    return is_adopted_ && !(is_in_store() && with_.host.is_loading());
+}
+
+net::task<> field_slot::until_loaded(net::monotonic_time deadline) {
+    try {
+        co_await net::with_deadline(with_.host.caught_up(), deadline);
+    } catch (const std::system_error& e) {
+        if (net::is_canceled(e.code())) {
+            throw;
+        }
+        throw refusal(
+            e.code() == net::errc::timed_out
+                ? "this node is still loading: check that run() is active, and that its peers are up"
+                : e.what());
+    }
+}
+
+net::task<> field_slot::until_ready(net::monotonic_time deadline) {
+    while (!is_ready()) {
+        if (with_.host.is_loading() && epoch_.where != tier::consensus) {
+            co_await until_loaded(deadline);
+        } else if (with_.group.applied() == raft::log_index() && summary_.mark < epoch_) {
+            // The group is restoring a snapshot, so the state of a demoted field may be missing.
+            co_await or_refuse(with_.group.allow_stale_read(time_left(deadline)));
+            refresh();
+            adopt_epoch();
+        } else {
+            adopt_epoch();
+        }
+    }
+}
+
+// --- Updates.
+
+void field_slot::check_declaration() const {
+    if (with_.schema.is_disputed(field_.index)) {
+        throw refusal(with_.schema.why_disputed(field_.index));
+    }
+}
+
+void field_slot::check_store() {
+    try {
+        with_.store->check_change(*field_.stored, key_);
+    } catch (const std::system_error& e) {
+        throw refusal(e.what());
+    }
+}
+
+void field_slot::expire_local() {
+    if (local_deadline_ != net::no_deadline && with_.loop.now() >= local_deadline_) {
+        local_deadline_ = net::no_deadline;
+        has_local_changes_ = false;
+        ++local_revision_;
+        reset_local(nullptr);
+    }
+}
+
+void field_slot::change_local(field_operation& change) {
+    expire_local();
+    if (const auto ttl = field_.declared.ttl()) {
+        local_deadline_ = net::later(with_.loop.now(), *ttl);
+    }
+    has_local_changes_ = true;
+    ++local_revision_;
+    change.apply_locally();
+}
+
+void field_slot::change_cell(field_operation& change) {
+    const auto ttl = field_.declared.ttl();
+    // An earlier release of the program may have set a deadline, even if this one has no TTL.
+    const std::uint64_t now = ttl || summary_.deadline != never ? with_.store->wall_time() : 0;
+    const auto lifetime = std::chrono::microseconds(ttl.value_or(std::chrono::milliseconds(0)));
+    with_.store->table().locate(*field_.stored, key_, place_);
+    change.apply_to_cell(*with_.store,
+                         {now, ttl ? now + static_cast<std::uint64_t>(lifetime.count()) : never});
+}
+
+bool field_slot::try_update(field_operation& change, const level& wanted) {
+    if (!is_ready() || !wanted.is_local() || with_.schema.is_disputed(field_.index)) {
+        return false;
+    }
+    try {
+        if (epoch_.where == tier::local) {
+            change_local(change);
+        } else if (epoch_.where == tier::crdt && durability() == durability_level::memory &&
+                   with_.store->can_change(*field_.stored, key_)) {
+            change_cell(change);
+        } else {
+            return false;
+        }
+    } catch (const refusal&) {
+        return false;
+    }
+    with_.count(epoch_.where, update_outcome::done);
+    return true;
+}
+
+net::task<update_result> field_slot::update(field_operation* change, level wanted, net::nanoseconds timeout) {
+    const net::monotonic_time deadline = net::later(with_.loop.now(), timeout);
+    std::optional<update_result> result;
+    try {
+        while (!result) {
+            if (!is_ready()) {
+                co_await until_ready(deadline);
+            }
+            check_declaration();
+            if (epoch_.where == tier::consensus) {
+                result = co_await update_agreed(change, wanted, deadline);
+            } else if (is_in_store()) {
+                result = co_await update_stored(change, wanted, deadline);
+            } else if (epoch_.where == tier::cache) {
+                refuse_level(tier::cache, wanted);
+                result = co_await update_cached(change, deadline);
+            } else {
+                refuse_level(tier::local, wanted);
+                change_local(*change);
+                result.emplace();
+            }
+        }
+    } catch (const refusal& why) {
+        result = update_result::rejected(why.what());
+    }
+    with_.count(epoch_.where, result->outcome);
+    co_return named(*std::move(result));
+}
+
+net::task<update_result> field_slot::update_stored(field_operation* change, level wanted,
+                                                   net::monotonic_time deadline) {
+    const durability_level promised = durability();
+    if (promised != durability_level::memory && !with_.has_disk) {
+        throw refusal("the tier persistent needs a disk: set node_options::directory");
+    }
+    if (promised != durability_level::memory && with_.store->is_disk_full()) {
+        throw refusal("the disk of this node is full or has failed");
+    }
+    check_store();
+    const bool had_delta = object_ != nullptr && field_.cells->has_delta(*object_);
+    change_cell(*change);
+    refresh();
+    const bool has_own_delta = !had_delta && object_ != nullptr && field_.cells->has_delta(*object_);
+
+    if (promised != durability_level::memory && !PHOENIX_PLANTED(persistent_field_not_awaited)) {
+        const level disks = promised == durability_level::disk
+                                ? level::local.durable()
+                                : level::nodes(field_.declared.factor()).durable();
+        const acknowledgements kept =
+            co_await with_.host.acknowledge_writes(has_own_delta, disks, time_left(deadline));
+        if (!kept) {
+            const std::size_t needed = promised == durability_level::disk ? 1 : field_.declared.factor();
+            co_return update_result::unconfirmed("expected the update on " + std::to_string(needed) +
+                                                 (needed == 1 ? " disk; " : " disks; ") + to_text(kept));
+        }
+    }
+    if (!wanted.is_local()) {
+        const acknowledgements more =
+            co_await with_.host.acknowledge_writes(has_own_delta, wanted, time_left(deadline));
+        if (!more) {
+            co_return update_result::unconfirmed(to_text(more));
+        }
+    }
+    co_return update_result();
+}
+
+net::task<update_result> field_slot::update_cached(field_operation* change, net::monotonic_time deadline) {
+    const net::nanoseconds ttl = field_.declared.ttl().value_or(std::chrono::milliseconds(0));
+    if (change->is_blind()) {
+        co_return co_await with_.cache.put(key_, change->apply_to_cached({}), ttl, time_left(deadline));
+    }
+    for (;;) {
+        const std::optional<cache_entry> before = co_await with_.cache.get(key_, time_left(deadline));
+        encoded_state next = change->apply_to_cached(before ? encoded_view(before->value) : encoded_view());
+        const std::uint64_t version = before ? before->version : 0;
+        std::optional<update_result> result =
+            co_await with_.cache.put_if(key_, version, std::move(next), ttl, time_left(deadline));
+        if (result) {
+            co_return *std::move(result);
+        }
+        if (with_.loop.now() >= deadline) {
+            throw refusal("other nodes kept changing the field");
+        }
+        co_await net::yield();
+    }
+}
+
+net::task<update_result> field_slot::invalidate(net::nanoseconds timeout) {
+    if (epoch_.where != tier::cache) {
+        co_return named(update_result::rejected("only a field with policy::cache can be invalidated"));
+    }
+    update_result result = co_await with_.cache.invalidate(key_, timeout);
+    with_.count(tier::cache, result.outcome);
+    co_return named(std::move(result));
+}
+
+net::task<update_result> field_slot::keep(std::uint64_t /*ticket*/, std::size_t /*write*/,
+                                          net::nanoseconds /*timeout*/) {
+    co_return named(update_result::rejected("the field is a CRDT, and has no conflicts"));
+}
+
+// --- Reads.
+
+field_source field_slot::present() {
+    if (epoch_.where == tier::local) {
+        expire_local();
+        return {{tier::local, false, local_revision_}};
+    }
+    if (epoch_.where == tier::consensus) {
+        return agreed_source();
+    }
+    if (epoch_.where == tier::cache) {
+        const cache_entry* const found = with_.cache.find(key_);
+        return found != nullptr ? field_source{{tier::cache, false, found->version}, nullptr, found->value}
+                                : field_source{{tier::cache}};
+    }
+    if (object_ == nullptr || object_->is_removed() ||
+        (summary_.deadline != never && with_.store->wall_time() >= summary_.deadline)) {
+        return {{tier::crdt}};
+    }
+    return {{tier::crdt, false, seen_change_}, object_};
+}
+
+std::optional<field_source> field_slot::try_locate(const level& wanted) {
+    if (!is_ready() || epoch_.where == tier::consensus || !wanted.is_local()) {
+        return std::nullopt;
+    }
+    const field_source found = present();
+    return found.at.is_empty && epoch_.where == tier::cache ? std::nullopt : std::optional(found);
+}
+
+net::task<field_source> field_slot::locate(level wanted, net::nanoseconds timeout) {
+    try {
+        co_return co_await fetch(wanted, net::later(with_.loop.now(), timeout));
+    } catch (const refusal& why) {
+        throw_unavailable(why);
+    }
+}
+
+net::task<field_source> field_slot::fetch(level wanted, net::monotonic_time deadline) {
+    // Each wait may end in a new epoch. The read then begins again, in the new tier.
+    for (;;) {
+        co_await until_ready(deadline);
+        const tier_epoch began = epoch_;
+        if (epoch_.where == tier::consensus) {
+            co_await catch_up(deadline);
+            co_await commit_late_changes(deadline);
+        } else if (!is_in_store()) {
+            refuse_level(epoch_.where, wanted);
+        } else if (!wanted.is_local()) {
+            const acknowledgements fresh = co_await with_.host.read_barrier(wanted, time_left(deadline));
+            if (!fresh) {
+                throw refusal(to_text(fresh));
+            }
+        }
+        if (epoch_.where == tier::cache) {
+            std::optional<cache_entry> found = co_await with_.cache.get(key_, time_left(deadline));
+            scratch_ = found ? std::move(found->value) : encoded_state();
+            co_return field_source{{tier::cache, !found, found ? found->version : 0}, nullptr, scratch_};
+        }
+        if (is_ready() && epoch_ == began) {
+            co_return present();
+        }
+    }
+}
+
+std::optional<field_source> field_slot::held() {
+    if (!is_ready() || (epoch_.where == tier::consensus && with_.group.applied() == raft::log_index())) {
+        return std::nullopt;
+    }
+    field_source found = present();
+    if (epoch_.where == tier::consensus) {
+        if (std::optional<encoded_state> joined = with_late_changes(found.bytes)) {
+            scratch_ = *std::move(joined);
+            return field_source{{tier::consensus, false, found.at.number, seen_change_}, nullptr, scratch_};
+        }
+    }
+    return found;
+}
+
+net::task<> field_slot::until_held(net::monotonic_time deadline) {
+    try {
+        co_await until_ready(deadline);
+        if (epoch_.where == tier::consensus && with_.group.applied() == raft::log_index()) {
+            co_await catch_up(deadline);
+        }
+    } catch (const refusal& why) {
+        throw_unavailable(why);
+    }
+}
+
+} // namespace phoenix::replication::state::detail

@@ -1,0 +1,44 @@
+// The errors and deadlines of a field's reads and updates.
+#include <phoenix/net/error.hpp>
+#include <phoenix/replication/core/error.hpp>
+#include <phoenix/replication/state/core/field_context.hpp>
+#include <phoenix/replication/state/core/field_slot.hpp>
+
+#include <algorithm>
+#include <system_error>
+#include <utility>
+
+namespace phoenix::replication::state::detail {
+
+update_result field_slot::named(update_result result) const {
+    if (!result) {
+        result.reason.insert(0, key_ + ": ");
+    }
+    return result;
+}
+
+void field_slot::throw_unavailable(const refusal& why) const {
+    throw_error(errc::unavailable, "reading " + key_ + ": " + why.what());
+}
+
+void field_slot::throw_wrong_type() const {
+    throw_error(errc::unknown_type,
+                "reading " + key_ + ": expected a " + field_.type + ", but " + wrong_type_advice);
+}
+
+net::nanoseconds field_slot::time_left(net::monotonic_time deadline) const noexcept {
+    return std::max(deadline - with_.loop.now(), net::nanoseconds(0));
+}
+
+net::task<> field_slot::or_refuse(net::task<> work) {
+    try {
+        co_await std::move(work);
+    } catch (const std::system_error& e) {
+        if (net::is_canceled(e.code())) {
+            throw;
+        }
+        throw refusal(e.what());
+    }
+}
+
+} // namespace phoenix::replication::state::detail

@@ -1,0 +1,117 @@
+// The names of a struct's members, and of types. Nodes identify fields by these names.
+//
+//   member_name<worker_state, 1>()              // "settings"
+//   type_name<crdt::or_set<std::string>>()      // "or_set<string>"
+//
+// C++20 has no reflection, so the names come from the signatures of function templates. g++ and clang spell those
+// differently. The results therefore contain only unqualified identifiers, on which both agree.
+#pragma once
+
+#include <boost/pfr/core.hpp>
+
+#include <concepts>
+#include <cstddef>
+#include <initializer_list>
+#include <string>
+#include <string_view>
+#include <type_traits>
+
+namespace phoenix::replication::state::detail {
+
+/// Returns the last identifier of the first template argument in a __PRETTY_FUNCTION__, ignoring nested arguments.
+[[nodiscard]] std::string last_identifier(std::string_view signature);
+
+/// Returns "name<one,other>". Leaves out allocators and comparisons, which do not affect a container's encoding.
+[[nodiscard]] std::string with_arguments(std::string name, std::initializer_list<std::string> arguments);
+
+[[nodiscard]] std::string number_name(auto number) {
+    return std::to_string(static_cast<long long>(number));
+}
+
+/// Storage whose members have constant addresses. No State is ever constructed in it.
+template <class State>
+union layout_of {
+    constexpr layout_of() noexcept : nothing() {}
+
+    constexpr ~layout_of() {}
+
+    char nothing;
+    State state;
+};
+
+template <class State>
+inline constexpr layout_of<State> layout;
+
+/// clang accepts the address of a member as a template argument only within a class.
+template <class Member>
+struct address_of {
+    const Member* member;
+};
+
+template <auto Named>
+[[nodiscard]] std::string name_of() {
+    return last_identifier(__PRETTY_FUNCTION__);
+}
+
+template <class Named>
+[[nodiscard]] std::string name_of() {
+    return last_identifier(__PRETTY_FUNCTION__);
+}
+
+template <class State, std::size_t Index>
+[[nodiscard]] std::string member_name() {
+    using member = boost::pfr::tuple_element_t<Index, State>;
+    return name_of<address_of<member>{&boost::pfr::get<Index>(layout<State>.state)}>();
+}
+
+template <class T>
+[[nodiscard]] std::string type_name();
+
+template <class T>
+struct class_name {
+    [[nodiscard]] static std::string get() { return name_of<T>(); }
+};
+
+template <template <class...> class Template, class... Arguments>
+struct class_name<Template<Arguments...>> {
+    [[nodiscard]] static std::string get() {
+        return with_arguments(name_of<Template<Arguments...>>(), {type_name<Arguments>()...});
+    }
+};
+
+/// The form of std::array.
+template <template <class, auto> class Template, class Element, auto Number>
+struct class_name<Template<Element, Number>> {
+    [[nodiscard]] static std::string get() {
+        return with_arguments(name_of<Template<Element, Number>>(),
+                              {type_name<Element>(), number_name(Number)});
+    }
+};
+
+/// The form of crdt::lww_map.
+template <template <class, class, auto> class Template, class Key, class Value, auto Number>
+struct class_name<Template<Key, Value, Number>> {
+    [[nodiscard]] static std::string get() {
+        return with_arguments(name_of<Template<Key, Value, Number>>(),
+                              {type_name<Key>(), type_name<Value>(), number_name(Number)});
+    }
+};
+
+/// A class can choose its name with `static constexpr std::string_view type_name`.
+template <class T>
+std::string type_name() {
+    if constexpr (requires { std::string(T::type_name); }) {
+        return std::string(T::type_name);
+    } else if constexpr (std::same_as<T, std::string>) {
+        return "string";
+    } else if constexpr (std::same_as<T, bool> || std::same_as<T, char>) {
+        return name_of<T>();
+    } else if constexpr (std::is_arithmetic_v<T>) {
+        const char* const kind = std::floating_point<T> ? "float" : std::is_signed_v<T> ? "int" : "uint";
+        return kind + std::to_string(sizeof(T) * 8);
+    } else {
+        return class_name<T>::get();
+    }
+}
+
+} // namespace phoenix::replication::state::detail

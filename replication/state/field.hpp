@@ -1,0 +1,184 @@
+// A member of an agent's state: a value with a policy.
+//
+//   struct worker_state {
+//       field<pn_counter> request_count{policy::request_count};
+//       field<std::string> region{policy::configuration};
+//   };
+//   const update_result counted = co_await state.request_count.update([](auto counter) { counter.increment(); });
+//   const update_result agreed = co_await state.region.set("north");
+//   const std::string region = co_await state.region.read();
+//
+// T is a CRDT (crdt/lattice.hpp), or a plain value that can be serialized (crdt/bytes.hpp, crdt/memberwise.hpp). A
+// field is empty, and reads as T(), until its first update and after its TTL.
+//
+// Each call completes when the field's tier has kept its promise (README.md). A `level` asks for more than that, never
+// for less. Nothing happens until the task is awaited. A cancelled update has the outcome `unknown`. Use a field only
+// on its node's thread. Its agent must outlive its tasks.
+#pragma once
+
+#include <phoenix/crdt/conflict/strategy.hpp>
+#include <phoenix/crdt/memberwise.hpp>
+#include <phoenix/net/task.hpp>
+#include <phoenix/replication/level.hpp>
+#include <phoenix/replication/state/computed.hpp>
+#include <phoenix/replication/state/core/field_base.hpp>
+#include <phoenix/replication/state/core/slot_of.hpp>
+
+#include <concepts>
+#include <cstdint>
+#include <functional>
+#include <optional>
+#include <type_traits>
+#include <utility>
+#include <vector>
+
+namespace phoenix::replication::state {
+
+/// A conflict, with the values of its writes.
+template <class T>
+struct conflict_of : field_conflict {
+    /// In the order of `writes`.
+    std::vector<T> values;
+};
+
+template <class T>
+class field : public field_base {
+    static_assert(detail::check_type<T>());
+
+public:
+    using value_type = T;
+
+    /// A field with the default policy.
+    field() = default;
+
+    /// An impossible policy is a compile error. Wrap a policy that is not a constant in runtime_policy().
+    field(detail::constant_policy<T, false> given) : field_base(given.chosen) {}
+
+    /// A field whose concurrent writes are combined by a function, such as those of crdt/conflict/strategy.hpp. In the
+    /// function's context, `ancestor` and `current` are the last value that all of the writers had seen.
+    template <std::same_as<T> Value>
+    field(detail::constant_policy<T, true> given, crdt::conflict::strategy<Value> strategy)
+        : field_base(given.chosen, detail::on_bytes(std::move(strategy))) {}
+
+    // --- Updates.
+
+    /// Changes the value. For a plain value, `change` takes a T&. For a CRDT, it takes an editor, and optionally a
+    /// crdt::timestamp; or, if T has no editor, the state and the writer's crdt::replica_id, and returns the delta.
+    ///
+    /// In the tiers `consensus` and `cache`, the update is atomic, and `change` is called again if another node was
+    /// faster. So it should have no other effects. Its exceptions propagate. A local field or a CRDT keeps the changes
+    /// that were made before the exception.
+    template <class Change>
+    [[nodiscard]] net::task<update_result> update(Change&& change, const level& wanted = level::local,
+                                                  net::nanoseconds timeout = default_timeout) {
+        detail::check_argument<Change>();
+        detail::check_change<T, std::decay_t<Change>>();
+        using operation = typename slot_type::template operation<std::decay_t<Change>>;
+        return apply<operation, std::decay_t<Change>>(&slot(), std::forward<Change>(change), wanted, timeout);
+    }
+
+    template <class Change>
+    [[nodiscard]] net::task<update_result> update(Change&& change, net::nanoseconds timeout) {
+        return update(std::forward<Change>(change), level::local, timeout);
+    }
+
+    /// Replaces a plain value.
+    template <class Value>
+    [[nodiscard]] net::task<update_result> set(Value&& value, const level& wanted = level::local,
+                                               net::nanoseconds timeout = default_timeout) {
+        static_assert(!detail::mergeable<T>, "a CRDT cannot be assigned: change it with update()");
+        static_assert(std::convertible_to<Value, T>, "set() expects a value of the field's type");
+        detail::check_argument<Value>();
+        return apply<typename slot_type::assignment, T>(&slot(), std::forward<Value>(value), wanted, timeout);
+    }
+
+    template <class Value>
+    [[nodiscard]] net::task<update_result> set(Value&& value, net::nanoseconds timeout) {
+        return set(std::forward<Value>(value), level::local, timeout);
+    }
+
+    // --- Reads. They throw errc::unavailable with the reason if the tier or the level cannot answer in time, and
+    // errc::unknown_type if the stored value has another type. A cache that cannot answer reads as empty.
+
+    /// Returns a copy of the value.
+    [[nodiscard]] net::task<T> read(const level& wanted = level::local,
+                                    net::nanoseconds timeout = default_timeout) const {
+        return detail::visit(&slot(), detail::copy_or_default<T>(), wanted, timeout);
+    }
+
+    [[nodiscard]] net::task<T> read(net::nanoseconds timeout) const { return read(level::local, timeout); }
+
+    /// Returns the result of `inspect(value)`, and so saves the copy of a large value.
+    template <std::invocable<const T&> Inspect>
+    [[nodiscard]] auto read(Inspect&& inspect, const level& wanted = level::local,
+                            net::nanoseconds timeout = default_timeout) const {
+        detail::check_argument<Inspect>();
+        auto call = [inspect = std::forward<Inspect>(inspect)](const T* value) mutable {
+            return value != nullptr ? std::invoke(inspect, *value) : std::invoke(inspect, T());
+        };
+        return detail::visit(&slot(), std::move(call), wanted, timeout);
+    }
+
+    /// Like read(), but returns nothing for an empty plain value, such as a miss of the cache.
+    [[nodiscard]] net::task<std::optional<T>> find(const level& wanted = level::local,
+                                                   net::nanoseconds timeout = default_timeout) const
+        requires(!detail::mergeable<T>)
+    {
+        const auto copy = [](const T* value) {
+            return value != nullptr ? std::optional<T>(*value) : std::nullopt;
+        };
+        return detail::visit(&slot(), copy, wanted, timeout);
+    }
+
+    /// Returns a value that is derived from this field by `compute(value)`, and cached until the field changes.
+    template <std::invocable<const T&> Compute>
+    [[nodiscard]] auto computed(Compute compute) const {
+        using result = std::decay_t<std::invoke_result_t<Compute&, const T&>>;
+        return state::computed<T, result>(slot(), std::move(compute));
+    }
+
+    // --- Conflicts. While one is unresolved, reads return the latest write, and updates are rejected.
+
+    /// Returns the conflict that the field's strategy has left unresolved, if there is one. Throws like read().
+    [[nodiscard]] net::task<std::optional<conflict_of<T>>>
+    conflict(net::nanoseconds timeout = default_timeout) const
+        requires(!detail::mergeable<T>)
+    {
+        return find_conflict(&slot(), timeout);
+    }
+
+    /// Replaces the writes of a conflict by a value. Rejected if the conflict has changed or ended meanwhile.
+    [[nodiscard]] net::task<update_result> resolve(const field_conflict& found, const T& value,
+                                                   net::nanoseconds timeout = default_timeout)
+        requires(!detail::mergeable<T>)
+    {
+        return slot().decide(found.ticket, detail::to_bytes(value), timeout);
+    }
+
+private:
+    using slot_type = detail::slot_of<T>;
+
+    [[nodiscard]] slot_type& slot() const { return static_cast<slot_type&>(any_slot()); }
+
+    template <class Operation, class Argument>
+    [[nodiscard]] static net::task<update_result> apply(slot_type* slot, Argument argument, level wanted,
+                                                        net::nanoseconds timeout) {
+        Operation change(*slot, argument);
+        if (slot->try_update(change, wanted)) {
+            co_return update_result();
+        }
+        co_return co_await slot->update(&change, wanted, timeout);
+    }
+
+    [[nodiscard]] static net::task<std::optional<conflict_of<T>>> find_conflict(slot_type* slot,
+                                                                                net::nanoseconds timeout) {
+        const detail::field_source source = co_await slot->locate(level::local, timeout);
+        std::optional<field_conflict> found = slot->conflict(source);
+        if (!found) {
+            co_return std::nullopt;
+        }
+        co_return conflict_of<T>{*std::move(found), slot->siblings(source)};
+    }
+};
+
+} // namespace phoenix::replication::state

@@ -1,0 +1,39 @@
+// The default types of fields.
+//
+//   struct session_state {
+//       field<counter> visits;
+//       field<set<std::string>> tags;
+//       field<map<std::string, int>> scores;
+//       field<flag> is_active;
+//       field<std::string> name;            // a plain value is a last-writer-wins register
+//       field<log<std::string>> history;
+//   };
+//
+// <cmath> declares a global function `log`. So write `state::log`, or put `using state::log;` into your own namespace.
+#pragma once
+
+#include <phoenix/crdt/append_log.hpp>
+#include <phoenix/crdt/flag.hpp>
+#include <phoenix/crdt/lww_map.hpp>
+#include <phoenix/crdt/or_set.hpp>
+#include <phoenix/crdt/pn_counter.hpp>
+
+namespace phoenix::replication::state {
+
+using crdt::pn_counter;
+
+using counter = crdt::pn_counter;
+
+template <class Element>
+using set = crdt::or_set<Element>;
+
+template <class Key, class Value>
+using map = crdt::lww_map<Key, Value>;
+
+/// Can be enabled and disabled any number of times. Enabling wins over a concurrent disabling.
+using flag = crdt::enable_wins_flag;
+
+template <class Entry>
+using log = crdt::append_log<Entry>;
+
+} // namespace phoenix::replication::state

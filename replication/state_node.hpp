@@ -1,0 +1,113 @@
+// A node for agents whose fields each have a policy: start here, and read state/README.md.
+//
+//   struct worker_state {
+//       state::field<state::counter> request_count{state::policy::request_count};
+//       state::field<std::string> region{state::policy::configuration};
+//   };
+//   state_node self(loop, state::schema().add<worker_state>("worker"), how);       // `how`: see node.hpp
+//   state::agent<worker_state> worker = self.open<worker_state>("7");
+//   loop.run(net::when_any(self.run(), work(worker)));
+//
+// A state_node consists of a node, a Raft service and a cache. Give all nodes of a cluster the same schema. Before
+// fields can use the tier `consensus` or move between tiers, one node must call found(), once in the cluster's life.
+//
+// Use the node only on its loop's thread. Destroy it after its agents and after run() has ended, but before the loop.
+#pragma once
+
+#include <phoenix/replication/member_service.hpp>
+#include <phoenix/replication/node.hpp>
+#include <phoenix/replication/raft/group/service_options.hpp>
+#include <phoenix/replication/state/agent.hpp>
+#include <phoenix/replication/state/cache/cache_options.hpp>
+#include <phoenix/replication/state/conflict.hpp>
+#include <phoenix/replication/state/schema.hpp>
+#include <phoenix/replication/state/types.hpp>
+
+#include <cstddef>
+#include <memory>
+#include <optional>
+#include <string>
+#include <string_view>
+#include <vector>
+
+namespace phoenix::replication {
+
+namespace raft {
+class group;
+}
+
+namespace state {
+struct cache_status;
+struct dispute;
+} // namespace state
+
+struct state_options {
+    state::cache_options cache = {};
+    /// If `raft.directory` is empty and the node has a directory, the groups use its subfolder `raft`.
+    raft::service_options raft = {};
+    /// Set this for a member list on which the nodes agree (MEMBERS.md). An empty `directory` means that of the node.
+    std::optional<member_options> members = {};
+};
+
+class state_node {
+public:
+    /// Throws like the constructor of `node`. Throws errc::invalid_options with the field's name if a policy needs a
+    /// disk and `how` has no directory, or if it needs more nodes than `how.members` lists.
+    state_node(net::loop& owner, state::schema declared, const node_options& how,
+               const state_options& more = {});
+
+    state_node(const state_node&) = delete;
+    state_node& operator=(const state_node&) = delete;
+    ~state_node();
+
+    /// Runs all parts until it is cancelled. Throws like node::run() and raft_service::run(). Call once.
+    [[nodiscard]] net::task<> run();
+
+    /// Opens the agent with this id, which may be any text of 1 to 256 bytes. Needs no other node. Throws
+    /// errc::unknown_type if State is not in the schema, and errc::invalid_options for an invalid id.
+    template <class State>
+    [[nodiscard]] state::agent<State> open(std::string_view id) {
+        const state::schema::kind& found = kind_of(typeid(State));
+        return {std::static_pointer_cast<const State>(found.layout),
+                open_slots(found, boost::pfr::tuple_size_v<State>, id)};
+    }
+
+    /// Founds the fields' Raft group; its leader then adds the other members. Call this on one node of a new cluster.
+    /// It does nothing if this node is in the group already. Never call it on a node that has lost its data while other
+    /// nodes still have the group. Throws errc::unavailable if run() is not active.
+    [[nodiscard]] net::task<> found(net::nanoseconds timeout = state::default_timeout);
+
+    /// Returns the unresolved conflicts of all agents, open or not, sorted by field and agent. Throws like
+    /// state::field::read().
+    [[nodiscard]] net::task<std::vector<state::field_conflict>> conflicts();
+
+    /// Resolves a conflict in favour of `found.writes[write]`. state::field::resolve() takes any value instead.
+    [[nodiscard]] net::task<state::update_result> resolve(const state::field_conflict& found,
+                                                          std::size_t write);
+
+    /// Returns the fields that a member declares differently. Include state/exchange/schema_exchange.hpp.
+    [[nodiscard]] std::vector<state::dispute> disputes() const;
+
+    /// Include state/cache/cache_status.hpp.
+    [[nodiscard]] state::cache_status cache_status() const;
+
+    /// The node that carries the fields, for its status, its metrics and further objects.
+    [[nodiscard]] node& base() noexcept;
+
+    /// The fields' Raft group, for its status, backups and recovery. Include raft/group/group.hpp.
+    [[nodiscard]] raft::group group() noexcept;
+
+    /// Null unless state_options::members is set.
+    [[nodiscard]] member_service* members() noexcept;
+
+private:
+    class parts;
+
+    [[nodiscard]] const state::schema::kind& kind_of(std::type_index type) const;
+    [[nodiscard]] std::vector<std::shared_ptr<state::detail::field_slot>>
+    open_slots(const state::schema::kind& kind, std::size_t count, std::string_view id);
+
+    const std::unique_ptr<parts> parts_;
+};
+
+} // namespace phoenix::replication

@@ -1,0 +1,178 @@
+// Nodes with agents on simulated machines.
+//
+//   state_lab<worker_state> lab(3);
+//   lab.found();
+//   BOOST_TEST(lab.outcome(1, lab[1].region.set("north")) == "done");
+//   BOOST_TEST(lab.finish(2, lab[2].region.read()) == "north");
+#pragma once
+
+#include <phoenix/net/sim/world.hpp>
+#include <phoenix/replication/raft/group/group.hpp>
+#include <phoenix/replication/state_node.hpp>
+
+#include "../node/sim_lab.hpp"
+
+#include <boost/test/unit_test.hpp>
+
+#include <deque>
+#include <exception>
+#include <functional>
+#include <optional>
+#include <string>
+#include <utility>
+#include <vector>
+
+namespace phoenix::replication::testing {
+
+class agent_machine {
+public:
+    /// The settings for the next start.
+    node_options how;
+    std::function<void(state::schema&)> declare;
+    std::vector<std::string> said;
+    net::sim::node* machine = nullptr;
+    /// Null unless the process runs.
+    state_node* running = nullptr;
+    /// The agents that the process has opened.
+    std::vector<std::shared_ptr<void>> agents;
+
+    [[nodiscard]] bool has_said(std::string_view text) const {
+        return std::ranges::any_of(said,
+                                   [text](const std::string& each) { return each.find(text) != each.npos; });
+    }
+
+    [[nodiscard]] static net::task<> run(net::sim::node& on, agent_machine& of) {
+        struct presence {
+            ~presence() {
+                of.running = nullptr;
+                of.agents.clear();
+            }
+
+            agent_machine& of;
+        };
+
+        state::schema kinds;
+        of.declare(kinds);
+        state_node self(on.here(), std::move(kinds), of.how);
+        const presence until_the_end{of};
+        of.running = &self;
+        co_await self.run();
+    }
+};
+
+/// Nodes with the ids 1, 2, ... and disks. Each has the agent "7" of the kind "worker".
+class any_state_lab {
+public:
+    any_state_lab(std::uint64_t nodes, const std::function<void(state::schema&)>& declare) {
+        std::vector<std::string> addresses;
+        std::vector<std::uint64_t> members;
+        for (std::uint64_t id = 1; id <= nodes; ++id) {
+            addresses.push_back("10.0.0." + std::to_string(id) + ":7000");
+            members.push_back(id);
+        }
+        for (const std::uint64_t id : members) {
+            agent_machine& added = machines_.emplace_back();
+            added.how = sim_lab::options(id, addresses);
+            added.how.members = members;
+            added.how.directory = "/";
+            added.declare = declare;
+            net::loop_options logged;
+            logged.log.sink = [&added](const net::log_record& each) {
+                added.said.emplace_back(each.message);
+            };
+            added.machine = &world.add_node(
+                [&added](net::sim::node& on) { return agent_machine::run(on, added); }, logged);
+        }
+    }
+
+    [[nodiscard]] agent_machine& at(std::uint64_t id) { return machines_.at(id - 1); }
+
+    [[nodiscard]] net::sim::node& machine(std::uint64_t id) { return *at(id).machine; }
+
+    [[nodiscard]] state_node& node(std::uint64_t id) {
+        run_until([&] { return at(id).running != nullptr; });
+        return *at(id).running;
+    }
+
+    /// The agent lasts until the process ends.
+    template <class State>
+    [[nodiscard]] state::agent<State>& open(std::uint64_t id, const std::string& name = "7") {
+        const auto made = std::make_shared<state::agent<State>>(node(id).open<State>(name));
+        at(id).agents.push_back(made);
+        return *made;
+    }
+
+    void run_until(const std::function<bool()>& is_done) {
+        BOOST_TEST_REQUIRE(world.run_until(is_done, std::chrono::seconds(60)));
+    }
+
+    /// Lets all nodes receive all changes.
+    void settle() { world.run_for(std::chrono::seconds(3)); }
+
+    /// Founds the group, and waits until all nodes are in it.
+    void found() {
+        machine(1).here().spawn(node(1).found());
+        for (std::uint64_t id = 1; id <= machines_.size(); ++id) {
+            raft::group group = node(id).group();
+            run_until([&] { return group.status().members.all().size() == machines_.size(); });
+        }
+        world.run_for(std::chrono::milliseconds(500));
+    }
+
+    void restart(std::uint64_t id) {
+        world.lose_power(machine(id));
+        world.run_for(std::chrono::milliseconds(10));
+        world.start(machine(id));
+    }
+
+    /// Runs a task on a node, and returns its result or throws its exception.
+    template <class Result>
+    Result finish(std::uint64_t id, net::task<Result> work) {
+        std::optional<Result> result;
+        std::exception_ptr error;
+        machine(id).here().spawn(keep(std::move(work), &result, &error));
+        run_until([&] { return result || error; });
+        if (error) {
+            std::rethrow_exception(error);
+        }
+        return *std::move(result);
+    }
+
+    /// Runs an update, and returns its result as text.
+    [[nodiscard]] std::string outcome(std::uint64_t id, net::task<state::update_result> work) {
+        return to_text(finish(id, std::move(work)));
+    }
+
+    /// Runs an update that must be done.
+    void apply(std::uint64_t id, net::task<state::update_result> work) {
+        BOOST_TEST_REQUIRE(outcome(id, std::move(work)) == "done");
+    }
+
+    template <class Result>
+    [[nodiscard]] static net::task<> keep(net::task<Result> work, std::optional<Result>* result,
+                                          std::exception_ptr* error) {
+        try {
+            result->emplace(co_await std::move(work));
+        } catch (...) {
+            *error = std::current_exception();
+        }
+    }
+
+private:
+    // Declared before `world`, because the simulated nodes use the machines until `world` is destroyed.
+    std::deque<agent_machine> machines_;
+
+public:
+    net::sim::world world{1};
+};
+
+template <class State>
+class state_lab : public any_state_lab {
+public:
+    explicit state_lab(std::uint64_t nodes = 3)
+        : any_state_lab(nodes, [](state::schema& kinds) { kinds.add<State>("worker"); }) {}
+
+    [[nodiscard]] state::agent<State>& operator[](std::uint64_t id) { return open<State>(id); }
+};
+
+} // namespace phoenix::replication::testing
