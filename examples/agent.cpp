@@ -1,4 +1,4 @@
-// An agent with one field of each kind, on three nodes, through a partition and a restart: agent [FIRST_PORT]
+// An agent with one field of each kind, on three nodes, through a partition and a restart: agent [PORT PORT PORT]
 // All three nodes run in this process, on loopback. In a real program, each process has one `server`.
 #include <phoenix/net/when_any.hpp>
 #include <phoenix/replication/state_node.hpp>
@@ -7,6 +7,7 @@
 #include <filesystem>
 #include <iostream>
 #include <string>
+#include <vector>
 
 namespace example {
 
@@ -47,19 +48,41 @@ void report(const std::string& action, const update_result& result) {
 }
 
 net::task<> work(agent<worker_state>* worker, std::string job) {
-    update_result result = co_await worker->request_count.update([](auto counter) { counter.increment(); });
+    // g++ 12.2 can miscompile a lambda in the same expression as co_await, so each one gets a name first.
+    const auto count = [](auto counter) {
+        counter.increment();
+    };
+    const auto record = [&](auto entries) {
+        entries.append(job);
+    };
+    update_result result = co_await worker->request_count.update(count);
     if (result) {
         result = co_await worker->last_result.set(job);
     }
     if (result) {
-        result = co_await worker->audit.update([&](auto entries) { entries.append(job); });
+        result = co_await worker->audit.update(record);
     }
     report(job, result);
 }
 
 net::task<> move_to(agent<worker_state>* worker, std::string region) {
-    const update_result result = co_await worker->settings.update([&](auto& next) { next.region = region; });
+    const auto change = [&](configuration& next) {
+        next.region = region;
+    };
+    const update_result result = co_await worker->settings.update(change);
     report("move " + region, result);
+}
+
+net::task<> cache_prices(agent<worker_state>* worker, std::string prices) {
+    const update_result result = co_await worker->price_list.set(prices);
+    report("cache " + prices, result);
+}
+
+net::task<> count_everywhere(server* at) {
+    // A call can ask for more than the field's policy promises.
+    const pn_counter requests = co_await at->worker.request_count.read(level::all, 20s);
+    std::cout << "  node " << at->self.base().self().node << " asks all nodes: requests " << requests.value()
+              << std::endl;
 }
 
 net::task<> show(server* at) {
@@ -75,12 +98,12 @@ net::task<> partition(server* one, server* three) {
     std::cout << "Three nodes start." << std::endl;
     co_await one->self.found(); // once in the life of a cluster, on one node
     co_await move_to(&three->worker, "north");
-    report("cache the prices", co_await one->worker.price_list.set("tea 3"));
+    co_await cache_prices(&one->worker, "tea 3");
     co_await work(&one->worker, "brew");
+    co_await count_everywhere(three);
 
     std::cout << "Node 3 is cut off. It can work, but only the majority can change the settings."
               << std::endl;
-    (void)co_await three->self.base().read_barrier(level::all, 5s);
     three->self.base().cut(1);
     three->self.base().cut(2);
     co_await work(&three->worker, "pour");
@@ -92,8 +115,7 @@ net::task<> partition(server* one, server* three) {
     std::cout << "The partition heals." << std::endl;
     three->self.base().heal(1);
     three->self.base().heal(2);
-    const pn_counter requests = co_await one->worker.request_count.read(level::all, 20s);
-    std::cout << "  node 1 reads from all nodes: requests " << requests.value() << std::endl;
+    co_await count_everywhere(one);
 }
 
 net::task<> restart(server* one, server* three) {
@@ -101,19 +123,21 @@ net::task<> restart(server* one, server* three) {
     const configuration settings = co_await three->worker.settings.read();
     std::cout << "  node 3 reads: region " << settings.region << std::endl;
     co_await show(three);
-    report("cache new prices", co_await three->worker.price_list.set("tea 4"));
+    co_await cache_prices(&three->worker, "tea 4");
     const std::string prices = co_await one->worker.price_list.read();
     std::cout << "  node 1 reads: prices " << prices << std::endl;
 }
 
-replication::node_options options_for(int id, int first_port, const std::filesystem::path& folder) {
+using port_list = std::vector<std::string>;
+
+replication::node_options options_for(int id, const port_list& ports, const std::filesystem::path& folder) {
     replication::node_options how;
     how.id = id;
     how.cluster = "agents";
     how.secret = "a real cluster reads this from a file";
     how.members = {1, 2, 3};
-    for (const int port : {first_port, first_port + 1, first_port + 2}) {
-        how.peers.push_back("127.0.0.1:" + std::to_string(port));
+    for (const std::string& port : ports) {
+        how.peers.push_back("127.0.0.1:" + port);
     }
     how.listen = net::endpoint::parse(how.peers[id - 1]);
     how.directory = folder / std::to_string(id);
@@ -129,27 +153,32 @@ net::task<> run_node_3_twice(server* one, replication::node_options how) {
     }
 }
 
-void run(int first_port, const std::filesystem::path& folder) {
+void run(const port_list& ports, const std::filesystem::path& folder) {
     net::loop_options quiet;
     quiet.log.level = net::log_level::error;
     net::loop loop(quiet);
-    server one(loop, options_for(1, first_port, folder));
-    server two(loop, options_for(2, first_port, folder));
-    loop.run(net::when_any(one.self.run(), two.self.run(),
-                           run_node_3_twice(&one, options_for(3, first_port, folder))));
+    server one(loop, options_for(1, ports, folder));
+    server two(loop, options_for(2, ports, folder));
+    loop.run(
+        net::when_any(one.self.run(), two.self.run(), run_node_3_twice(&one, options_for(3, ports, folder))));
 }
 
 } // namespace example
 
 int main(int argc, char** argv) {
-    const std::string port = argc > 1 ? argv[1] : "7911";
+    if (argc != 1 && argc != 4) {
+        std::cerr << "usage: agent [PORT PORT PORT]\n";
+        return 2;
+    }
+    const auto ports =
+        argc == 4 ? example::port_list(argv + 1, argv + argc) : example::port_list{"7911", "7912", "7913"};
     std::string folder = std::filesystem::temp_directory_path() / "phoenix-agent-XXXXXX";
     int status = 0;
     try {
         if (::mkdtemp(folder.data()) == nullptr) {
             throw std::runtime_error("cannot create " + folder);
         }
-        example::run(std::stoi(port), folder);
+        example::run(ports, folder);
     } catch (const std::exception& error) {
         std::cerr << "agent: " << error.what() << '\n';
         status = 1;

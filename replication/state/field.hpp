@@ -4,7 +4,8 @@
 //       field<pn_counter> request_count{policy::request_count};
 //       field<std::string> region{policy::configuration};
 //   };
-//   const update_result counted = co_await state.request_count.update([](auto counter) { counter.increment(); });
+//   const auto increment = [](auto counter) { counter.increment(); };
+//   const update_result counted = co_await state.request_count.update(increment);
 //   const update_result agreed = co_await state.region.set("north");
 //   const std::string region = co_await state.region.read();
 //
@@ -52,12 +53,12 @@ public:
     field() = default;
 
     /// An impossible policy is a compile error. Wrap a policy that is not a constant in runtime_policy().
-    field(detail::constant_policy<T, false> given) : field_base(given.chosen) {}
+    field(detail::constant_or_runtime_policy<T, false> given) : field_base(given.chosen) {}
 
     /// A field whose concurrent writes are combined by a function, such as those of crdt/conflict/strategy.hpp. In the
     /// function's context, `ancestor` and `current` are the last value that all of the writers had seen.
     template <std::same_as<T> Value>
-    field(detail::constant_policy<T, true> given, crdt::conflict::strategy<Value> strategy)
+    field(detail::constant_or_runtime_policy<T, true> given, crdt::conflict::strategy<Value> strategy)
         : field_base(given.chosen, detail::on_bytes(std::move(strategy))) {}
 
     // --- Updates.

@@ -194,10 +194,9 @@ public:
     /// Returns a timestamp greater than any that this node has issued or accepted, for types that order writes by time.
     [[nodiscard]] crdt::timestamp stamp() { return clock_.now(wall_time()); }
 
-    /// Sets the wall time to a fixed value, in microseconds since 1970 UTC.
+    /// Sets the wall time, in microseconds since 1970 UTC: to a fixed value, or to the results of a function.
     void set_wall_time(std::uint64_t wall_us);
 
-    /// Takes the wall time from a function, in microseconds since 1970 UTC.
     void set_wall_clock(std::function<std::uint64_t()> wall_us) noexcept { wall_us_ = std::move(wall_us); }
 
     [[nodiscard]] std::uint64_t wall_time() const { return wall_us_(); }

@@ -10,4 +10,11 @@ if(TARGET example_phoenix_peer)
     "$<TARGET_FILE:example_trace-write>")
   phoenix_command_test(peers/presence_example "${Python3_EXECUTABLE}" -B
     "${CMAKE_CURRENT_SOURCE_DIR}/presence_example.py" "$<TARGET_FILE:example_presence>")
+  phoenix_command_test(peers/agent_example "${Python3_EXECUTABLE}" -B "${CMAKE_CURRENT_SOURCE_DIR}/agent_example.py"
+    "$<TARGET_FILE:example_agent>")
+  add_executable(agent_node agent_node.cpp)
+  target_compile_options(agent_node PRIVATE -O0 -g0)
+  target_link_libraries(agent_node PRIVATE phoenix_warnings phoenix::replication)
+  phoenix_command_test(peers/agent_kills "${Python3_EXECUTABLE}" -B "${CMAKE_CURRENT_SOURCE_DIR}/agent_kills.py"
+    "$<TARGET_FILE:agent_node>" --rounds 3)
 endif()

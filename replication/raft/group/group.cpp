@@ -66,6 +66,10 @@ net::task<> group::allow_stale_read(net::nanoseconds timeout) {
     return until_complete(hosted_, timeout);
 }
 
+bool group::is_readable() const noexcept {
+    return hosted_->is_running() && !hosted_->is_restoring();
+}
+
 log_index group::applied() const noexcept {
     return hosted_->applied();
 }

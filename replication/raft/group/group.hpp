@@ -71,6 +71,9 @@ public:
     /// starting or restoring a snapshot. Throws errc::unavailable with the reason.
     [[nodiscard]] net::task<> allow_stale_read(net::nanoseconds timeout = default_timeout);
 
+    /// True if allow_stale_read() would not wait.
+    [[nodiscard]] bool is_readable() const noexcept;
+
     /// The index of the last entry that this node has applied.
     [[nodiscard]] log_index applied() const noexcept;
 

@@ -176,10 +176,12 @@ verdict agreed_fields::move(const move_command& command, const raft::command& en
     if (field.epoch > command.from) {
         return verdict::outdated;
     }
-    if (std::ranges::find_first_of(field.awaited, command.members) != field.awaited.end()) {
-        return verdict::busy;
-    }
+    // A promotion to `consensus` can be undone at any time, since the cells keep their changes. Any other move drops the
+    // state of an earlier demotion, which members may still need.
     if (command.from.where != tier::consensus) {
+        if (std::ranges::find_first_of(field.awaited, command.members) != field.awaited.end()) {
+            return verdict::busy;
+        }
         field.state = {};
     }
     field.previous = command.from.where;

@@ -52,12 +52,24 @@ public:
         template <class Change>
         void change(std::uint64_t now, std::uint64_t deadline, Change&& change) const {
             if constexpr (can_expire) {
-                mine.body_.update(here, now, delta.body_, std::forward<Change>(change));
-                if (mine.body_.deadline() != deadline) {
-                    delta.body_.join(mine.body_.expire_at(here, deadline));
+                try {
+                    mine.body_.update(here, now, delta.body_, std::forward<Change>(change));
+                } catch (...) {
+                    // The changes that were made before the exception stay.
+                    set_deadline(deadline);
+                    throw;
                 }
+                set_deadline(deadline);
             } else {
                 std::forward<Change>(change)(mine.body_, delta.body_);
+            }
+        }
+
+        void set_deadline(std::uint64_t deadline) const
+            requires can_expire
+        {
+            if (mine.body_.deadline() != deadline) {
+                delta.body_.join(mine.body_.expire_at(here, deadline));
             }
         }
 

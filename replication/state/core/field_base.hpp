@@ -32,12 +32,14 @@ public:
 
     /// Moves this agent's field to a higher tier, on all nodes. Done once the group has committed the new epoch. Until
     /// the status is settled, other nodes may still update the field in its old tier; no such change is lost. Rejected
-    /// until the previous move has settled, and for a field in the cache or with a TTL. Needs state_node::found().
+    /// until the previous move has settled, for a field in the cache or with a TTL, and for more than 256 KiB in the tier
+    /// `consensus`. Needs state_node::found().
     [[nodiscard]] net::task<update_result> promote(tier to, net::nanoseconds timeout = default_timeout) {
         return any_slot().move(to, move_phase::promoting, timeout);
     }
 
     /// Like promote(), but to a lower tier. In the tier `local`, each node continues with its own copy of the value.
+    /// A promotion to `consensus` can be undone even before it has settled.
     [[nodiscard]] net::task<update_result> demote(tier to, net::nanoseconds timeout = default_timeout) {
         return any_slot().move(to, move_phase::demoting, timeout);
     }

@@ -103,6 +103,7 @@ net::task<> field_service::keep_members() {
             continue;
         }
         try {
+            co_await excuse_former_members();
             co_await change_one_member();
         } catch (const std::system_error& e) {
             if (net::is_canceled(e.code())) {
@@ -138,12 +139,58 @@ net::task<> field_service::change_one_member() {
 
 // --- Moves.
 
+net::task<> field_service::excuse_former_members() {
+    if (agreed_.moving().empty() || !announcements_.knows_members()) {
+        co_return;
+    }
+    const std::vector<std::uint64_t> members = announcements_.members();
+    std::vector<std::vector<std::byte>> commands;
+    for (const std::string& key : agreed_.moving()) {
+        const agreed_field& field = *agreed_.find(key);
+        for (const std::uint64_t node : field.awaited) {
+            if (!std::ranges::binary_search(members, node)) {
+                commands.push_back(agreed_fields::encode(confirm_command{key, field.epoch.number, node}));
+            }
+        }
+    }
+    for (std::vector<std::byte>& each : commands) {
+        const raft::outcome sent = co_await group_.propose_if_leading(std::move(each), upkeep_timeout);
+        if (!sent.is_committed()) {
+            break;
+        }
+    }
+}
+
+net::task<bool> field_service::hand_over_stranded_changes() {
+    // A restarted node may have updated a local field before it learnt of a promotion that had settled long ago.
+    bool are_handed_over = true;
+    std::size_t visited = 0;
+    for (auto next = context_.slots.begin(); next != context_.slots.end();) {
+        const std::shared_ptr<field_slot> slot = next->second.lock();
+        try {
+            if (slot->has_stranded_changes()) {
+                co_await slot->until_held(net::later(context_.loop.now(), upkeep_timeout));
+            }
+        } catch (const std::system_error& e) {
+            if (net::is_canceled(e.code())) {
+                throw;
+            }
+            are_handed_over = false;
+        }
+        if (++visited % cells_per_turn == 0) {
+            co_await net::yield();
+        }
+        next = context_.slots.upper_bound(slot->key());
+    }
+    co_return are_handed_over;
+}
+
 net::task<> field_service::confirm_moves() {
     for (;;) {
         co_await has_moved_.wait();
         has_moved_.reset();
         const std::vector<std::string> keys(agreed_.moving().begin(), agreed_.moving().end());
-        bool are_confirmed = true;
+        bool are_confirmed = co_await hand_over_stranded_changes();
         for (const std::string& key : keys) {
             const bool is_confirmed = co_await confirm_move(key);
             are_confirmed = are_confirmed && is_confirmed;

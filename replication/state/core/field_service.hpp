@@ -61,7 +61,9 @@ private:
     [[nodiscard]] bool may_have_conflict(const stored_object& object) const;
     [[nodiscard]] net::task<> keep_members();
     [[nodiscard]] net::task<> change_one_member();
+    [[nodiscard]] net::task<> excuse_former_members();
     [[nodiscard]] net::task<> confirm_moves();
+    [[nodiscard]] net::task<bool> hand_over_stranded_changes();
     [[nodiscard]] net::task<bool> confirm_move(std::string key);
 
     const schema schema_;

@@ -46,6 +46,13 @@ crdt::timestamp field_slot::stamp() {
     return with_.store->stamp();
 }
 
+crdt::timestamp field_slot::last_local_change() const {
+    const auto age =
+        std::chrono::duration_cast<std::chrono::microseconds>(with_.loop.now() - local_changed_at_);
+    const std::uint64_t now = with_.store->wall_time();
+    return {now - std::min(now, static_cast<std::uint64_t>(age.count())), 0};
+}
+
 // --- The present tier.
 
 bool field_slot::is_in_store() const noexcept {
@@ -118,11 +125,9 @@ net::task<> field_slot::until_ready(net::monotonic_time deadline) {
     while (!is_ready()) {
         if (with_.host.is_loading() && epoch_.where != tier::consensus) {
             co_await until_loaded(deadline);
-        } else if (with_.group.applied() == raft::log_index() && summary_.mark < epoch_) {
-            // The group is restoring a snapshot, so the state of a demoted field may be missing.
+        } else if (!with_.group.is_readable() && summary_.mark < epoch_) {
+            // The state of a demoted field may be missing.
             co_await or_refuse(with_.group.allow_stale_read(time_left(deadline)));
-            refresh();
-            adopt_epoch();
         } else {
             adopt_epoch();
         }
@@ -160,6 +165,7 @@ void field_slot::change_local(field_operation& change) {
         local_deadline_ = net::later(with_.loop.now(), *ttl);
     }
     has_local_changes_ = true;
+    local_changed_at_ = with_.loop.now();
     ++local_revision_;
     change.apply_locally();
 }
@@ -263,7 +269,8 @@ net::task<update_result> field_slot::update_stored(field_operation* change, leve
 net::task<update_result> field_slot::update_cached(field_operation* change, net::monotonic_time deadline) {
     const net::nanoseconds ttl = field_.declared.ttl().value_or(std::chrono::milliseconds(0));
     if (change->is_blind()) {
-        co_return co_await with_.cache.put(key_, change->apply_to_cached({}), ttl, time_left(deadline));
+        encoded_state next = change->apply_to_cached({});
+        co_return co_await with_.cache.put(key_, std::move(next), ttl, time_left(deadline));
     }
     for (;;) {
         const std::optional<cache_entry> before = co_await with_.cache.get(key_, time_left(deadline));
@@ -361,7 +368,7 @@ net::task<field_source> field_slot::fetch(level wanted, net::monotonic_time dead
 }
 
 std::optional<field_source> field_slot::held() {
-    if (!is_ready() || (epoch_.where == tier::consensus && with_.group.applied() == raft::log_index())) {
+    if (!is_ready() || (epoch_.where == tier::consensus && !with_.group.is_readable())) {
         return std::nullopt;
     }
     field_source found = present();
@@ -377,8 +384,8 @@ std::optional<field_source> field_slot::held() {
 net::task<> field_slot::until_held(net::monotonic_time deadline) {
     try {
         co_await until_ready(deadline);
-        if (epoch_.where == tier::consensus && with_.group.applied() == raft::log_index()) {
-            co_await catch_up(deadline);
+        if (epoch_.where == tier::consensus && !with_.group.is_readable()) {
+            co_await or_refuse(with_.group.allow_stale_read(time_left(deadline)));
         }
     } catch (const refusal& why) {
         throw_unavailable(why);

@@ -138,6 +138,9 @@ public:
     /// Hands this node's changes over to the present tier, and tells the group. Returns false if that must be repeated.
     [[nodiscard]] net::task<bool> confirm_epoch(net::nanoseconds timeout);
 
+    /// True if this node has local changes from an earlier epoch. until_held() hands them over.
+    [[nodiscard]] bool has_stranded_changes();
+
     [[nodiscard]] field_status status();
     [[nodiscard]] net::task<field_status> until_settled(net::nanoseconds timeout);
 
@@ -153,6 +156,8 @@ public:
         "the stored value has another type: restore that type or its type_name, or rename the field";
 
 protected:
+    [[nodiscard]] crdt::timestamp last_local_change() const;
+
     /// Returns the local value as a state for the cell.
     [[nodiscard]] virtual encoded_state export_local() = 0;
 
@@ -207,7 +212,7 @@ private:
     void choose_local_writer() noexcept;
     void join_into_cell(encoded_view state, const std::optional<tier_epoch>& mark);
     void seed_cell();
-    void check_move(tier to) const;
+    void check_move(tier to);
 
     field_context& with_;
     const field_definition& field_;
@@ -232,6 +237,7 @@ private:
     crdt::replica_id local_writer_;
     std::uint64_t local_revision_ = 0;
     bool has_local_changes_ = false;
+    net::monotonic_time local_changed_at_;
     net::monotonic_time local_deadline_ = net::no_deadline;
 
     /// The bytes to which a source refers if no tier keeps them.

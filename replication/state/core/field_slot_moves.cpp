@@ -56,6 +56,13 @@ void field_slot::choose_local_writer() noexcept {
     local_writer_ = {self.node, self.incarnation + ((epoch_.number + 1) << epoch_shift)};
 }
 
+bool field_slot::has_stranded_changes() {
+    if (has_local_changes_) {
+        refresh();
+    }
+    return has_local_changes_ && !is_adopted_;
+}
+
 net::task<bool> field_slot::confirm_epoch(net::nanoseconds timeout) {
     const net::monotonic_time deadline = net::later(with_.loop.now(), timeout);
     try {
@@ -84,14 +91,27 @@ net::task<bool> field_slot::confirm_epoch(net::nanoseconds timeout) {
 
 // --- Making a move.
 
-void field_slot::check_move(tier to) const {
+void field_slot::check_move(tier to) {
     if (to == tier::cache || epoch_.where == tier::cache) {
         throw refusal("no field can move to or from the cache: use a second field");
     }
     if (field_.declared.ttl()) {
         throw refusal("a field with a TTL cannot move, because the tiers have different clocks");
     }
-    check_declaration();
+    if (const std::string why = with_.schema.why_unshareable(field_.index); !why.empty()) {
+        throw refusal(why);
+    }
+    refresh();
+    if (to == tier::consensus && epoch_.where != tier::consensus && object_ != nullptr) {
+        // The other half of the limit is for the changes of other nodes.
+        constexpr std::size_t bytes_max = raft::command_bytes_max / 2;
+        crdt::byte_writer state;
+        object_->write_state(state);
+        if (state.size() > bytes_max) {
+            throw refusal("expected at most " + std::to_string(bytes_max) +
+                          " bytes for the tier consensus, found " + std::to_string(state.size()));
+        }
+    }
     if (to == tier::persistent) {
         const auto peers = with_.schema.linked();
         const auto without = std::ranges::find(peers, false, &schema_exchange::participant::has_disk);
@@ -117,7 +137,7 @@ net::task<update_result> field_slot::move(tier to, move_phase direction, net::na
                 throw refusal("the field is in the tier " + std::string(to_text(before.current)) + ": use " +
                               (before.current < to ? "promote()" : "demote()"));
             }
-            if (!before.awaited.empty()) {
+            if (!before.awaited.empty() && before.current != tier::consensus) {
                 throw refusal("the previous move has not ended: " + to_text(before));
             }
             std::vector<std::byte> command =

@@ -87,12 +87,12 @@ constexpr void check(const policy& chosen, const field_traits& field) {
 
 /// A policy that the compiler has checked for a field of type T. Wrap other policies in runtime_policy().
 template <class T, bool HasStrategy>
-struct constant_policy {
-    consteval constant_policy(const policy& given) : chosen(given) {
+struct constant_or_runtime_policy {
+    consteval constant_or_runtime_policy(const policy& given) : chosen(given) {
         check(given, traits_of<T>(HasStrategy));
     }
 
-    constant_policy(const runtime_policy& given) noexcept : chosen(given.chosen) {}
+    constant_or_runtime_policy(const runtime_policy& given) noexcept : chosen(given.chosen) {}
 
     policy chosen;
 };

@@ -224,7 +224,7 @@ encoded_state any_value_slot::export_local() {
         const value_rules& rules = definition().values;
         const resolved_value before = resolve(stored, rules, key());
         (void)stored.set(local_writer(), next_write(stored, rules, before, node(), *std::move(bytes)),
-                         stamp());
+                         last_local_change());
     }
     return crdt::encode(stored);
 }

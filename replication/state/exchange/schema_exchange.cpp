@@ -37,10 +37,11 @@ struct declaration_pair {
     const field_description* own = nullptr;
     const codec::declared_field* other = nullptr;
 
-    [[nodiscard]] bool is_disputed() const noexcept {
-        if ((own == nullptr || own->is_local) && (other == nullptr || other->is_local)) {
-            return false;
-        }
+    [[nodiscard]] bool is_local() const noexcept {
+        return (own == nullptr || own->is_local) && (other == nullptr || other->is_local);
+    }
+
+    [[nodiscard]] bool differs() const noexcept {
         return own == nullptr || other == nullptr || own->is_local != other->is_local ||
                own->type != other->type || own->policy != other->policy;
     }
@@ -53,10 +54,11 @@ template <class Field>
                              : " does not declare it");
 }
 
-/// Returns the reason of each dispute between two nodes, by the name of the field.
+/// Returns the reason of each difference between two nodes, by the name of the field. Compares either the fields that
+/// are local wherever they exist, or all others.
 [[nodiscard]] std::map<std::string, std::string>
 compare_schemas(std::uint64_t self, std::span<const field_description> own, std::uint64_t peer,
-                std::span<const codec::declared_field> other) {
+                std::span<const codec::declared_field> other, bool are_local) {
     std::map<std::string_view, declaration_pair> pairs;
     for (const field_description& each : own) {
         pairs[each.name].own = &each;
@@ -66,7 +68,7 @@ compare_schemas(std::uint64_t self, std::span<const field_description> own, std:
     }
     std::map<std::string, std::string> reasons;
     for (const auto& [name, pair] : pairs) {
-        if (pair.is_disputed()) {
+        if (pair.is_local() == are_local && pair.differs()) {
             reasons.emplace(name, "field " + std::string(name) +
                                       " is disputed: " + describe_declaration(self, pair.own) + ", but " +
                                       describe_declaration(peer, pair.other) +
@@ -98,6 +100,16 @@ std::string schema_exchange::why_disputed(std::size_t field) const {
         }
     }
     return {};
+}
+
+std::string schema_exchange::why_unshareable(std::size_t field) const {
+    for (const auto& [node, peer] : announcements_) {
+        const auto found = peer.local_differences.find(fields_.at(field).name);
+        if (found != peer.local_differences.end() && members_.contains(node)) {
+            return found->second;
+        }
+    }
+    return why_disputed(field);
 }
 
 std::vector<dispute> schema_exchange::disputes() const {
@@ -163,7 +175,8 @@ void schema_exchange::receive(net::monotonic_time /*now*/, link_id link, const c
     peer.from = {sender.node, message.has_group, message.has_disk};
     peer.incarnation = sender.incarnation;
     peer.link = link;
-    peer.differences = compare_schemas(members_.self(), fields_, sender.node, message.fields);
+    peer.differences = compare_schemas(members_.self(), fields_, sender.node, message.fields, false);
+    peer.local_differences = compare_schemas(members_.self(), fields_, sender.node, message.fields, true);
     has_changed_ = true;
     members_.refresh();
     mark_disputed_fields();

@@ -67,6 +67,9 @@ public:
     /// Returns the reason of the field's dispute with the lowest node id; empty if the field is not disputed.
     [[nodiscard]] std::string why_disputed(std::size_t field) const;
 
+    /// Like why_disputed(), but also reports a local field that a member declares differently.
+    [[nodiscard]] std::string why_unshareable(std::size_t field) const;
+
     /// Returns all disputes, by node and then by field. They include fields that only the other node has.
     [[nodiscard]] std::vector<dispute> disputes() const;
 
@@ -91,6 +94,8 @@ private:
         link_id link = {};
         /// These are disputes only while the node is a member.
         reason_map differences;
+        /// The differences in local fields, which matter only for a promotion.
+        reason_map local_differences;
         /// The disputes at the time of the last tick.
         reason_map logged;
     };

@@ -492,7 +492,7 @@ struct conflict_lab : exchange_lab {
     template <class Result>
     static net::task<std::string> failure_of(net::task<Result> work) {
         try {
-            static_cast<void>(co_await std::move(work));
+            co_await std::move(work);
         } catch (const std::system_error& e) {
             co_return e.what();
         }

@@ -53,6 +53,7 @@ struct worker {
     field<set<std::string>> tags;
     field<map<std::string, int>> scores;
     field<flag> is_active;
+    field<set<std::string>> visitors{policy::crdt.with_ttl(10s)};
 };
 
 [[nodiscard]] std::optional<std::string> check_workers(const int& workers) {
@@ -496,6 +497,17 @@ BOOST_AUTO_TEST_CASE(a_function_is_not_blamed_for_an_outdated_value) {
     BOOST_TEST(finish(1, on(1).sequence.read()) == 0);
 }
 
+BOOST_AUTO_TEST_CASE(the_changes_before_an_exception_expire_too) {
+    const auto add_and_fail = [](auto names) {
+        names.add("ann");
+        throw std::runtime_error("failed");
+    };
+    BOOST_TEST(error_of([&] { (void)finish(1, on(1).visitors.update(add_and_fail)); }) == "failed");
+    BOOST_TEST(finish(1, on(1).visitors.read()).size() == 1U);
+    world.run_for(11s);
+    BOOST_TEST(finish(1, on(1).visitors.read()).size() == 0U);
+}
+
 BOOST_AUTO_TEST_CASE(a_snapshot_covers_all_tiers_and_does_not_change) {
     apply(1, on(1).scratch.set(1));
     apply(1, on(1).sequence.set(2));
@@ -543,11 +555,39 @@ BOOST_AUTO_TEST_CASE(a_promotion_takes_over_the_changes_of_a_node_that_was_cut_o
     settle();
     BOOST_TEST(to_text(on(1).request_count.status()) == "promoting to consensus, waiting for 3");
     BOOST_TEST(finish(1, on(1).request_count.read(total)) == 2);
-    BOOST_TEST(says(outcome(1, on(1).request_count.demote(tier::crdt)), {"rejected", "waiting for 3"}));
     world.rejoin(machine(3));
     BOOST_TEST(to_text(finish(1, on(1).request_count.until_settled(20s))) == "consensus");
     BOOST_TEST(finish(1, on(1).request_count.read(total)) == 3);
     BOOST_TEST(to_text(open<worker>(1, "8").request_count.status()) == "crdt");
+}
+
+BOOST_AUTO_TEST_CASE(only_a_promotion_to_consensus_can_be_undone_before_it_has_settled) {
+    world.isolate(machine(3));
+    apply(3, on(3).request_count.update(increment));
+    apply(1, on(1).request_count.promote(tier::consensus));
+    apply(1, on(1).request_count.update(increment));
+    apply(1, on(1).request_count.demote(tier::crdt));
+    settle();
+    BOOST_TEST(says(outcome(1, on(1).request_count.promote(tier::consensus)), {"rejected", "waiting for 3"}));
+    world.rejoin(machine(3));
+    BOOST_TEST(finish(2, on(2).request_count.read(total, level::all, 20s)) == 2);
+}
+
+BOOST_AUTO_TEST_CASE(a_local_write_before_a_node_learns_of_a_promotion_is_handed_over_with_its_own_time) {
+    apply(1, on(1).scratch.promote(tier::consensus));
+    apply(1, on(1).local_count.promote(tier::crdt));
+    settle();
+    restart(3);
+    apply(3, on(3).local_count.update(increment));
+    apply(3, on(3).scratch.set(1));
+    world.isolate(machine(3));
+    world.pause(machine(3), 2s);
+    world.run_for(1s);
+    apply(1, on(1).scratch.set(2));
+    world.rejoin(machine(3));
+    world.run_for(10s);
+    BOOST_TEST(finish(1, on(1).local_count.read(total)) == 1);
+    BOOST_TEST(finish(3, on(3).scratch.read()) == 2);
 }
 
 BOOST_AUTO_TEST_CASE(a_restarted_node_does_not_fall_back_to_the_declared_tier) {
@@ -598,6 +638,8 @@ BOOST_AUTO_TEST_CASE(impossible_moves_are_rejected_with_advice) {
     BOOST_TEST(says(outcome(1, on(1).name.demote(tier::consensus)), {"rejected", "use promote()"}));
     BOOST_TEST(says(outcome(1, on(1).name.promote(tier::cache)), {"rejected", "cache"}));
     BOOST_TEST(says(outcome(1, on(1).session.promote(tier::consensus)), {"rejected", "TTL"}));
+    apply(1, on(1).name.set(std::string(300'000, 'x')));
+    BOOST_TEST(says(outcome(1, on(1).name.promote(tier::consensus)), {"rejected", "262144 bytes"}));
     BOOST_TEST(says(outcome(1, on(1).name.invalidate()), {"rejected", "policy::cache"}));
 }
 
@@ -651,6 +693,8 @@ BOOST_AUTO_TEST_CASE(different_declarations_are_errors_on_both_sides_and_harm_no
         BOOST_TEST(lab.node(id).disputes().size() == (id == 3 ? 6U : 3U));
     }
     lab.apply(3, newer.private_note.set(1));
+    BOOST_TEST(
+        says(lab.outcome(3, newer.private_note.promote(tier::crdt)), {"rejected", "does not declare"}));
     lab.apply(3, newer.name.set("ann", level::all));
     lab.apply(1, lab[1].hits.update(increment, level::all));
     BOOST_TEST(lab.finish(1, lab[1].name.read()) == "ann");
@@ -687,6 +731,7 @@ BOOST_AUTO_TEST_CASE(errors_at_the_start_name_the_field) {
 BOOST_AUTO_TEST_CASE(a_group_that_is_missing_or_founded_on_every_node_answers_nothing) {
     state_lab<worker> lab;
     BOOST_TEST(says(lab.outcome(1, lab[1].sequence.set(1)), {"rejected", "found()"}));
+    BOOST_TEST(lab.finish(1, lab[1].snapshot())[&worker::sequence] == 0);
     for (const std::uint64_t id : {1, 2, 3}) {
         lab.machine(id).here().spawn(lab.node(id).found());
     }

@@ -152,7 +152,8 @@ public:
     [[nodiscard]] static net::task<> keep(net::task<Result> work, std::optional<Result>* result,
                                           std::exception_ptr* error) {
         try {
-            result->emplace(co_await std::move(work));
+            Result found = co_await std::move(work);
+            result->emplace(std::move(found));
         } catch (...) {
             *error = std::current_exception();
         }

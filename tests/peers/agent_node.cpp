@@ -1,0 +1,101 @@
+// One of three nodes for agent_kills.py. Prints the entries of two logs, and then appends to them until it is killed.
+//
+//   agent_node ID FOLDER PORT PORT PORT
+//
+// Commands on standard input are lines: `show` prints "has FIELD ENTRY..." for both logs, as the whole cluster has
+// them. `write FIRST` appends FIRST, FIRST + 1, ... to both logs, and prints "done FIELD ENTRY" for each acknowledged
+// update. `write-alone FIRST` cuts the node's links first, so that only its own disk can save an entry.
+#include <phoenix/net/sleep.hpp>
+#include <phoenix/net/when_all.hpp>
+#include <phoenix/net/when_any.hpp>
+#include <phoenix/replication/state_node.hpp>
+
+#include <chrono>
+#include <cstdint>
+#include <iostream>
+#include <string>
+
+#include <poll.h>
+
+namespace {
+
+using namespace phoenix;
+using namespace std::chrono_literals;
+namespace state = replication::state;
+using numbers = state::log<std::uint64_t>;
+
+struct books {
+    state::field<numbers> disk{state::policy::audit_log};
+    state::field<numbers> replicated{
+        state::policy::audit_log.with_durability(state::durability_level::replicated).with_factor(2)};
+};
+
+net::task<> show(std::string name, state::field<numbers>* entries) {
+    const numbers all = co_await entries->read(replication::level::all, 30s);
+    std::cout << "has " << name;
+    for (const std::uint64_t each : all) {
+        std::cout << ' ' << each;
+    }
+    std::cout << std::endl;
+}
+
+net::task<> write(std::string name, state::field<numbers>* entries, std::uint64_t next) {
+    const auto append = [&next](auto all) {
+        all.append(next);
+    };
+    for (;; ++next) {
+        const state::update_result result = co_await entries->update(append);
+        if (result) {
+            std::cout << "done " << name << ' ' << next << std::endl;
+        }
+        co_await net::sleep_for(1ms);
+    }
+}
+
+net::task<std::string> next_command() {
+    for (pollfd input{0, POLLIN, 0}; ::poll(&input, 1, 0) == 0;) {
+        co_await net::sleep_for(5ms);
+    }
+    std::string word;
+    std::cin >> word;
+    co_return word;
+}
+
+net::task<> obey(replication::state_node* self, state::agent<books>* agent) {
+    std::string command = co_await next_command();
+    while (command == "show") {
+        co_await show("disk", &agent->disk);
+        co_await show("replicated", &agent->replicated);
+        command = co_await next_command();
+    }
+    for (std::uint64_t peer = 1; command == "write-alone" && peer <= 3; ++peer) {
+        self->base().cut(peer);
+    }
+    if (std::uint64_t first = 0; std::cin >> first) {
+        co_await net::when_all(write("disk", &agent->disk, first),
+                               write("replicated", &agent->replicated, first));
+    }
+}
+
+} // namespace
+
+int main(int count, char** words) {
+    if (count != 6) {
+        std::cerr << "usage: agent_node ID FOLDER PORT PORT PORT\n";
+        return 2;
+    }
+    replication::node_options how;
+    how.id = std::stoull(words[1]);
+    how.directory = words[2];
+    how.cluster = "books";
+    how.secret = "the secret of a test on loopback";
+    how.members = {1, 2, 3};
+    for (int at = 3; at < count; ++at) {
+        how.peers.push_back(std::string("127.0.0.1:") + words[at]);
+    }
+    how.listen = net::endpoint::parse(how.peers.at(how.id - 1));
+    net::loop loop;
+    replication::state_node self(loop, state::schema().add<books>("books"), how);
+    state::agent<books> agent = self.open<books>("7");
+    loop.run(net::when_any(self.run(), obey(&self, &agent)));
+}
