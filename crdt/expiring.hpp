@@ -40,9 +40,7 @@ public:
 
     [[nodiscard]] std::uint64_t deadline() const {
         std::uint64_t latest = deadline_.is_removed() ? never : 0;
-        for (const std::uint64_t each : deadline_.values()) {
-            latest = std::max(latest, each);
-        }
+        deadline_.store().for_each_value([&](std::uint64_t each) { latest = std::max(latest, each); });
         return latest;
     }
 

@@ -45,6 +45,14 @@ public:
 
     [[nodiscard]] std::size_t size() const noexcept { return this->inner_.size(); }
 
+    /// Calls visit(value) for each value, in an order that may differ between replicas. Faster than view::values().
+    template <class Visit>
+    void for_each_value(Visit&& visit) const {
+        for (const auto& each : this->inner_) {
+            visit(each.value);
+        }
+    }
+
     /// Read access to the register. Valid until the state changes.
     class view {
     public:

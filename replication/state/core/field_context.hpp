@@ -40,6 +40,8 @@ struct field_context {
 
     /// The open fields, by key. A slot removes itself when it is destroyed.
     std::map<std::string, std::weak_ptr<field_slot>, std::less<>> slots = {};
+    /// Reused for encoding values.
+    crdt::byte_writer buffer = {};
     /// The numbers of updates, by tier and by outcome.
     std::array<std::array<std::uint64_t, outcomes>, tiers> updates = {};
 

@@ -42,6 +42,10 @@ std::uint64_t field_slot::node() const noexcept {
     return with_.store->self().node;
 }
 
+crdt::byte_writer& field_slot::buffer() noexcept {
+    return with_.buffer;
+}
+
 crdt::timestamp field_slot::stamp() {
     return with_.store->stamp();
 }

@@ -149,6 +149,9 @@ public:
     [[nodiscard]] std::uint64_t node() const noexcept;
     [[nodiscard]] crdt::timestamp stamp();
 
+    /// A buffer that all fields of the node share. Its contents last until the next operation.
+    [[nodiscard]] crdt::byte_writer& buffer() noexcept;
+
     /// The writer of changes in the tier `local`. It is used for nothing else, so its dots are unique in the cell.
     [[nodiscard]] const crdt::replica_id& local_writer() const noexcept { return local_writer_; }
 

@@ -146,6 +146,9 @@ net::task<std::optional<update_result>> field_slot::update_agreed(field_operatio
         const verdict found = agreed_fields::verdict_of(sent);
         if (found == verdict::accepted) {
             turn.reset();
+            if (wanted.is_local()) {
+                co_return update_result();
+            }
             co_return co_await until_applied(sent.index.value, wanted, deadline);
         }
         if (with_.loop.now() >= deadline) {
@@ -159,9 +162,6 @@ net::task<std::optional<update_result>> field_slot::update_agreed(field_operatio
 
 net::task<update_result> field_slot::until_applied(std::uint64_t index, level wanted,
                                                    net::monotonic_time deadline) {
-    if (wanted.is_local()) {
-        co_return update_result();
-    }
     const raft::log_index entry{index};
     const acknowledgements more = co_await with_.commits.until_applied(entry, wanted, time_left(deadline));
     co_return more ? update_result() : update_result::unconfirmed(to_text(more));

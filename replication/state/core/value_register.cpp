@@ -120,8 +120,8 @@ resolved_value resolve(const value_register& stored, const value_rules& rules, s
 }
 
 written_value next_write(const value_register& stored, const value_rules& rules, const resolved_value& before,
-                         std::uint64_t node, encoded_value bytes) {
-    written_value made{rules.type, {node, {}, std::move(bytes)}, {}};
+                         std::uint64_t node, std::string_view bytes) {
+    written_value made{rules.type, {node, {}, encoded_value(bytes)}, {}};
     if (!rules.needs_ancestor()) {
         return made;
     }

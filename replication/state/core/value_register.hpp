@@ -92,7 +92,7 @@ struct resolved_value {
 
 /// Returns the write that replaces the contents of `stored`. `before` is the result of resolve() for `stored`.
 [[nodiscard]] written_value next_write(const value_register& stored, const value_rules& rules,
-                                       const resolved_value& before, std::uint64_t node, encoded_value bytes);
+                                       const resolved_value& before, std::uint64_t node, std::string_view bytes);
 
 /// Returns a number that identifies the writes in a register.
 [[nodiscard]] std::uint64_t ticket_of(const value_register& stored);
@@ -100,11 +100,18 @@ struct resolved_value {
 [[nodiscard]] std::vector<field_conflict::write> writes_of(const value_register& stored,
                                                            const value_rules& rules);
 
+/// Writes a value into a buffer that is reused. The result is valid until the buffer changes.
+template <crdt::byte_value T>
+[[nodiscard]] std::string_view to_bytes(const T& value, crdt::byte_writer& buffer) {
+    buffer.clear();
+    crdt::write_value(buffer, value);
+    return {reinterpret_cast<const char*>(buffer.bytes().data()), buffer.size()};
+}
+
 template <crdt::byte_value T>
 [[nodiscard]] encoded_value to_bytes(const T& value) {
-    crdt::byte_writer out;
-    crdt::write_value(out, value);
-    return {reinterpret_cast<const char*>(out.bytes().data()), out.size()};
+    crdt::byte_writer buffer;
+    return encoded_value(to_bytes(value, buffer));
 }
 
 /// Throws crdt::decode_error.

@@ -4,6 +4,7 @@
 #include <phoenix/crdt/conflict/vector_clock.hpp>
 
 #include <algorithm>
+#include <cstring>
 #include <iterator>
 
 namespace phoenix::replication::state::detail {
@@ -107,16 +108,19 @@ encoded_state any_value_slot::any_operation::apply_to_agreed(encoded_view bytes,
                                                              const crdt::replica_id& writer) {
     auto stored = decode_state<value_register>(bytes);
     (void)stored.set(writer, replace(stored), slot_.stamp());
-    return crdt::encode(stored);
+    crdt::byte_writer& out = slot_.buffer();
+    out.clear();
+    crdt::encode(out, stored);
+    return {out.bytes().begin(), out.bytes().end()};
 }
 
 encoded_state any_value_slot::any_operation::apply_to_cached(encoded_view entry) {
     const std::uint64_t type = slot_.definition().values.type;
-    const encoded_value value = rewrite(cached_value(entry, type));
-    crdt::byte_writer out;
-    out.write_fixed64(type);
-    out.write_raw(std::as_bytes(std::span(value)));
-    return out.take();
+    const std::string_view value = rewrite(cached_value(entry, type));
+    encoded_state made(sizeof(type) + value.size());
+    std::memcpy(made.data(), &type, sizeof(type));
+    std::ranges::copy(std::as_bytes(std::span(value)), made.begin() + sizeof(type));
+    return made;
 }
 
 // --- Reads.
@@ -190,7 +194,7 @@ private:
                     : (*std::next(writes.begin(), static_cast<std::ptrdiff_t>(write_))).value.latest.bytes;
     }
 
-    [[nodiscard]] encoded_value rewrite(std::optional<std::string_view> /*before*/) override {
+    [[nodiscard]] std::string_view rewrite(std::optional<std::string_view> /*before*/) override {
         if (!kept_) {
             throw refusal(no_conflict);
         }
@@ -220,10 +224,10 @@ net::task<update_result> any_value_slot::decide(std::uint64_t ticket, encoded_va
 
 encoded_state any_value_slot::export_local() {
     auto stored = decode_state<value_register>(local_origin_);
-    if (std::optional<encoded_value> bytes = local_bytes()) {
+    if (const std::optional<encoded_value> bytes = local_bytes()) {
         const value_rules& rules = definition().values;
         const resolved_value before = resolve(stored, rules, key());
-        (void)stored.set(local_writer(), next_write(stored, rules, before, node(), *std::move(bytes)),
+        (void)stored.set(local_writer(), next_write(stored, rules, before, node(), *bytes),
                          last_local_change());
     }
     return crdt::encode(stored);

@@ -42,8 +42,8 @@ protected:
 
         ~any_operation() = default;
 
-        /// Returns the new value. `before` is empty if the field is, or if the operation is blind.
-        [[nodiscard]] virtual encoded_value rewrite(std::optional<std::string_view> before) = 0;
+        /// Returns the new value, which is valid until the next operation. `before` is empty if the field is, or if the operation is blind.
+        [[nodiscard]] virtual std::string_view rewrite(std::optional<std::string_view> before) = 0;
 
         /// Throws `refusal` if the operation may not replace the contents of `stored`.
         virtual void check(const value_register& stored, const resolved_value& before);
@@ -90,10 +90,10 @@ public:
             function_(local ? *local : local.emplace());
         }
 
-        [[nodiscard]] encoded_value rewrite(std::optional<std::string_view> before) override {
+        [[nodiscard]] std::string_view rewrite(std::optional<std::string_view> before) override {
             T value = before ? static_cast<value_slot&>(slot_).decode(*before) : T();
             function_(value);
-            return to_bytes(value);
+            return to_bytes(value, slot_.buffer());
         }
 
         Function& function_;
@@ -106,8 +106,8 @@ public:
     private:
         void apply_locally() override { static_cast<value_slot&>(slot_).local_ = std::move(value_); }
 
-        [[nodiscard]] encoded_value rewrite(std::optional<std::string_view> /*before*/) override {
-            return to_bytes(value_);
+        [[nodiscard]] std::string_view rewrite(std::optional<std::string_view> /*before*/) override {
+            return to_bytes(value_, slot_.buffer());
         }
 
         [[nodiscard]] bool is_blind() const noexcept override { return true; }
