@@ -28,6 +28,7 @@ class agent_machine {
 public:
     /// The settings for the next start.
     node_options how;
+    state_options more;
     std::function<void(state::schema&)> declare;
     std::vector<std::string> said;
     net::sim::node* machine = nullptr;
@@ -53,7 +54,7 @@ public:
 
         state::schema kinds;
         of.declare(kinds);
-        state_node self(on.here(), std::move(kinds), of.how);
+        state_node self(on.here(), std::move(kinds), of.how, of.more);
         const presence until_the_end{of};
         of.running = &self;
         co_await self.run();
@@ -75,6 +76,9 @@ public:
             added.how = sim_lab::options(id, addresses);
             added.how.members = members;
             added.how.directory = "/";
+            // Filling a simulated segment of the default size takes longer than most tests.
+            added.how.durability.journal.segment_bytes = 64UL * 1024;
+            added.more.raft.log.journal.segment_bytes = 64UL * 1024;
             added.declare = declare;
             net::loop_options logged;
             logged.log.sink = [&added](const net::log_record& each) {
