@@ -50,6 +50,8 @@ int main(int count, char** arguments) {
           &run_rebalance},
          {"presence", "presence entries survive short outages, and disappear soon after their owner",
           &run_presence},
+         {"tiers", "agents use all tiers at once, and move fields between them: each tier keeps its promises",
+          &run_tiers},
          {"streams", "echo servers, and clients that check the answers", &run_streams},
          {"files", "a log that must keep all acknowledged records, on disks that fail", &run_files},
          {"steady",

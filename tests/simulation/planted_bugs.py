@@ -71,6 +71,11 @@ BUGS = {
     "lost_disk_votes": ("a member whose disk was emptied votes as before", "raft"),
     "delivered_past_gap": ("an operation is delivered although a dependency from another node is missing", "causal"),
     "presence_outlives_owner": ("a relayed heartbeat counts as new, so presence entries outlive their owner", "presence"),
+    "agreed_version_ignored": ("a consensus field accepts a state that was computed from an outdated version", "tiers"),
+    "persistent_field_not_awaited": ("an update of a persistent field is done before it is on disk", "tiers"),
+    "late_changes_dropped": ("a promotion to consensus drops the changes of the old tier", "tiers"),
+    "demoted_without_state": ("a demoted field continues without the state that the group has committed", "tiers"),
+    "cache_invalidation_not_awaited": ("an update of the cache is done while other nodes still serve the old value", "tiers"),
 }
 
 FOUND = {

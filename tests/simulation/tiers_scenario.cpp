@@ -1,0 +1,304 @@
+// Agents on 3 to 5 nodes use all tiers of replication/state at once, while networks, disks, processes and clocks fail.
+// A counter and a set move between the tiers. The ledgers (tiers_ledgers.hpp) check each read.
+//
+// In a quarter of the runs, one node loses its disk during the faults. In half of the runs, the faults end with a power
+// failure on all machines. Afterwards, each kind of call must succeed again, and all nodes must read the same. A third
+// of the runs then end with another power failure, which destroys all but one of the disks that acknowledged an update.
+#include <phoenix/net/file_system.hpp>
+#include <phoenix/net/sim/random.hpp>
+#include <phoenix/net/sleep.hpp>
+#include <phoenix/net/with_scope.hpp>
+#include <phoenix/replication/core/scope_exit.hpp>
+#include <phoenix/replication/raft/group/group.hpp>
+
+#include "scenarios.hpp"
+#include "tiers_clients.hpp"
+
+#include <algorithm>
+#include <chrono>
+#include <functional>
+#include <string>
+#include <system_error>
+#include <utility>
+#include <vector>
+
+namespace phoenix::simulation {
+
+namespace {
+
+using namespace std::chrono_literals;
+
+constexpr net::nanoseconds tiers_faulty_time = 8s;
+
+struct tiers_shape {
+    std::size_t nodes = 3;
+    /// The options of all nodes, except for the id and the directory.
+    replication::node_options node;
+    replication::state_options state;
+    bool are_clocks_close = false;
+    bool loses_one_disk = false;
+    bool ends_in_blackout = false;
+    /// The number of disks that the last power failure destroys; 0 if there is no such failure.
+    std::size_t disks_destroyed = 0;
+
+    [[nodiscard]] static tiers_shape drawn_from(net::sim::random_source& random) {
+        tiers_shape drawn;
+        drawn.nodes = random.between(3, 5);
+        drawn.are_clocks_close = random.below(3) == 0;
+        drawn.loses_one_disk = random.below(4) == 0;
+        drawn.ends_in_blackout = random.below(2) == 0;
+        drawn.disks_destroyed = random.below(3) == 0 ? random.between(1, 2) : 0;
+
+        replication::node_options& node = drawn.node;
+        node.cluster = "tiers";
+        node.secret = "a secret of some length";
+        node.listen = net::endpoint::any_v4(7000);
+        for (std::uint64_t id = 1; id <= drawn.nodes; ++id) {
+            node.members.push_back(id);
+            node.peers.push_back("10.0.0." + std::to_string(id) + ":7000");
+        }
+        // With the default timeouts, a broken link would stay down for most of a run.
+        node.session.ping_interval = node.session.longest_pause = 400ms;
+        node.session.silence_max = node.session.connect_deadline = node.session.handshake_deadline = 1500ms;
+        // Repairs would hide lost changes.
+        node.repair = {.interval = {}, .scrub_interval = {}};
+        node.durability.journal.segment_bytes = 4096 * random.between(2, 16);
+        node.durability.snapshot_after_bytes = 4096 * random.between(1, 16);
+        if (random.below(2) == 0) {
+            // A node that returns needs a state transfer.
+            node.delta.buffer_batches_max = random.between(4, 50);
+        }
+
+        replication::raft::service_options& raft = drawn.state.raft;
+        raft.log.journal.segment_bytes = 4096 * random.between(2, 16);
+        raft.log.checkpoint_after_bytes = random.between(10'000, 100'000);
+        raft.snapshot_after_entries = random.between(10, 100);
+        raft.group.trailing_entries = random.between(0, 20);
+        raft.group.uses_leases = random.below(2) == 0;
+        drawn.state.cache.lease = std::chrono::milliseconds(random.between(300, 1'000));
+        return drawn;
+    }
+
+    [[nodiscard]] net::sim::plan draw_plan(std::uint64_t seed) const {
+        net::sim::plan plan = net::sim::plan::drawn_from(seed, tiers_faulty_time);
+        // A process ends if its Raft log fails.
+        plan.restart_after = 500ms;
+        // The guarantees assume that disks keep what they have confirmed.
+        plan.disk.corrupt_rate = plan.disk.misdirect_rate = 0;
+        if (plan.disk.capacity_bytes > 0) {
+            plan.disk.capacity_bytes +=
+                4 * (node.durability.journal.segment_bytes + state.raft.log.journal.segment_bytes);
+        }
+        if (are_clocks_close) {
+            plan.faults.clock_jumps = {};
+            plan.faults.clock_skew = {};
+        }
+        return plan;
+    }
+
+    [[nodiscard]] std::string describe() const {
+        return std::to_string(nodes) + " nodes" + (loses_one_disk ? ", a lost disk" : "") +
+               (ends_in_blackout ? ", a power failure on all machines" : "") +
+               (disks_destroyed > 0 ? ", disks destroyed at the end: " + std::to_string(disks_destroyed)
+                                    : "");
+    }
+};
+
+class tiers_run {
+public:
+    tiers_run(const net::sim::run_options& how, tiers_shape shape)
+        : shape_(std::move(shape)), random_(how.seed, "tiers events"), machines_(shape_.nodes),
+          witness_(world_), clients_(witness_, shape_.are_clocks_close),
+          world_(how.seed, how.adjusted(shape_.draw_plan(how.seed)), how.journal) {
+        for (std::size_t index = 0; index < machines_.size(); ++index) {
+            machines_[index].node =
+                &world_.add_node([this, index](net::sim::node& on) { return run_process(&on, index); });
+        }
+    }
+
+    [[nodiscard]] net::sim::outcome run() {
+        world_.note(shape_.describe());
+        disturb();
+        world_.calm();
+        clients_.expect_progress();
+        await([this] { return clients_.missing_progress(); });
+        converge();
+        if (const std::string wrong = clients_.judge_register(); !wrong.empty()) {
+            witness_.blame(wrong);
+        }
+        if (shape_.disks_destroyed > 0) {
+            destroy_disks();
+        }
+        net::sim::outcome found = net::sim::conclude(world_, witness_.violation());
+        found.about = shape_.describe();
+        found.operations = clients_.operations();
+        return found;
+    }
+
+private:
+    /// Covers a timeout of a link, a stalled transfer, and the time until a node publishes changes of lost batches.
+    static constexpr net::nanoseconds recovery_max = 90s;
+    static constexpr std::size_t voters = 3;
+
+    struct machine {
+        net::sim::node* node = nullptr;
+        /// Null unless the process runs.
+        replication::state_node* running = nullptr;
+        /// A node that has lost its disk continues in a new directory.
+        std::size_t disks_lost = 0;
+    };
+
+    // --- Processes.
+
+    net::task<> run_process(net::sim::node* on, std::size_t index) {
+        machine& own = machines_[index];
+        replication::node_options how = shape_.node;
+        how.id = index + 1;
+        how.directory = "/disk" + std::to_string(own.disks_lost);
+        try {
+            co_await net::create_directory(how.directory);
+        } catch (const std::system_error& e) {
+            if (e.code() != std::errc::file_exists) {
+                throw;
+            }
+        }
+        co_await net::sync_directory("/");
+        try {
+            replication::state_node self(on->here(), tiers_clients::schema(), how, shape_.state);
+            own.running = &self;
+            const replication::scope_exit at_end([&own] { own.running = nullptr; });
+            co_await net::with_scope(&tiers_run::serve, this, &own);
+        } catch (const std::system_error&) {
+            throw;
+        } catch (const std::exception& e) {
+            witness_.blame(std::string("a process has ended with an undocumented exception: ") + e.what());
+        }
+    }
+
+    static net::task<> serve(net::scope& children, tiers_run* all, machine* own) {
+        children.spawn(own->running->run());
+        children.spawn(all->clients_.run(own->node, own->running));
+        if (own == &all->machines_.front() && !all->is_founded_) {
+            co_await net::yield();
+            co_await own->running->found();
+            all->is_founded_ = true;
+        }
+        while (!own->running->base().is_overtaken()) {
+            co_await net::sleep_for(250ms);
+        }
+        // A clock was set back. Restart the process, as supervisors do.
+        all->world_.kill(*own->node);
+        all->world_.after(1s, [all, own] { all->world_.start(*own->node); });
+        co_await children.join();
+    }
+
+    // --- Events.
+
+    void disturb() {
+        bool loses_disk = shape_.loses_one_disk;
+        while (world_.elapsed() < tiers_faulty_time && witness_.violation().empty()) {
+            world_.run_for(std::chrono::milliseconds(random_.between(100, 1'000)));
+            if (loses_disk && random_.below(4) == 0 && has_all_voters()) {
+                loses_disk = false;
+                const std::size_t index = random_.below(machines_.size());
+                world_.lose_power(*machines_[index].node);
+                lose_disk(index);
+                world_.run_for(10ms);
+                world_.start(*machines_[index].node);
+            }
+        }
+        if (shape_.ends_in_blackout) {
+            (void)run_until_done(clients_.on_disks(1), 1s);
+            black_out({});
+        }
+    }
+
+    /// Cuts all power at the moment at which an update is acknowledged, and destroys all but one of its disks.
+    void destroy_disks() {
+        clients_.write_only_replicated();
+        const unit_ledger& ledger = clients_.on_disks(shape_.disks_destroyed + 1);
+        if (!run_until_done(ledger, recovery_max)) {
+            witness_.blame(ledger.name() + ": no update is done, although there are no faults");
+            return;
+        }
+        std::vector<std::size_t> victims{ledger.last_done().node - 1};
+        if (shape_.disks_destroyed > 1) {
+            victims.push_back((victims.front() + random_.between(1, machines_.size() - 1)) %
+                              machines_.size());
+        }
+        black_out(victims);
+        converge();
+    }
+
+    void black_out(const std::vector<std::size_t>& lost_disks) {
+        for (const machine& each : machines_) {
+            world_.lose_power(*each.node);
+        }
+        for (const std::size_t index : lost_disks) {
+            lose_disk(index);
+        }
+        world_.run_for(100ms);
+        for (const machine& each : machines_) {
+            world_.start(*each.node);
+        }
+    }
+
+    void lose_disk(std::size_t index) {
+        ++machines_[index].disks_lost;
+        witness_.lose_disk(index + 1);
+    }
+
+    // --- Observations.
+
+    /// True if the Raft group survives the loss of any one disk.
+    [[nodiscard]] bool has_all_voters() const {
+        return std::ranges::all_of(machines_, [](const machine& each) {
+            if (each.running == nullptr) {
+                return false;
+            }
+            const replication::raft::configuration members = each.running->group().status().members;
+            return members.voters.size() == voters && !members.is_joint();
+        });
+    }
+
+    /// Runs until the next update of a field is done. Returns false after `at_most`.
+    [[nodiscard]] bool run_until_done(const unit_ledger& ledger, net::nanoseconds at_most) {
+        const net::nanoseconds before = ledger.last_done().end;
+        return world_.run_until([&] { return ledger.last_done().end != before; }, at_most);
+    }
+
+    void converge() {
+        clients_.stop_writing();
+        await([this] { return clients_.divergence(machines_.size()); });
+    }
+
+    /// Runs until `missing` returns an empty string. Its text becomes the violation if that takes too long.
+    void await(const std::function<std::string()>& missing) {
+        const net::nanoseconds deadline = world_.elapsed() + recovery_max;
+        while (witness_.violation().empty() && !missing().empty()) {
+            if (world_.elapsed() >= deadline) {
+                witness_.blame(missing() + ", " + std::to_string(recovery_max / 1s) +
+                               " s after the last fault");
+            }
+            world_.run_for(100ms);
+        }
+    }
+
+    const tiers_shape shape_;
+    net::sim::random_source random_;
+    std::vector<machine> machines_;
+    tiers_witness witness_;
+    tiers_clients clients_;
+    bool is_founded_ = false;
+    // Destroyed first, since its tasks use the other members.
+    net::sim::world world_;
+};
+
+} // namespace
+
+net::sim::outcome run_tiers(const net::sim::run_options& how) {
+    net::sim::random_source random(how.seed, "tiers");
+    return tiers_run(how, tiers_shape::drawn_from(random)).run();
+}
+
+} // namespace phoenix::simulation
