@@ -231,7 +231,7 @@ net::task<> tiers_clients::use_units(process* own, tiers::field<T>* target, unit
         removed = chosen;
     }
     const std::size_t unit = ledger->begin_update(begin_call(*own), removed);
-    const auto change = [unit, removed](auto value) {
+    const auto change = [&](auto value) {
         if constexpr (is_set) {
             value.add(unit);
             if (removed) {

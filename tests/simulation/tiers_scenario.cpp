@@ -4,6 +4,7 @@
 // In a quarter of the runs, one node loses its disk during the faults. In half of the runs, the faults end with a power
 // failure on all machines. Afterwards, each kind of call must succeed again, and all nodes must read the same. A third
 // of the runs then end with another power failure, which destroys all but one of the disks that acknowledged an update.
+#include <phoenix/net/error.hpp>
 #include <phoenix/net/file_system.hpp>
 #include <phoenix/net/sim/random.hpp>
 #include <phoenix/net/sleep.hpp>
@@ -152,6 +153,7 @@ private:
 
     net::task<> run_process(net::sim::node* on, std::size_t index) {
         machine& own = machines_[index];
+        const bool began_without_faults = world_.is_calm();
         replication::node_options how = shape_.node;
         how.id = index + 1;
         how.directory = "/disk" + std::to_string(own.disks_lost);
@@ -168,7 +170,10 @@ private:
             own.running = &self;
             const replication::scope_exit at_end([&own] { own.running = nullptr; });
             co_await net::with_scope(&tiers_run::serve, this, &own);
-        } catch (const std::system_error&) {
+        } catch (const std::system_error& e) {
+            if (began_without_faults && !net::is_canceled(e.code())) {
+                witness_.blame(std::string("a process has failed after the last fault: ") + e.what());
+            }
             throw;
         } catch (const std::exception& e) {
             witness_.blame(std::string("a process has ended with an undocumented exception: ") + e.what());
