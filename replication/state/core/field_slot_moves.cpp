@@ -69,6 +69,9 @@ net::task<bool> field_slot::confirm_epoch(net::nanoseconds timeout) {
         co_await until_loaded(deadline);
         co_await until_ready(deadline);
         check_declaration();
+        if (!with_.group.is_readable()) {
+            co_return false;
+        }
         const tier_epoch confirmed = epoch_;
         // After a restart, the cell's mark tells this node the tier before the group can.
         seed_cell();
