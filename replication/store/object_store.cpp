@@ -250,9 +250,6 @@ void object_store::update_restriction() noexcept {
 }
 
 void object_store::check_change(const object_type& type, std::string_view key) const {
-    if (can_change(type, key)) {
-        return;
-    }
     const std::string node = "node " + std::to_string(self_.node);
     if (frozen_by_ == errc::stopping) {
         throw_error(errc::stopping,

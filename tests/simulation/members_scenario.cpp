@@ -472,9 +472,14 @@ private:
         } else if (const auto row = judge_.members().find(own.id);
                    row == judge_.members().end() || row->second.empty()) {
             // No member dials this node, and the address that it was given may lead to no other member.
-            inside(own, [address = machines_.front().address()](member_process& process) {
-                process.peer.dial(address);
+            const auto guide = std::ranges::find_if(machines_, [&](const member_machine& each) {
+                return each.id != own.id &&
+                       (each.id == 1 || (each.running != nullptr && judge_.members().contains(each.id)));
             });
+            if (guide != machines_.end()) {
+                inside(own,
+                       [address = guide->address()](member_process& process) { process.peer.dial(address); });
+            }
         }
     }
 
