@@ -1,7 +1,7 @@
 // Measures the CPU time that fields with policies add to the bare work of each tier. Prints a line of JSON for each
 // result.
 //
-//   phoenix_bench_tiers [--seconds S] [--only WORDS]
+//   phoenix_bench_tiers [--cpu N] [--seconds S] [--only WORDS]
 //
 // A state_node and a plain node run on one loop, each as a cluster of its own. Both do the same work in alternating
 // slices, and each result is the median over these slices. The scenes with a disk write below the current directory.
@@ -289,22 +289,24 @@ net::task<> measure(sides* all, const scene* what, double seconds) {
 int main(int count, char** words) try {
     double seconds = 1;
     std::string_view only;
+    net::loop_options quiet;
+    quiet.log.level = net::log_level::error;
     for (int at = 1; at < count; at += 2) {
         const std::string_view option = words[at];
-        if (at + 1 == count || (option != "--seconds" && option != "--only")) {
-            std::fprintf(stderr, "usage: phoenix_bench_tiers [--seconds S] [--only WORDS]\n");
+        if (at + 1 == count || (option != "--cpu" && option != "--seconds" && option != "--only")) {
+            std::fprintf(stderr, "usage: phoenix_bench_tiers [--cpu N] [--seconds S] [--only WORDS]\n");
             return 2;
         }
         if (option == "--only") {
             only = words[at + 1];
+        } else if (option == "--cpu") {
+            quiet.cpu = static_cast<unsigned>(std::stoul(words[at + 1]));
         } else {
             seconds = std::stod(words[at + 1]);
         }
     }
     for (const scene& each : scenes) {
         if (each.name.find(only) != std::string_view::npos) {
-            net::loop_options quiet;
-            quiet.log.level = net::log_level::error;
             net::loop loop(quiet);
             sides all(loop, each.has_disk);
             loop.run(net::when_any(all.fields.run(), all.groups.run(), all.bare.run(),

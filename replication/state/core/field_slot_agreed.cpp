@@ -51,6 +51,14 @@ net::task<> field_slot::until_enough_voters(net::monotonic_time deadline) {
             continue;
         }
         const std::size_t voters = voters_in(with_.group);
+        if (with_.group.core() == nullptr) {
+            throw refusal("this node is not running: await state_node::run() beside this task");
+        }
+        if (voters == 0 && with_.schema.linked().empty() && field_.declared.factor() > 1) {
+            throw refusal(
+                "this node has no link to a peer: see the warnings in its log. Do not call found() if "
+                "the cluster has a Raft group already");
+        }
         if (voters == 0) {
             throw refusal(
                 "this node is not in the fields' Raft group: call state_node::found() once on one node of "

@@ -739,6 +739,12 @@ BOOST_AUTO_TEST_CASE(a_group_that_is_missing_or_founded_on_every_node_answers_no
     BOOST_TEST(says(lab.outcome(2, lab[2].sequence.set(1)), {"rejected", "only one node"}));
 }
 
+BOOST_AUTO_TEST_CASE(a_node_without_links_is_not_advised_to_found_a_second_group) {
+    state_lab<worker> lab;
+    lab.at(3).how.secret = "another secret of some length";
+    BOOST_TEST(says(lab.outcome(3, lab[3].sequence.set(1)), {"rejected", "no link to a peer"}));
+}
+
 BOOST_AUTO_TEST_CASE(nodes_beyond_the_replication_factor_use_the_group_without_voting) {
     state_lab<worker> lab(5);
     lab.found();
