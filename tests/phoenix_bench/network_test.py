@@ -9,6 +9,7 @@ with those of iperf3 and sockperf on the same link. The test is skipped (exit st
 """
 
 import argparse
+import itertools
 import json
 import os
 import re
@@ -151,6 +152,7 @@ class Link:
 
 SCALES = {"ns": 1e-3, "us": 1, "ms": 1e3, "s": 1e6, "bit/s": 1, "kbit/s": 1e3, "Mbit/s": 1e6, "Gbit/s": 1e9}
 RATES, TIMES = ("messages_per_s", "bits_per_s"), ("p50_us", "p99_us", "max_us")
+INTERVAL = re.compile(r"\s*([\d.,]+) -\s*([\d.,]+) s (.*)")
 
 
 def values(text):
@@ -160,10 +162,11 @@ def values(text):
 
 
 def read_table(output):
-    """Converts the results that a terminal shows to the form that --json prints."""
-    read = {"intervals": [], "latency_us": {}}
+    """Converts the results that a terminal shows to the form that --json prints. Adds `rounding_s`, the largest
+    rounding error of the times at which the intervals end."""
+    read = {"intervals": [], "latency_us": {}, "rounding_s": 0.05}
     for line in output.splitlines():
-        if interval := re.match(r"\s*([\d.,]+) -\s*([\d.,]+) s (.*)", line):
+        if interval := INTERVAL.match(line):
             begin, end, rest = interval.groups()
             read["intervals"].append({"from_s": float(begin), "to_s": float(end),
                                       **dict(zip(RATES + TIMES, values(rest)))})
@@ -179,20 +182,25 @@ def is_near(found, wanted, part):
     return abs(found - wanted) <= part * wanted
 
 
-def check_agreement(result, seconds):
-    """Checks that the intervals cover the measured time, and agree with the totals and latencies."""
+def check_agreement(result, least, most):
+    """Checks that the intervals cover the measured time, which is between `least` and `most` seconds, and that they
+    agree with the totals and latencies."""
     intervals, totals = result["intervals"], result["totals"]
+    rounding = result.get("rounding_s", 1e-6)
     ends = [0, *(each["to_s"] for each in intervals)]
-    expect([each["from_s"] for each in intervals] == ends[:-1] and is_near(ends[-1], seconds, 0.1),
-           f"expected intervals from 0 to {seconds} s, found {ends}")
+    expect([each["from_s"] for each in intervals] == ends[:-1] and least - rounding <= ends[-1] <= most + rounding,
+           f"expected intervals from 0 to between {least:.2f} and {most:.2f} s, found {ends}")
     for name in RATES:
         mean = sum(each[name] * (each["to_s"] - each["from_s"]) for each in intervals) / ends[-1]
-        expect(is_near(mean, totals[name], 0.03),
+        # A rounded end attributes some time to the wrong interval. That matters as much as the two rates differ.
+        rates = [*(each[name] for each in intervals), totals[name]]
+        blur = rounding * sum(abs(one - other) for one, other in itertools.pairwise(rates)) / ends[-1]
+        expect(abs(mean - totals[name]) <= 0.03 * totals[name] + blur,
                f"{name}: the intervals have a mean of {mean:.0f}, the total is {totals[name]:.0f}")
     if latencies := result.get("latency_us"):
         ascending = [latency for name, latency in latencies.items() if name != "mean"]
         expect(ascending == sorted(ascending), f"expected ascending latencies, found {ascending}")
-        longest = max(each["max_us"] for each in intervals)
+        longest = max(each.get("max_us", 0) for each in intervals)
         expect(longest == latencies["max"],
                f"the intervals have a maximum of {longest} us, the table has {latencies['max']} us")
     if histogram := result.get("histogram_ns"):
@@ -205,7 +213,7 @@ def measure_both(link, seconds, *options):
     options = (*options, "-t", seconds, "-O", 0.3, "-i", 0.5)
     results = link.measure(*options), link.measure(*options, "--json")
     for result in results:
-        check_agreement(result, seconds)
+        check_agreement(result, seconds, 1.1 * seconds)
     return results
 
 
@@ -274,14 +282,28 @@ def next_test_after(link, since, seconds, event):
     say(f"after {event}, the server accepts the next test within {time.monotonic() - since:.1f} s")
 
 
-def an_interrupted_test_has_results(link, server):
-    client = link.start("client", link.program, "-c", SERVER, "-t", 0, "-O", 0)
-    until_begun(server)
-    time.sleep(0.5)
+def until_measuring(client):
+    """Reads the output of a client up to its first interval, and returns this output."""
+    output = line = ""
+    while not INTERVAL.match(line):
+        line = client.stdout.readline()
+        expect(line, f"expected the client to show an interval, found: {output}")
+        output += line
+    return output
+
+
+def an_interrupted_test_has_results(link):
+    begun = time.monotonic()
+    client = link.start("client", link.program, "-c", SERVER, "-t", 0, "-O", 0, "-i", 0.5)
+    output = until_measuring(client)
     client.send_signal(signal.SIGINT)
-    output, _ = client.communicate(timeout=5)
-    expect(client.returncode == 0, f"expected the client to succeed, found exit status {client.returncode}: {output}")
-    check_agreement(read_table(output), 0.5)
+    status = client.wait(30)
+    took = time.monotonic() - begun
+    output += client.stdout.read()
+    expect(status == 0, f"expected the client to succeed, found exit status {status}: {output}")
+    result = read_table(output)
+    expect(len(result["intervals"]) > 1, f"expected the interrupted interval to be shown, found: {output}")
+    check_agreement(result, 0.5, took)
 
 
 def errors_are_clear(link):
@@ -311,7 +333,7 @@ def check_all(program):
         expect(client.returncode == 1 and "phoenix-bench: " in output,
                f"expected an error of the client, found: {output}")
         busy_server_refuses(link, server)
-        an_interrupted_test_has_results(link, server)
+        an_interrupted_test_has_results(link)
         stream_fills_the_link(link)
         offered_rates_are_kept(link)
         latency_includes_the_network(link)
