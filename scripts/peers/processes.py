@@ -20,6 +20,10 @@ class Failed(Exception):
     """A requirement was not met; the message describes it."""
 
 
+class Delayed(Failed):
+    """A time limit or a rate was missed. A busy machine can cause this too, by pausing a process. See best_of()."""
+
+
 def build(target, what, root=ROOT):
     """Builds a program of the tree at `root` in release mode; `what` names it in the error message."""
     for step in (["scripts/install-dependencies", "base"],
@@ -39,28 +43,60 @@ def is_free(port):
 
 
 PORTS = range(10_000, 30_000) # below the kernel's range for automatic ports
-GIVEN = set()
+CLAIMS = [] # sockets that stay open until the script ends
+
+
+def claim(port):
+    """Reserves a port among all scripts that use this module, even while its server is not running. Returns False if
+    the port is reserved already, or in use."""
+    lock = socket.socket(socket.AF_UNIX)
+    try:
+        lock.bind(f"\0phoenix-port-{port}")
+    except OSError:
+        lock.close()
+        return False
+    CLAIMS.append(lock)
+    return is_free(port)
 
 
 def free_ports(count):
-    """Returns distinct ports on which nothing listens."""
+    """Reserves and returns distinct ports on which nothing listens."""
     ports = []
     while len(ports) < count:
         port = random.SystemRandom().choice(PORTS)
-        if port not in GIVEN and is_free(port):
-            GIVEN.add(port)
+        if claim(port):
             ports.append(port)
     return ports
 
 
-def within(seconds, done, what):
-    """Repeats done() until its result is true, and returns this result. Fails after `seconds`."""
-    end = time.monotonic() + seconds
-    while not (answer := done()):
-        if time.monotonic() > end:
-            raise Failed(f"expected {what() if callable(what) else what} within {seconds:g} s")
-        time.sleep(0.001)
-    return answer
+def within(seconds, done, what, error=Failed):
+    """Repeats done() until its result is true, and returns this result. Raises `error` if a call that began after
+    `seconds` still has no result. The pauses between calls add at most 1 ms or 2 % to the waiting time."""
+    begun = time.monotonic()
+    while True:
+        waited = time.monotonic() - begun
+        if answer := done():
+            return answer
+        if waited > seconds:
+            raise error(f"expected {what() if callable(what) else what} within {seconds:g} s")
+        time.sleep(min(max(0.001, waited / 50), 0.05))
+
+
+def expect_timely(holds, what):
+    if not holds:
+        raise Delayed(what)
+
+
+def best_of(attempts, measure, *arguments):
+    """Returns the result of measure(*arguments). Repeats the call if it raises Delayed, since a pause of the machine
+    spoils only some attempts, while a slow program spoils all. Any other failure is final."""
+    for attempt in range(1, attempts + 1):
+        try:
+            return measure(*arguments)
+        except Delayed as delay:
+            if attempt == attempts:
+                raise Failed(f"{delay} (attempt {attempt} of {attempts})") from None
+            print(f"attempt {attempt} of {attempts}: {delay}", flush=True)
 
 
 class Process:
