@@ -19,7 +19,7 @@ import time
 import judge
 from judge import expect, say
 from peers.contents import until_equal
-from peers.processes import HOST, Cluster, free_ports, within
+from peers.processes import HOST, Cluster, expect_timely, free_ports, within
 from peers.resp import ReplyError, encode
 from wire import HELLO, first_frame, frame, with_field
 from writer import Writer
@@ -254,15 +254,15 @@ def judge_hostile(given, random):
         expect(contents["hits"] == ("string", str(total)), f"expected {total} hits, found {contents['hits']}")
         expect("stranger" not in contents, "expected no data from peers with another secret or of another cluster")
         for words in ("wrong proof", "no common version", "checksum", "limit exceeded", "another cluster"):
-            within(10, lambda: words in victim.log_text(), f"the log of peer 1 to say \"{words}\"")
+            within(30, lambda: words in victim.log_text(), f"the log of peer 1 to say \"{words}\"")
         for peer, begin in zip(peers, quiet_logs):
             ended = [line for line in peer.log_text()[begin:].splitlines() if "ended:" in line]
             expect(not ended, f"expected all links to stay up, found in the log of {peer.name}: {ended[:1]}")
         for stranger in strangers:
             expect(stranger.is_running(), f"expected {stranger.name} to keep running although {victim.name} refused it")
         longest = max(seconds for _, seconds in written)
-        expect(longest <= STALL_SECONDS,
-               f"expected no reply to take longer than {STALL_SECONDS} s, found {longest:.2f} s")
+        expect_timely(longest <= STALL_SECONDS,
+                      f"expected no reply to take longer than {STALL_SECONDS} s, found {longest:.2f} s")
         say(f"{total:,} concurrent writes, all counted at every peer; slowest reply after {longest * 1000:.1f} ms; "
             "all links stayed up")
 

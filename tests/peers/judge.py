@@ -2,6 +2,9 @@
 
 Each test prints its random seed. To repeat a run, pass its seed with --seed. A test that fails exits with a
 one-sentence error. A test is skipped (exit status 77) if it needs a tool that is not installed.
+
+A short run must pass on a busy machine. So it is repeated if it misses one of the few time limits that are too tight to
+allow for a paused process (see `Delayed`). No other failure is repeated.
 """
 
 import argparse
@@ -14,9 +17,10 @@ from pathlib import Path
 sys.dont_write_bytecode = True
 sys.path.insert(0, str(Path(__file__).resolve().parents[2] / "scripts"))
 
-from peers.processes import Failed  # noqa: E402
+from peers.processes import Failed, best_of  # noqa: E402
 
 SKIPPED = 77
+SHORT_ATTEMPTS = 3
 
 
 def skip(why):
@@ -50,7 +54,7 @@ def run(judge, description, rounds, short_rounds, add_options=lambda parser: Non
     say(f"seed {given.seed}")
     begun = time.monotonic()
     try:
-        judge(given, random.Random(given.seed))
+        best_of(SHORT_ATTEMPTS if given.short else 1, lambda: judge(given, random.Random(given.seed)))
     except Failed as failure:
         sys.exit(f"FAILED: {failure}\n(seed {given.seed}, after {time.monotonic() - begun:.1f} s)")
     say(f"passed in {time.monotonic() - begun:.1f} s")

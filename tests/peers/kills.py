@@ -12,7 +12,7 @@ import threading
 import time
 
 import judge
-from judge import expect, say
+from judge import say
 from peers.processes import Cluster, free_ports, within
 from peers.resp import ReplyError
 
@@ -42,16 +42,18 @@ class Writer(threading.Thread):
 
 
 def check(peers, writers):
-    for peer in peers:
-        peer.ready(40)
-    for peer in peers:
-        with peer.client() as client:
-            for writer in writers:
-                # The clients are still writing, so check only the writes that have been acknowledged so far.
-                wanted = set(writer.acknowledged)
-                missing = wanted - set(client("SMEMBERS", writer.key))
-                expect(not missing, f"{peer.name} lacks {len(missing)} of {len(wanted)} acknowledged writes of {writer.peer.name}, such as "
-                       f"{min(missing, key=int, default='')}")
+    """Waits until each peer has all writes that have been acknowledged so far. No client sends a number twice, so a lost
+    write cannot arrive later."""
+    for writer in writers:
+        wanted = set(writer.acknowledged)
+        for peer in peers:
+            with peer.client() as client:
+                def missing():
+                    return wanted - set(client("SMEMBERS", writer.key))
+
+                within(30, lambda: not missing() or time.sleep(0.05),
+                       lambda: f"{peer.name} to have all {len(wanted)} acknowledged writes of {writer.peer.name}, "
+                       f"including {sorted(missing(), key=int)[:5]},")
 
 
 def judge_kills(given, random):
@@ -64,6 +66,7 @@ def judge_kills(given, random):
         writers = [Writer(peer) for peer in peers]
         for writer in writers:
             writer.start()
+        within(30, lambda: all(writer.acknowledged for writer in writers), "each peer to acknowledge a write")
         power_cuts = 0
         for number in range(1, given.rounds + 1):
             time.sleep(random.uniform(0, 0.3))
@@ -74,7 +77,6 @@ def judge_kills(given, random):
                     peer.start()
                 power_cuts += 1
                 within(60, lambda: all(peer.answers() for peer in peers), "all peers to open again")
-                time.sleep(1) # gives each peer time to receive the writes of the other peers
                 check(peers, writers)
             else:
                 chosen = random.choice(peers)
@@ -83,7 +85,6 @@ def judge_kills(given, random):
         for writer in writers:
             writer.may_end.set()
         total = sum(len(writer.acknowledged) for writer in writers)
-        expect(total > 0, "expected some writes to be acknowledged")
         say(f"{given.rounds} kills, {power_cuts} times all peers at once: all {total:,} acknowledged writes are at all peers")
 
 

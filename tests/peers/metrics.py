@@ -20,7 +20,7 @@ from pathlib import Path
 
 import judge
 from judge import expect, say
-from peers.processes import HOST, ROOT, Cluster, Process, free_ports, within
+from peers.processes import HOST, ROOT, Cluster, Process, expect_timely, free_ports, within
 from raft_group import ask
 
 ALERTS = ROOT / "examples/resp/alerts.yml"
@@ -71,8 +71,16 @@ def start_peers(cluster):
     return one, two
 
 
-def check_output(peer):
-    text = get(peer.metrics)[1]
+def metrics_of_leader(peers):
+    """Waits until a peer leads the Raft group, and returns its metrics. Some series exist only at the leader."""
+    def find():
+        texts = (get(peer.metrics)[1] for peer in peers)
+        return next((text for text in texts if b"phoenix_raft_follower_" in text), None) or time.sleep(0.05)
+
+    return within(30, find, "a peer with metrics about its Raft followers")
+
+
+def check_output(peer, text):
     promtool("check", "metrics", text=text)
     expect(b"phoenix_node_info" in gzip.decompress(get(peer.metrics, headers={"Accept-Encoding": "gzip"})[1]),
            "expected compressed metrics")
@@ -114,7 +122,8 @@ def check_lag(one, server):
     found = within(60, lambda: query(server, lags) or time.sleep(0.1), lambda: f"a result from Prometheus:\n{server.log_text()}")
     labels = found[0]["metric"]
     expect((labels["peer"], labels["reason"]) == ("2", "cut"), f"expected the alert to name the cause, found {found}")
-    name = query(server, "phoenix_node_info")[0]["metric"]["cluster"]
+    # A series has no current value after a scrape that has timed out.
+    name = within(60, lambda: query(server, "phoenix_node_info"), "a successful scrape")[0]["metric"]["cluster"]
     expect(name == r'tea "\\x0a\xff', f"expected the escaped name of the cluster, found {name}")
     say("Prometheus has scraped a peer, and its alert names the cut link")
 
@@ -167,7 +176,7 @@ def check_stuck_loop(peer):
     libc.ptrace(detach, pid, None, None)
     expect(all(each["phoenix_loop_responsive"] == 0 and "phoenix_objects" not in each for each in replies),
            "expected the scrapes to report the stuck loop, without stale values")
-    expect(took < 8, f"expected 8 scrapes to share one timeout of 2 s, found {took:.1f} s")
+    expect_timely(took < 8, f"expected 8 scrapes to share one timeout of 2 s, found {took:.1f} s")
     until_series(peer, "phoenix_loop_responsive")
     say(f"8 scrapes of a stuck loop took {took:.1f} s")
 
@@ -237,7 +246,7 @@ def run(given, _):
         occupied = pool.submit(run_peer, cluster, "--metrics", f"{HOST}:{one.metrics}")
         promtool("check", "rules", ALERTS)
         check_values(one)
-        check_output(one)
+        check_output(one, metrics_of_leader([one, two]))
         check_signals(one)
         check_stuck_loop(two)
         check_lone_peer(cluster)

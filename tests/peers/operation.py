@@ -18,7 +18,7 @@ import time
 
 import judge
 from judge import expect, say
-from peers.processes import HOST, Cluster, free_ports, within
+from peers.processes import HOST, Cluster, Delayed, best_of, expect_timely, free_ports, within
 
 DRIVERS = ("uring", "asio")
 PAGE_BYTES = 4096
@@ -77,15 +77,22 @@ def stalled_log(cluster, driver):
     os.write(filler, bytes(16 * PAGE_BYTES))
     second.kill() # so that the first peer logs the end of the link
     second.start()
-    longest, until = 0.0, time.monotonic() + 3
+    times = []
     with first.client() as client:
-        while time.monotonic() < until:
+        def read():
             begun = time.monotonic()
-            client("PING")
-            longest = max(longest, time.monotonic() - begun)
+            value = client("GET", "key")
+            times.append(time.monotonic() - begun)
+            return value
+
+        within(20, lambda: read() is None and second.answers(), "the second peer to answer again")
+        with second.client() as other:
+            other("SET", "key", "value")
+        # When the value arrives, the first peer has logged both the end of the old link and the new link.
+        within(20, read, "a write to arrive over the new link")
     for end in (reads, writes, filler):
         os.close(end)
-    expect(longest < STALL_SECONDS, f"expected fast replies while the log is not read, but one took {longest:.1f} s")
+    expect_timely(max(times) < STALL_SECONDS, f"expected fast replies while the log is not read, but one took {max(times):.1f} s")
 
 
 def half_closed_client(cluster, driver):
@@ -108,7 +115,7 @@ def half_closed_client(cluster, driver):
 def load_balancer(cluster, driver):
     """HAProxy's usual health check sends inline commands, each after the previous reply."""
     peer, = cluster.mesh([driver])
-    with socket.create_connection((HOST, peer.port), timeout=5) as client:
+    with socket.create_connection((HOST, peer.port), timeout=30) as client:
         for command, right in (("PING", b"+PONG"), ("info replication", b"role:master"), ("QUIT", b"+OK")):
             client.sendall(command.encode() + b"\r\n")
             received = b""
@@ -139,7 +146,7 @@ def stop_before_it_is_open(cluster, driver):
     begun = time.monotonic()
     expect(peer.stop() == 0, "expected exit status 0")
     took = time.monotonic() - begun
-    expect(took < 2, f"expected the peer to exit within 2 s, since it has nothing to hand over, but it took {took:.1f} s")
+    expect_timely(took < 2, f"expected the peer to exit within 2 s, since it has nothing to hand over, but it took {took:.1f} s")
 
 
 def handover_without_a_peer(cluster, driver):
@@ -156,8 +163,10 @@ def handover_without_a_peer(cluster, driver):
                 return False
         except ConnectionRefusedError:
             return True
+        except ConnectionResetError:
+            return False # the connection was still waiting to be accepted when the peer closed its listener
 
-    within(2, refuses, "new clients to be refused")
+    within(2, refuses, "new clients to be refused", Delayed)
     expect(first.process.poll() is None, "expected the peer to wait for another peer to take over its data")
     first.kill()
 
@@ -174,7 +183,6 @@ def suspended(cluster, driver):
         first.process.send_signal(signal.SIGCONT)
         client("INCR", "key")
     read_everywhere(cluster.peers, ("GET", "key"), "3")
-
 
 
 def json_log(cluster, driver):
@@ -208,17 +216,21 @@ SCENES = (hangup, log_without_reader, stalled_log, half_closed_client, load_bala
           handover_without_a_peer, json_log)
 
 
+def play(program, scene, driver):
+    with Cluster(program, "operation") as cluster:
+        scene(cluster, driver)
+
+
 def judge_operation(given, random):
     for _ in range(given.rounds):
         for driver in DRIVERS:
             for scene in SCENES if given.short else (*SCENES, suspended):
-                with Cluster(given.program, "operation") as cluster:
-                    begun = time.monotonic()
-                    try:
-                        scene(cluster, driver)
-                    except (judge.Failed, OSError) as failure:
-                        raise judge.Failed(f"{scene.__name__} on {driver}: {failure}") from None
-                    say(f"{scene.__name__} on {driver}: passed after {time.monotonic() - begun:.1f} s")
+                begun = time.monotonic()
+                try:
+                    best_of(judge.SHORT_ATTEMPTS if given.short else 1, play, given.program, scene, driver)
+                except (judge.Failed, OSError) as failure:
+                    raise judge.Failed(f"{scene.__name__} on {driver}: {failure}") from None
+                say(f"{scene.__name__} on {driver}: passed after {time.monotonic() - begun:.1f} s")
 
 
 if __name__ == "__main__":

@@ -14,7 +14,7 @@ import time
 import judge
 from judge import expect, say
 from partitions import Scene
-from peers.processes import Cluster, within
+from peers.processes import Cluster, expect_timely, within
 from proxies import Proxies
 from writer import Writer
 
@@ -87,11 +87,11 @@ def judge_overflow(given, random):
             _, contents = scene.until_equal()
             expect(sum(key.startswith("old:") for key in contents) == 1000 and len(contents["old"][1]) == 1000,
                    "expected all peers to lack exactly the keys that were removed while a peer was disconnected")
-            expect(longest <= stall,
-                   f"expected no reply to take longer than {stall * 1000:g} ms, found {longest * 1000:.1f} ms")
             memory = [peer.memory_bytes() for peer in scene.peers]
             expect(max(memory) <= MEMORY_BYTES,
                    f"expected at most {MEMORY_BYTES // MIB} MiB of memory, found {[size // MIB for size in memory]} MiB")
+            expect_timely(longest <= stall,
+                          f"expected no reply to take longer than {stall * 1000:g} ms, found {longest * 1000:.1f} ms")
             say(f"round {number}: {total // MIB} MiB written while a peer was disconnected; "
                 f"it caught up in {took:.2f} s; slowest reply after {longest * 1000:.1f} ms; "
                 f"memory {' '.join(str(size // MIB) for size in memory)} MiB")

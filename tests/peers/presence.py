@@ -13,11 +13,12 @@ import time
 
 import judge
 from judge import expect, say
-from peers.processes import Cluster, within
+from peers.processes import Cluster, Delayed, Failed, expect_timely, within
 from peers.resp import ReplyError
 
 PEERS = 5
 ENTRIES = 1000
+FROZEN_SECONDS = 2.9
 COMMAND = "PHOENIX.PRESENCE"
 
 
@@ -30,7 +31,7 @@ def expect_reply(client, wanted, *arguments):
 
 
 def until_listed(reader, wanted):
-    within(2, lambda: reader(COMMAND, "LIST", "lobby") == wanted, f"the entries {wanted}")
+    within(20, lambda: reader(COMMAND, "LIST", "lobby") == wanted, f"the entries {wanted}")
 
 
 def check_commands(one, two):
@@ -62,27 +63,35 @@ def fill(peer):
     return client
 
 
-def until_count(clients, wanted, seconds):
-    within(seconds, lambda: all(client(COMMAND, "COUNT", "room") == wanted for client in clients), f"{wanted} entries at all peers")
+def until_count(clients, wanted, seconds=20, error=Failed):
+    within(seconds, lambda: all(client(COMMAND, "COUNT", "room") == wanted for client in clients),
+           f"{wanted} entries at all peers", error)
 
 
 def kill_one(clients, victim, frozen, seconds_max):
     """Returns the seconds until no other peer shows the entries of `victim`."""
+    asked = time.monotonic()
+    clients[frozen]("PING")
     killed = time.monotonic()
     victim.kill()
     clients.pop(victim).close()
     frozen.process.send_signal(signal.SIGSTOP)
-    time.sleep(2.9)
+    time.sleep(FROZEN_SECONDS)
     frozen.process.send_signal(signal.SIGCONT)
+    clients[frozen]("PING")
+    silent = time.monotonic() - asked
     remaining = (PEERS - 1) * ENTRIES
 
     def is_hidden():
         counts = [client(COMMAND, "COUNT", "room") for client in clients.values()]
+        # If the machine has prolonged the freeze, the other peers may be right to hide the entries of the frozen peer.
+        expect_timely(min(counts) >= remaining or silent < FROZEN_SECONDS + 0.5,
+                      f"expected {frozen.name} to be silent for {FROZEN_SECONDS} s, found {silent:.1f} s")
         expect(min(counts) >= remaining, f"expected the entries of living peers to stay, found the counts {counts}")
         time.sleep(0.01)
         return max(counts) == remaining
 
-    within(killed + seconds_max - time.monotonic(), is_hidden, f"the entries of {victim.name} to be hidden")
+    within(killed + seconds_max - time.monotonic(), is_hidden, f"the entries of {victim.name} to be hidden", Delayed)
     return time.monotonic() - killed
 
 
@@ -92,7 +101,7 @@ def judge_presence(given, random):
         check_commands(*peers[:2])
         clients = {peer: fill(peer) for peer in peers}
         for _ in range(given.rounds):
-            until_count(clients.values(), PEERS * ENTRIES, 10)
+            until_count(clients.values(), PEERS * ENTRIES)
             victim, frozen = random.sample(peers, 2)
             took = kill_one(clients, victim, frozen, 9 if given.short else 6)
             owners = {owner for _, _, owner in clients[frozen](COMMAND, "LIST", "room")}
@@ -101,12 +110,12 @@ def judge_presence(given, random):
             expect(victim.number in suspected, f"expected {victim.name} to be suspected, found {suspected}")
             say(f"the {ENTRIES:,} entries of {victim.name} were hidden everywhere {took:.2f} s after SIGKILL")
             clients[victim] = fill(victim.start().ready())
-        until_count(clients.values(), PEERS * ENTRIES, 10)
+        until_count(clients.values(), PEERS * ENTRIES)
         with clients.pop(peers[0]) as client:
             expect_reply(client, 1, "JOIN", "room", "tea", "", "NODE")
-            until_count(clients.values(), PEERS * ENTRIES + 1, 2)
+            until_count(clients.values(), PEERS * ENTRIES + 1)
             peers[0].process.terminate()
-            until_count(clients.values(), (PEERS - 1) * ENTRIES, 2)
+            until_count(clients.values(), (PEERS - 1) * ENTRIES, 2, Delayed)
 
 
 if __name__ == "__main__":

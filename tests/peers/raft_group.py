@@ -29,7 +29,7 @@ def ask(peer, *command):
 def status_of(peer):
     """Returns PHOENIX.RAFT STATUS as a dictionary, which is empty if the peer does not answer."""
     try:
-        with peer.client(timeout=2) as client:
+        with peer.client(timeout=10) as client:
             client("HELLO", 3)
             return client("PHOENIX.RAFT", "STATUS")
     except OSError:

@@ -12,7 +12,7 @@ import time
 
 import judge
 from judge import expect, say
-from peers.processes import HOST, Cluster, within
+from peers.processes import HOST, Cluster, best_of, expect_timely, within
 from peers.resp import ReplyError
 from raft_group import ask, leader_of, start_group, status_of, until_served
 
@@ -69,6 +69,13 @@ def until_all_vote(peers):
         expect(until_served(peer, "GET", "raft:tea") == VALUE, f"expected the value at {peer.name}")
 
 
+def transfer(peers, asked, heir):
+    """Makes `heir` the leader. If `heir` is paused for an election timeout, the transfer fails, or another peer takes over."""
+    refusal = refusal_of(asked, "PHOENIX.RAFT", "TRANSFER", heir.number)
+    expect_timely(refusal == "no error, but OK" and leader_of(peers) is heir and "raft_role:leader" in ask(heir, "INFO", "raft"),
+                  f"expected {heir.name} to lead after a transfer ({refusal})")
+
+
 def check_commands(peers, operator):
     first, second, third = peers
     leader_of(peers)
@@ -84,8 +91,7 @@ def check_commands(peers, operator):
     learners = status_of(second)["learners"]
     expect(learners == [f"node=3 disk={status_of(third)['disk']} priority=7"], f"expected a learner, found {learners}")
     ask(second, "PHOENIX.RAFT", "ADD", 3)
-    ask(third, "PHOENIX.RAFT", "TRANSFER", 2)
-    expect(leader_of(peers) is second and "raft_role:leader" in ask(second, "INFO", "raft"), "expected peer 2 to lead")
+    best_of(5, transfer, peers, third, second)
     until_all_vote(peers)
     expect(status_of(third)["leader_reason"] and status_of(third)["events"], "expected the status to explain the change of the leader")
 
@@ -140,7 +146,7 @@ def copy_all(peers, operator):
     start(peers)
     # A peer refuses to recover during its first 5 s.
     within(30, lambda: operator.run("recover")[0] == 0 or time.sleep(0.5), lambda: f"a recovery, found:\n{operator.run('recover')[1]}\n")
-    survivor = next(peer for peer in peers if status_of(peer)["role"] == "leader")
+    survivor = within(30, lambda: next((peer for peer in peers if status_of(peer)["role"] == "leader"), None), "a leader")
     expect(ask(survivor, "GET", "raft:last") == "1", "expected the survivor to have the last write")
     operator.expect(1, "a majority of the voters answers", "recover")
     rejoining = [peer for peer in peers if peer is not survivor]

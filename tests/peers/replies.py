@@ -108,6 +108,8 @@ RAW = (
     b"PING\r\nPOST / HTTP/1.1\r\nX: y\r\n\r\nSET q 1\r\n",
     b"MULTI\r\nHost: here\r\nPING\r\n",
 )
+# The reply to this request shows that a connection is still open, and that all earlier replies have arrived.
+LAST_REQUEST, LAST_REPLY = b"ECHO <open>\r\n", b"$6\r\n<open>\r\n"
 
 
 def words_of(line):
@@ -143,17 +145,31 @@ class Client:
         return kind, rest
 
     def rest(self):
-        """Returns all bytes until the server closes the connection or is silent for half a second."""
-        self.socket.settimeout(0.5)
+        """Returns all bytes up to the reply to `LAST_REQUEST`, or until the server closes the connection."""
         data = b""
         try:
-            while piece := self.socket.recv(65536):
+            while not data.endswith(LAST_REPLY) and (piece := self.file.read1()):
                 data += piece
-        except TimeoutError:
-            data += b"<open>"
         except ConnectionError:
             pass
         return data
+
+
+def answers_to_raw(redis_port, peer_port, data):
+    """Returns all that the peer and redis-server reply to `data` and `LAST_REQUEST`. The peer must reply to `data`, and
+    close the connection if redis-server does, without any further input."""
+    ours, theirs = Client(peer_port), Client(redis_port)
+    theirs.send(data + LAST_REQUEST)
+    expected = theirs.rest()
+    ours.send(data)
+    found = b""
+    try:
+        found = ours.file.read(len(expected.removesuffix(LAST_REPLY)))
+        if expected.endswith(LAST_REPLY):
+            ours.send(LAST_REQUEST)
+        return found + ours.rest(), expected
+    except OSError as error:
+        return found + f"<{error}>".encode(), expected
 
 
 def ordered(reply, is_map):
@@ -170,6 +186,12 @@ def difference(words):
     return next((why for start, why in DIFFERENT.items() if line.startswith(start)), None)
 
 
+def is_near_ttl(words, found, expected, seconds):
+    """True if both replies are times to live that differ by at most `seconds`."""
+    return (words[0] == "TTL" and found[0] == expected[0] == b":" and min(int(found[1]), int(expected[1])) > 0
+            and abs(int(found[1]) - int(expected[1])) <= seconds)
+
+
 def compare_list(redis_port, peer_port):
     asked, failures, excused = 0, [], 0
     lines = [command for line in SCRIPT.strip().splitlines() for command in line.split("|")]
@@ -178,12 +200,18 @@ def compare_list(redis_port, peer_port):
         for client in ours, theirs:
             client.ask(["FLUSHALL"])
             client.ask(["HELLO", protocol])
+        flushed = time.monotonic()
         for line in lines:
             words = words_of(line)
             found, expected = ours.ask(words), theirs.ask(words)
             if line == "RESET":
                 ours.ask(["HELLO", protocol]), theirs.ask(["HELLO", protocol])
+            elif line == "FLUSHALL":
+                flushed = time.monotonic()
             asked += 1
+            # A TTL is rounded to seconds, so the servers agree exactly unless a key is half a second old.
+            if is_near_ttl(words, found, expected, int(time.monotonic() - flushed + 0.5)):
+                continue
             if line.upper().startswith(UNORDERED):
                 is_map = "HGETALL" in line or "CONFIG" in line
                 found, expected = ordered(found, is_map), ordered(expected, is_map)
@@ -193,9 +221,7 @@ def compare_list(redis_port, peer_port):
                 else:
                     failures.append(f"RESP{protocol} {line}\n  redis: {expected}\n  ours:  {found}")
     for data in RAW:
-        ours, theirs = Client(peer_port), Client(redis_port)
-        ours.send(data), theirs.send(data)
-        found, expected = ours.rest(), theirs.rest()
+        found, expected = answers_to_raw(redis_port, peer_port, data)
         asked += 1
         if found != expected:
             failures.append(f"raw {data[:60]}\n  redis: {expected[-200:]}\n  ours:  {found[-200:]}")
@@ -278,13 +304,13 @@ def without_order(words, reply):
     return ordered(reply, name == "HGETALL") if name in UNORDERED else reply
 
 
-def is_same(words, found, expected):
-    if words[0] == "TTL" and found[0] == expected[0] == b":" and int(expected[1]) > 0:
-        return abs(int(found[1]) - int(expected[1])) <= 1 # the servers compute the TTL at slightly different times
-    return without_order(words, found) == without_order(words, expected)
+def is_same(words, found, expected, begun):
+    """The servers compute a TTL at different times, but both after the session has `begun`."""
+    return (is_near_ttl(words, found, expected, 1 + int(time.monotonic() - begun))
+            or without_order(words, found) == without_order(words, expected))
 
 
-def compare_reply(ours, theirs, queued, words, sent):
+def compare_reply(ours, theirs, queued, words, sent, begun):
     """Sends a request to both servers. `queued` holds the requests of the open MULTI block."""
     found, expected = ours.ask(words), theirs.ask(words)
     if words == ["MULTI"] and expected[0] == b"+":
@@ -292,9 +318,9 @@ def compare_reply(ours, theirs, queued, words, sent):
     elif expected == (b"+", b"QUEUED"):
         queued.append(words)
     if words == ["EXEC"] and isinstance(expected[1], list) and isinstance(found[1], list):
-        same = len(found[1]) == len(queued) and all(map(is_same, queued, found[1], expected[1]))
+        same = len(found[1]) == len(queued) and all(is_same(*each, begun) for each in zip(queued, found[1], expected[1]))
     else:
-        same = is_same(words, found, expected)
+        same = is_same(words, found, expected, begun)
     expect(same, f"expected {expected}\n   found {found}\n   after {' | '.join(sent)}")
 
 
@@ -304,14 +330,14 @@ def compare_session(redis_port, peer_port, requests, protocol):
     for client in ours, theirs:
         client.ask(["FLUSHALL"])
         client.ask(["HELLO", protocol])
-    sent, queued, in_block = [], [], False
+    sent, queued, in_block, begun = [], [], False, time.monotonic()
     for _ in range(150):
         words = requests.draw()
         if in_block and words[0] == "PEXPIRE" and words[-1] == "1":
             continue # redis-server may delete the key at once: see findings/redis-key-expires-inside-multi.sh
         in_block = words == ["MULTI"] or (in_block and words not in (["EXEC"], ["DISCARD"]))
         sent.append(" ".join(words))
-        compare_reply(ours, theirs, queued, words, sent)
+        compare_reply(ours, theirs, queued, words, sent, begun)
         if words[-1] == "1" or words == ["EXEC"]:
             time.sleep(0.003) # keys with a lifetime of one millisecond expire on both servers
             witness.ask(["EXISTS", *requests.KEYS]) # otherwise, DBSIZE of redis-server still counts expired keys
@@ -325,11 +351,11 @@ def compare_agreed_session(redis_port, peer_port, requests, protocol):
         for client in ours, theirs:
             client.ask(["DEL", *requests.KEYS])
             client.ask(["HELLO", protocol])
-    sent = []
+    sent, begun = [], time.monotonic()
     for _ in range(150):
         which, words = requests.random.randrange(2), requests.draw()
         sent.append(f"{which}: {' '.join(words)}")
-        compare_reply(*pairs[which], words, sent)
+        compare_reply(*pairs[which], words, sent, begun)
     return len(sent)
 
 

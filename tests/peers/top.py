@@ -14,11 +14,12 @@ import struct
 import subprocess
 import termios
 import threading
+import time
 from contextlib import contextmanager
 
 import judge
 from judge import expect, say
-from peers.processes import ENDS_WITH_US, HOST, Cluster, free_ports, within
+from peers.processes import ENDS_WITH_US, HOST, Cluster, expect_timely, free_ports, within
 from peers.resp import encode
 from raft_group import ask
 
@@ -27,9 +28,9 @@ def addresses(ports):
     return [f"{HOST}:{port}" for port in ports]
 
 
-def batch(top, ports, *options, status=0, environment=None):
-    done = subprocess.run([top, "-b", "-n", "1", "-d", "0.1", *options, *addresses(ports)], capture_output=True, text=True,
-                          timeout=60, env=environment)
+def batch(top, ports, *options, status=0, timeout=20, environment=None):
+    done = subprocess.run([top, "-b", "-n", "1", "-d", "0.1", "--timeout", str(timeout), *options, *addresses(ports)],
+                          capture_output=True, text=True, timeout=60, env=environment)
     expect(done.returncode == status, f"expected exit status {status}, found {done}")
     return done.stdout
 
@@ -65,19 +66,24 @@ def check_cluster(top, cluster):
     one, two, three = cluster.peers
     with one.client() as client:
         client.pipeline([("SET", f"key{number}", "x") for number in range(1500)] + [("WAIT", 2, 0)])
-    text = batch(top, [one.port, two.port, three.port], "--timeout", "20")
+    text = batch(top, [one.port, two.port, three.port])
     expect_line(text, "3 of 3 hosts answer, cluster loopback")
     expect_line(text, rf"{HOST}:{two.port} +2 +ok +\d+s +1\.5k +\d +[1-9]\d* +\d+% +[\d.]+[KM]iB +- +2$")
     expect_line(text, r"1 +2 +idle +0us +0 +0B +0% ")
 
     ask(one, "PHOENIX.LINK", "DOWN", 2)
-    three.process.send_signal(signal.SIGSTOP)
-    ask(one, "SET", "tea", "green")
     nobody = free_ports(1)[0]
     loading = cluster.add(4, free_ports(1)[0], [nobody]).start()
     within(20, lambda: is_listening(loading.port), "the fourth peer to listen")
-    text = batch(top, [one.port, three.port, loading.port, nobody], "--timeout", "1", status=1)
+    stopped = time.monotonic()
+    three.process.send_signal(signal.SIGSTOP)
+    os.waitpid(three.process.pid, os.WUNTRACED)
+    ask(one, "SET", "tea", "green")
+    text = batch(top, [one.port, three.port, loading.port, nobody], status=1, timeout=1)
     three.process.send_signal(signal.SIGCONT)
+    expect_timely(text.count("no reply within") <= 1, f"expected only the frozen peer to time out, found:\n{text}")
+    # A link ends after 5 s of silence, which may begin 1 s before the freeze.
+    expect_timely(time.monotonic() - stopped < 4, "expected phoenix-top to end while the frozen peer is still linked")
     expect_line(text, "2 of 4 hosts answer")
     expect_line(text, rf"{HOST}:{three.port} +- +timeout +no reply within 1000 ms")
     expect_line(text, rf"{HOST}:{loading.port} +4 +loading ")
