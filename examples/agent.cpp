@@ -69,7 +69,8 @@ net::task<> move_to(agent<worker_state>* worker, std::string region) {
     const auto change = [&](configuration& next) {
         next.region = region;
     };
-    const update_result result = co_await worker->settings.update(change);
+    // The first update waits until a new cluster has formed its Raft group, which can take several seconds.
+    const update_result result = co_await worker->settings.update(change, level::local, 30s);
     report("move " + region, result);
 }
 

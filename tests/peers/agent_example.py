@@ -18,7 +18,7 @@ DOCUMENT = Path(__file__).resolve().parents[2] / "examples" / "README.md"
 if __name__ == "__main__":
     expected = textwrap.dedent(re.search(r"^    Three nodes start\.\n(    .*\n)+", DOCUMENT.read_text(), re.MULTILINE)[0])
     found = subprocess.run([*ENDS_WITH_US, sys.argv[1], *map(str, free_ports(3))], stdout=subprocess.PIPE, text=True,
-                           timeout=60, check=True).stdout
+                           timeout=120, check=True).stdout
     judge.say(found)
     if found != expected:
         sys.exit(f"expected:\n{expected}")
