@@ -29,7 +29,9 @@ class Chromium:
         os.close(writes)
         self.received, self.number, self.session = b"", 0, None
         self.complaints, self.loaded, self.page = [], False, "about:blank"
-        pages = [each for each in self("Target.getTargets")["targetInfos"] if each["type"] == "page"]
+        pages = []
+        while not pages:  # the browser may answer before it has opened its first page
+            pages = [each for each in self("Target.getTargets")["targetInfos"] if each["type"] == "page"]
         self.session = self("Target.attachToTarget", targetId=pages[0]["targetId"], flatten=True)["sessionId"]
         for domain in ("Page", "Runtime", "Log", "Network"):
             self(f"{domain}.enable")

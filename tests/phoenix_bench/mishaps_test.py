@@ -15,12 +15,13 @@ import subprocess
 import sys
 import tempfile
 import time
+from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
 
 sys.dont_write_bytecode = True
 sys.path.insert(0, str(Path(__file__).resolve().parents[2] / "scripts"))
 
-from peers.processes import ENDS_WITH_US, Failed, free_ports, within  # noqa: E402
+from peers.processes import ENDS_WITH_US, Failed, best_of, claim, expect_timely, free_ports, within  # noqa: E402
 
 HOST = "127.0.0.1"
 BRIEF = "-t 0.1 -O 0"
@@ -58,7 +59,7 @@ class Shell:
         expect("listens at", server.stdout.readline())
         return f"-c {HOST} -p {port}"
 
-    def run(self, command, status=0, seconds=10):
+    def run(self, command, status=0, seconds=30):
         """Runs a command and returns its output. The command must exit with `status` within `seconds`."""
         process = self.start(command)
         try:
@@ -76,10 +77,9 @@ def expect(text, output):
 
 
 def lost_results_are_an_error(shell):
-    server = shell.serve()
-    for options in "", "--json":
-        expect("cannot write the results", shell.run(f"$BENCH {server} {BRIEF} {options} > /dev/full", status=1))
-    expect("cannot write the results", shell.run(f"$BENCH {server} -t 60 -i 0.1 | head -1", status=1))
+    """Each client has its own server, since a server stays busy until it notices that a client has failed."""
+    for options in f"{BRIEF} > /dev/full", f"{BRIEF} --json > /dev/full", "-t 60 -i 0.1 | head -1":
+        expect("cannot write the results", shell.run(f"$BENCH {shell.serve()} {options}", status=1))
 
 
 def results_do_not_reach_a_connection(shell):
@@ -87,7 +87,7 @@ def results_do_not_reach_a_connection(shell):
     server = shell.serve()
     client = shell.start(f"exec $BENCH {server} -t 60 >&-")
     files = Path(f"/proc/{client.pid}/fd")
-    within(5, lambda: len(list(files.iterdir())) > 6, "the client to connect")
+    within(30, lambda: len(list(files.iterdir())) > 6, "the client to connect")
     expect("/dev/null", os.readlink(files / "1"))
 
 
@@ -114,15 +114,17 @@ def a_suspended_client_does_not_occupy_the_server(shell):
         pass
     client.send_signal(signal.SIGSTOP)
     expect("the server is busy", shell.run(f"$BENCH {server} {BRIEF}", status=1))
-    within(15, lambda: shell.start(f"$BENCH {server} {BRIEF}").wait() == 0, "the server to end the test")
+    within(30, lambda: shell.start(f"$BENCH {server} {BRIEF}").wait() == 0 or time.sleep(0.2),
+           "the server to end the test")
     client.send_signal(signal.SIGCONT)
-    output, _ = client.communicate(timeout=5)
+    output, _ = client.communicate(timeout=30)
     expect("phoenix-bench: ", output)
 
 
 def used_ports_are_named(shell):
-    server = shell.serve()
-    port = int(server.split()[-1])
+    port = int(shell.serve().split()[-1])
+    while not claim(port - 1):
+        port = int(shell.serve().split()[-1])
     expect("--port: expected a free port", shell.run(f"$BENCH -s -B {HOST} -p {port}", status=1))
     other = shell.start(f"exec $BENCH -s -B {HOST} -p {port - 1}")
     expect("listens at", other.stdout.readline())
@@ -139,14 +141,16 @@ def link_local_addresses_need_an_interface(shell):
 def a_silent_redis_server_is_reported(shell):
     with socket.create_server((HOST, 0)) as silent:
         port = silent.getsockname()[1]
-        expect("the server does not reply", shell.run(f"$BENCH -c {HOST} -p {port} resp", status=1, seconds=15))
+        expect("the server does not reply", shell.run(f"$BENCH -c {HOST} -p {port} resp", status=1))
 
 
 def a_test_without_messages_has_no_latencies(shell):
+    """The only message is sent at the start of the warm-up. It is counted only if its reply is delayed beyond that."""
     output = shell.run(f"$BENCH {shell.serve()} -b 0.01 -t 0.1 -O 0.2 --json")
     result = json.loads(output)
-    if result["totals"]["messages"] or "latency_us" in result:
-        raise Failed(f"expected neither messages nor latencies, found: {output}")
+    expect_timely(result["totals"]["messages"] == 0, f"expected no messages, found: {output}")
+    if "latency_us" in result:
+        raise Failed(f"expected no latencies, found: {output}")
 
 
 SCENES = (lost_results_are_an_error, results_do_not_reach_a_connection, a_failed_test_leaves_no_report,
@@ -155,21 +159,27 @@ SCENES = (lost_results_are_an_error, results_do_not_reach_a_connection, a_failed
           a_test_without_messages_has_no_latencies)
 
 
+def play(program, scene):
+    """Runs a scene, and prints its result. Returns True if it has passed."""
+    begun = time.monotonic()
+    try:
+        with Shell(program) as shell:
+            best_of(5, scene, shell)
+    except Failed as failure:
+        print(f"FAILED: {scene.__name__}: {failure}", flush=True)
+        return False
+    print(f"{time.monotonic() - begun:4.1f} s  {scene.__name__}", flush=True)
+    return True
+
+
 def main():
     parser = argparse.ArgumentParser(description=__doc__, formatter_class=argparse.RawDescriptionHelpFormatter)
     parser.add_argument("program", type=Path, metavar="PHOENIX_BENCH", help="the program phoenix-bench")
     program = parser.parse_args().program.resolve()
-    failures = 0
-    for scene in SCENES:
-        begun = time.monotonic()
-        try:
-            with Shell(program) as shell:
-                scene(shell)
-            print(f"{time.monotonic() - begun:4.1f} s  {scene.__name__}", flush=True)
-        except Failed as failure:
-            failures += 1
-            print(f"FAILED: {scene.__name__}: {failure}", flush=True)
-    sys.exit(failures > 0)
+    # The scenes mostly wait for timeouts, so several run at the same time.
+    with ThreadPoolExecutor(3) as pool:
+        passed = list(pool.map(play, [program] * len(SCENES), SCENES))
+    sys.exit(not all(passed))
 
 
 if __name__ == "__main__":

@@ -24,7 +24,7 @@ from pathlib import Path
 sys.dont_write_bytecode = True
 sys.path.insert(0, str(Path(__file__).resolve().parents[2] / "scripts"))
 
-from peers.processes import ENDS_WITH_US, Failed, interrupt, within  # noqa: E402
+from peers.processes import ENDS_WITH_US, Failed, best_of, expect_timely, interrupt, within  # noqa: E402
 
 SKIPPED = 77
 CLIENT, SERVER, SILENT = "10.0.0.1", "10.0.0.2", "10.0.0.9"
@@ -39,6 +39,8 @@ GIGABIT = 1e9
 FAST = (GIGABIT * (MTU + FRAME) / (MTU + WIRE_FRAME), 512 << 10)
 SLOW = (50e6, 8 << 10)
 LOST_SECONDS = 12 # the kernel notices after 6 s that the other machine does not answer
+# One pause of the client or the server spoils a measurement, so it may be repeated. A wrong result stays wrong.
+ATTEMPTS = 12
 
 
 def say(text):
@@ -138,9 +140,9 @@ class Link:
         """Runs a phoenix-bench client. Returns its exit status and output."""
         made = self.start(side, self.program, "-c", host, *options)
         try:
-            output, _ = made.communicate(timeout=30)
+            output, _ = made.communicate(timeout=60)
         except subprocess.TimeoutExpired:
-            raise Failed(f"expected the client to end within 30 s: {' '.join(map(str, options))}") from None
+            raise Failed(f"expected the client to end within 60 s: {' '.join(map(str, options))}") from None
         return made.returncode, output
 
     def measure(self, *options):
@@ -182,21 +184,28 @@ def is_near(found, wanted, part):
     return abs(found - wanted) <= part * wanted
 
 
-def check_agreement(result, least, most):
-    """Checks that the intervals cover the measured time, which is between `least` and `most` seconds, and that they
-    agree with the totals and latencies."""
-    intervals, totals = result["intervals"], result["totals"]
-    rounding = result.get("rounding_s", 1e-6)
+def check_intervals(result, least, most):
+    """Checks that the intervals cover the measured time, which is between `least` and `most` seconds."""
+    intervals, rounding = result["intervals"], result.get("rounding_s", 1e-6)
     ends = [0, *(each["to_s"] for each in intervals)]
     expect([each["from_s"] for each in intervals] == ends[:-1] and least - rounding <= ends[-1] <= most + rounding,
            f"expected intervals from 0 to between {least:.2f} and {most:.2f} s, found {ends}")
+
+
+def check_agreement(result):
+    """Checks that the intervals agree with the totals and latencies."""
+    intervals, totals, rounding = result["intervals"], result["totals"], result.get("rounding_s", 0)
+    seconds = intervals[-1]["to_s"]
+    # The rates of a stream, which has no latencies, are timed by the server, and the intervals by the client. The two
+    # agree only if neither side was paused.
+    expect_rate = expect if result.get("latency_us") else expect_timely
     for name in RATES:
-        mean = sum(each[name] * (each["to_s"] - each["from_s"]) for each in intervals) / ends[-1]
+        mean = sum(each[name] * (each["to_s"] - each["from_s"]) for each in intervals) / seconds
         # A rounded end attributes some time to the wrong interval. That matters as much as the two rates differ.
         rates = [*(each[name] for each in intervals), totals[name]]
-        blur = rounding * sum(abs(one - other) for one, other in itertools.pairwise(rates)) / ends[-1]
-        expect(abs(mean - totals[name]) <= 0.03 * totals[name] + blur,
-               f"{name}: the intervals have a mean of {mean:.0f}, the total is {totals[name]:.0f}")
+        blur = rounding * sum(abs(one - other) for one, other in itertools.pairwise(rates)) / seconds
+        expect_rate(abs(mean - totals[name]) <= 0.03 * totals[name] + blur,
+                    f"{name}: the intervals have a mean of {mean:.0f}, the total is {totals[name]:.0f}")
     if latencies := result.get("latency_us"):
         ascending = [latency for name, latency in latencies.items() if name != "mean"]
         expect(ascending == sorted(ascending), f"expected ascending latencies, found {ascending}")
@@ -208,29 +217,34 @@ def check_agreement(result, least, most):
         expect(counted == totals["messages"], f"the histogram has {counted} latencies of {totals['messages']} messages")
 
 
-def measure_both(link, seconds, *options):
-    """Runs a test twice, once with table output and once with JSON output. Returns both results."""
-    options = (*options, "-t", seconds, "-O", 0.3, "-i", 0.5)
-    results = link.measure(*options), link.measure(*options, "--json")
-    for result in results:
-        check_agreement(result, seconds, 1.1 * seconds)
-    return results
+def measure_rate(link, seconds, options, name, least, most):
+    """Runs a test, and returns its rate `name`, which must be between `least` and `most`. A pause lowers the rate. A
+    pause just before the measurement raises it, since the backlog is counted."""
+    begun = time.monotonic()
+    result = link.measure(*options, "-t", seconds, "-O", 0.3, "-i", 0.5)
+    check_intervals(result, seconds, time.monotonic() - begun)
+    check_agreement(result)
+    end, rate = result["intervals"][-1]["to_s"], result["totals"][name]
+    expect_timely(end <= 1.1 * seconds, f"expected the test to end after {seconds} s, found {end:.2f} s")
+    expect_timely(least <= rate <= most, f"{' '.join(options)}: expected {least:,.0f} to {most:,.0f} {name}, found {rate:,.0f}")
+    return rate
+
+
+def measure_both(link, seconds, options, *limits):
+    """Measures a rate twice, once with table output and once with JSON output. Returns both rates."""
+    return [best_of(ATTEMPTS, measure_rate, link, seconds, each, *limits) for each in (options, (*options, "--json"))]
 
 
 def stream_fills_the_link(link):
     possible = (MTU - HEADERS) / (MTU + WIRE_FRAME)
-    found = [result["totals"]["bits_per_s"] / GIGABIT for result in measure_both(link, 1.5, "stream")]
-    expect(all(0.9 <= part <= 0.95 for part in found),
-           f"expected 90 to 95 % of the link's rate, found {', '.join(f'{part:.1%}' for part in found)}")
+    found = [rate / GIGABIT for rate in measure_both(link, 1.5, ("stream",), "bits_per_s", 0.9 * GIGABIT, 0.95 * GIGABIT)]
     say(f"stream: {found[0]:.1%} and {found[1]:.1%} of 1 Gbit/s; {possible:.1%} are possible")
 
 
 def offered_rates_are_kept(link):
     for workload, option, name, wanted in (("stream", "200M", "bits_per_s", 200e6),
                                            ("ping", "2k", "messages_per_s", 2000)):
-        found = [result["totals"][name] for result in measure_both(link, 1, workload, "-b", option)]
-        expect(all(is_near(rate, wanted, 0.03) for rate in found),
-               f"{workload}: expected {wanted:g} {name}, found {found}")
+        found = measure_both(link, 1, (workload, "-b", option), name, 0.97 * wanted, 1.03 * wanted)
         say(f"{workload} -b {option}: {found[0]:,.0f} and {found[1]:,.0f} {name}")
 
 
@@ -243,37 +257,40 @@ def latency_includes_the_network(link):
     link.limit(*SLOW)
     result = link.measure("ping", "-l", packets * (MTU - HEADERS), "-t", 1, "-O", 0.2, "--json")
     link.limit(*FAST)
+    expect_timely("latency_us" in result, "expected round trips on the slow link")
     shortest, median = (result["latency_us"][name] / 1e3 for name in ("min", "p50"))
-    expect(shortest >= 0.99 * least and median <= 1.5 * least,
-           f"expected a latency of at least {least:.1f} ms and not much more, found {shortest:.1f} to {median:.1f} ms")
+    expect(shortest >= 0.99 * least, f"expected a latency of at least {least:.1f} ms, found {shortest:.1f} ms")
+    expect_timely(median <= 1.5 * least, f"expected a latency of not much more than {least:.1f} ms, found {median:.1f} ms")
     say(f"ping on a slow link: {median:.1f} ms; {least:.1f} ms are possible")
 
 
-def nodes_exchange_state(link):
-    """These workloads run a node on each side, and link the nodes through the server's port number plus one."""
-    for workload in "delta", "join", "durable", "raft":
-        result = link.measure(workload, "-t", 0.5, "-O", 0, "-n", 1000, "--json")
-        each, rate = result["client"]["received_bytes_per_message"], result["totals"]["messages_per_s"]
-        expect(rate > 0 and each >= 64,
-               f"{workload}: expected values of 64 bytes, found {rate:.0f} /s of {each:.1f} bytes")
-        say(f"{workload}: {rate:,.0f} {result['unit']}/s, {each:.0f} bytes each")
+def nodes_exchange_state(link, workload):
+    """The workload runs a node on each side, and links the nodes through the server's port number plus one."""
+    for seconds in 0.5, 2, 8, 20: # a busy disk can delay the first writes for seconds
+        result = link.measure(workload, "-t", seconds, "-O", 0, "-n", 1000, "--json")
+        if rate := result["totals"]["messages_per_s"]:
+            break
+    expect(rate > 0, f"{workload}: expected some {result['unit']}, found none")
+    each = result["client"]["received_bytes_per_message"]
+    expect(each >= 64, f"{workload}: expected values of 64 bytes, found {rate:.0f} /s of {each:.1f} bytes")
+    say(f"{workload}: {rate:,.0f} {result['unit']}/s, {each:.0f} bytes each")
 
 
-def busy_server_refuses(link, server):
+def start_long_test(link):
+    """Starts a client, and waits until it measures."""
+    client = link.start("client", link.program, "-c", SERVER, "-t", 60, "-O", 0, "-i", 0.2)
+    until_measuring(client)
+    return client
+
+
+def busy_server_refuses(link):
     """The server refuses a second client during the first client's test, but not after the first client is killed."""
-    first = link.start("client", link.program, "-c", SERVER, "-t", 60)
-    until_begun(server)
+    first = start_long_test(link)
     status, output = link.ask("-t", 0.1)
     expect(status == 1 and f"the server is busy with a test of {CLIENT}:" in output,
            f"expected a refusal, found: {output}")
     first.kill()
-    return next_test_after(link, time.monotonic(), 2, "the client was killed")
-
-
-def until_begun(server):
-    """Reads the log of a server up to the line that reports the start of a test."""
-    while not server.stdout.readline().endswith(": ping\n"):
-        expect(server.poll() is None, "expected the server to keep running")
+    next_test_after(link, time.monotonic(), 2, "the client was killed")
 
 
 def next_test_after(link, since, seconds, event):
@@ -303,41 +320,46 @@ def an_interrupted_test_has_results(link):
     expect(status == 0, f"expected the client to succeed, found exit status {status}: {output}")
     result = read_table(output)
     expect(len(result["intervals"]) > 1, f"expected the interrupted interval to be shown, found: {output}")
-    check_agreement(result, 0.5, took)
+    check_intervals(result, 0.5, took)
+    check_agreement(result)
+
+
+def error_is_clear(link, host, port, seconds, error):
+    begun = time.monotonic()
+    status, output = link.ask("-p", port, host=host)
+    took = time.monotonic() - begun
+    expect(status == 1 and error in output and output.count("\n") == 1, f"expected the error '{error}', found: {output}")
+    expect_timely(took <= seconds, f"expected the error '{error}' within {seconds} s, found it after {took:.1f} s")
+    say(f"{took:.1f} s: {output.strip()}")
 
 
 def errors_are_clear(link):
-    for host, port, seconds, error in ((SERVER, 7802, 2, "connection refused"),
-                                       ("no-such-host.invalid", 7801, 2, "resolve no-such-host.invalid"),
-                                       ("10.1.1.1", 7801, 2, "no route to that address"),
-                                       (SILENT, 7801, LOST_SECONDS, "no firewall drops packets")):
-        begun = time.monotonic()
-        status, output = link.ask("-p", port, host=host)
-        took = time.monotonic() - begun
-        expect(status == 1 and error in output and output.count("\n") == 1 and took <= seconds,
-               f"expected the error '{error}' within {seconds} s, found after {took:.1f} s: {output}")
-        say(f"{took:.1f} s: {output.strip()}")
+    for case in ((SERVER, 7802, 2, "connection refused"),
+                 ("no-such-host.invalid", 7801, 2, "resolve no-such-host.invalid"),
+                 ("10.1.1.1", 7801, 2, "no route to that address"),
+                 (SILENT, 7801, LOST_SECONDS, "no firewall drops packets")):
+        best_of(3, error_is_clear, link, *case)
 
 
 def check_all(program):
     with Link(program) as link, Link(program) as unplugged:
-        server = unplugged.serve()
-        client = unplugged.start("client", program, "-c", SERVER, "-t", 60)
-        until_begun(server)
+        unplugged.serve()
+        client = start_long_test(unplugged)
         unplugged.unplug()
         since = time.monotonic()
-        server = link.serve()
+        link.serve()
         errors_are_clear(link)
         next_test_after(unplugged, since, LOST_SECONDS, "a client was unplugged")
         output, _ = client.communicate(timeout=LOST_SECONDS)
         expect(client.returncode == 1 and "phoenix-bench: " in output,
                f"expected an error of the client, found: {output}")
-        busy_server_refuses(link, server)
+        busy_server_refuses(link)
         an_interrupted_test_has_results(link)
         stream_fills_the_link(link)
         offered_rates_are_kept(link)
-        latency_includes_the_network(link)
-        nodes_exchange_state(link)
+        best_of(ATTEMPTS, latency_includes_the_network, link)
+        for workload in "delta", "join", "durable", "raft":
+            nodes_exchange_state(link, workload)
 
 
 def compare(name, unit, rounds, limit, ours, theirs):

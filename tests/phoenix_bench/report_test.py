@@ -122,7 +122,7 @@ def judge(given, folder):
     def show(name, document):
         (folder / f"{name}.json").write_text(json.dumps(document))
         page = folder / f"{name}.html"
-        subprocess.run([given.program, "report", folder / f"{name}.json", page], check=True, timeout=10)
+        subprocess.run([given.program, "report", folder / f"{name}.json", page], check=True, timeout=60)
         return page
 
     documents = samples.documents()

@@ -93,20 +93,36 @@ net::task<> talk(net::stream peer, small_server* state) {
     }
 }
 
+/// Returns the plan of a test that run() ends long before its time.
 plan short_test() {
     plan made;
     made.workload = "resp";
-    made.seconds = 0.05;
+    made.seconds = 20;
     made.omit = 0;
     made.parallel = 3;
     made.objects = 50;
     return made;
 }
 
+/// Ends a test after a number of messages. A fixed time could pass without any on a busy machine.
+class message_limit final : public observer {
+public:
+    explicit message_limit(test_order& order) : order_(order) {}
+
+    void add(const result& test, const interval& /*last*/) override {
+        if (test.total.messages() >= 300) {
+            order_.is_enough.set();
+        }
+    }
+
+private:
+    test_order& order_;
+};
+
 /// Runs a test, and then closes the listener, so that the server ends when it has served all connections.
 net::task<result> run_and_close(test_order* order, net::listener* door) {
-    observer nobody;
-    result done = co_await run_test(order, &nobody);
+    message_limit limit(*order);
+    result done = co_await run_test(order, &limit);
     door->close();
     co_return done;
 }
@@ -117,7 +133,7 @@ result run(small_server& state, plan wanted) {
     const auto handler = [&state](net::stream peer) {
         return talk(std::move(peer), &state);
     };
-    test_order order{find_workload("resp"), std::move(wanted), door.local_endpoint().to_string()};
+    test_order order{find_workload("resp"), std::move(wanted), door.local_endpoint().to_string(), 0.01};
     auto done = here.run(net::when_all(run_and_close(&order, &door), net::serve(door, handler)));
     return std::move(std::get<0>(done));
 }
@@ -165,7 +181,8 @@ BOOST_AUTO_TEST_CASE(keys_are_deleted_after_the_last_write) {
     state.write_time = std::chrono::milliseconds(1);
     plan wanted = short_test();
     wanted.commands = {"SET __key__ __data__"};
-    wanted.rate = 10'000;
+    // The server manages at most 3,000 writes per second, so some are still queued at the end.
+    wanted.rate = 4'000;
     (void)run(state, wanted);
     BOOST_TEST(state.writes > 0U);
     BOOST_TEST(state.values.empty());
