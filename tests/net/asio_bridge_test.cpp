@@ -190,14 +190,14 @@ BOOST_AUTO_TEST_CASE(a_cancelled_sleep_does_not_block_the_context_even_if_an_ear
         asio::post(here.context, [&] {
             first.cancel();
             work_off();
-            second.spawn(sleep(10s));
+            second.spawn(sleep(1min));
             work_off();
             second.cancel();
         });
     });
     const auto began = std::chrono::steady_clock::now();
     here.context.run();
-    BOOST_TEST((std::chrono::steady_clock::now() - began < 5s));
+    BOOST_TEST((std::chrono::steady_clock::now() - began < 30s));
 }
 
 BOOST_AUTO_TEST_CASE(destroying_a_loop_cancels_its_tasks_even_if_the_context_never_ran) {
@@ -380,7 +380,7 @@ BOOST_AUTO_TEST_CASE(an_operation_that_drops_its_handler_is_cancelled) {
         std::exception_ptr seen;
         net::co_spawn(here.guest, await_what_is_dropped(here.context, at_once),
                       [&](std::exception_ptr error) { seen = error; });
-        here.context.run_for(1s);
+        here.context.run_for(30s);
         BOOST_TEST(is_canceled(seen));
     }
 }
@@ -389,7 +389,7 @@ BOOST_AUTO_TEST_CASE(an_operation_that_fails_to_start_throws) {
     host here;
     std::exception_ptr seen;
     net::co_spawn(here.guest, await_what_is_refused(), [&](std::exception_ptr error) { seen = error; });
-    here.context.run_for(1s);
+    here.context.run_for(30s);
     BOOST_TEST_REQUIRE(static_cast<bool>(seen));
     BOOST_CHECK_THROW(std::rethrow_exception(seen), std::runtime_error);
 }

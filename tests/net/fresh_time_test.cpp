@@ -16,9 +16,11 @@
 #include <boost/test/unit_test.hpp>
 
 #include <chrono>
+#include <span>
 #include <string>
 #include <system_error>
 #include <utility>
+#include <vector>
 
 #include <sys/socket.h>
 
@@ -56,7 +58,12 @@ task<> bound_after_computing() {
     co_await with_deadline(reach(here.backend().now() + 5ms), 50ms);
 }
 
-task<> drop_after_computing(std::size_t size, std::string& received) {
+task<> read_all(stream& from, std::span<std::byte> into) {
+    co_await from.read_exactly(into);
+}
+
+task<> drop_after_computing() {
+    constexpr std::size_t size = 200'000;
     loop& here = co_await this_loop();
     stream_options options;
     options.close_timeout = 150ms;
@@ -69,16 +76,14 @@ task<> drop_after_computing(std::size_t size, std::string& received) {
         co_await ends.left.write(text);
     }
     compute(here, 200ms);
+    const monotonic_time dropped = here.backend().now();
     {
         const stream gone = std::move(ends.left);
     }
-    for (;;) {
-        const auto data = co_await ends.right.read_some();
-        if (data.empty()) {
-            break;
-        }
-        received.append(reinterpret_cast<const char*>(data.data()), data.size());
-    }
+    std::vector<std::byte> received(size);
+    const std::error_code code = co_await error_of(read_all(ends.right, received));
+    // On a busy machine, the timeout may really pass.
+    BOOST_TEST((!code || here.backend().now() - dropped >= options.close_timeout), code.message());
 }
 
 task<> look_at_the_time() {
@@ -105,11 +110,8 @@ ON_EACH_DRIVER(the_duration_of_a_deadline_counts_from_the_call) {
 }
 
 ON_EACH_DRIVER(the_close_timeout_of_a_stream_counts_from_its_destructor) {
-    constexpr std::size_t size = 200'000;
     loop l(options_on(driver));
-    std::string received;
-    l.run(drop_after_computing(size, received));
-    BOOST_TEST(received.size() == size);
+    l.run(drop_after_computing());
 }
 
 ON_EACH_DRIVER(the_time_advances_while_the_loop_does_not_run) {

@@ -42,6 +42,11 @@ task<> note_after(trace& seen, std::string text, nanoseconds duration) {
     seen.push_back(std::move(text));
 }
 
+task<> note_behind(event& gate, trace& seen, std::string text) {
+    co_await gate.wait();
+    co_await note_after(seen, std::move(text), 3ms);
+}
+
 task<> wait_to_be_stopped(trace& seen) {
     event never;
     const std::error_code code = co_await error_of(wait_at_gate(never));
@@ -65,8 +70,8 @@ struct hosted_fixture {
 BOOST_FIXTURE_TEST_SUITE(hosted_loop_test, hosted_fixture)
 
 BOOST_AUTO_TEST_CASE(the_context_runs_until_the_last_spawned_task_has_ended) {
-    hosted->spawn(note_after(seen, "late", 2ms));
     hosted->spawn(note_after(seen, "early", 0ms));
+    hosted->spawn(note_after(seen, "late", 2ms));
     run_context();
     BOOST_TEST(seen == trace({"early", "late"}), boost::test_tools::per_element());
     hosted->spawn(note_after(seen, "again", 1ms));
@@ -75,9 +80,11 @@ BOOST_AUTO_TEST_CASE(the_context_runs_until_the_last_spawned_task_has_ended) {
 }
 
 BOOST_AUTO_TEST_CASE(the_context_runs_the_tasks_that_remain_after_run_returns) {
-    hosted->spawn(note_after(seen, "left", 3ms));
+    event gate;
+    hosted->spawn(note_behind(gate, seen, "left"));
     hosted->run(turns(2));
     BOOST_TEST(seen.empty());
+    gate.set();
     run_context();
     BOOST_TEST(seen == trace({"left"}), boost::test_tools::per_element());
     hosted->run(turns(2));

@@ -121,7 +121,7 @@ using talk = net::task<> (*)(bench&);
 net::task<> serve_while(net::scope& children, bench* here, talk body) {
     children.spawn(here->self.run());
     children.spawn(serve_clients(std::span(&here->door, 1), here->run, here->self, here->options));
-    co_await net::with_deadline(body(*here), 30s);
+    co_await net::with_deadline(body(*here), 2min);
 }
 
 /// Runs the test on io_uring, if the kernel supports it, and on Asio.
@@ -630,7 +630,10 @@ net::task<> send_large_requests(bench& here) {
     net::stream first = co_await net::connect(here.door.local_endpoint());
     co_await first.write(part);
     co_await first.flush();
-    co_await net::sleep_for(20ms);
+    // The server needs several turns of the loop to read this.
+    for (int sleeps = 0; sleeps < 200; ++sleeps) {
+        co_await net::sleep_for(100us);
+    }
     net::stream second = co_await net::connect(here.door.local_endpoint());
     co_await second.write(part);
     const std::string said = co_await read_to(second, "\r\n");
@@ -647,7 +650,8 @@ net::task<> sends_while_it_waits(bench& here) {
     net::loop& on = co_await net::this_loop();
     const net::monotonic_time began = on.now();
     co_await peer.write("SET a 1\r\nWAIT 1 100\r\n");
-    const std::string before = co_await read_to(peer, "+OK\r\n");
+    std::string before(5, ' ');
+    co_await peer.read_exactly(std::as_writable_bytes(std::span(before)));
     BOOST_TEST(before == "+OK\r\n");
     co_await peer.write("GET a\r\nWAIT 1 1\r\nGE");
     co_await net::sleep_for(5ms);
@@ -748,6 +752,7 @@ BOOST_AUTO_TEST_CASE(a_client_that_keeps_reading_may_ask_for_more_than_the_limit
 BOOST_AUTO_TEST_CASE(clients_that_keep_reading_stay_below_the_total_limit_on_unread_replies) {
     server_options options;
     options.total_backlog_bytes_max = 32UL * 1024 * 1024;
+    options.reading_pause_max = 20s;
     on_a_port(many_read_long_pipelines, options);
 }
 

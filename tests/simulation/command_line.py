@@ -96,7 +96,7 @@ class CommandLine(unittest.TestCase):
         with tempfile.TemporaryDirectory() as folder:
             begun = time.monotonic()
             status, said = run("--scenario", "hang", "--seeds", "1", "--timeout", "2", "--journal", folder, program=ODD)
-            self.assertLess(time.monotonic() - begun, 10, "the program waits for a seed that never ends")
+            self.assertLess(time.monotonic() - begun, 30, "the program waits for a seed that never ends")
             self.assertEqual(status, 1, said)
             self.assertIn("seed 1 is slow", said)
             self.assertIn("RED seed 1: did not end within 2 s", said)

@@ -87,10 +87,10 @@ task<> read_what_a_failed_read_left() {
     connection pair = co_await connect_pair(door);
     std::vector<std::byte> message(8);
     co_await pair.client.write("HEAD");
-    const auto read = [](stream& from, std::span<std::byte> into) -> task<> {
-        co_await with_deadline(from.read_exactly(into), 2ms);
+    const auto read = [](stream& from, std::span<std::byte> into, nanoseconds patience) -> task<> {
+        co_await with_deadline(from.read_exactly(into), patience);
     };
-    std::error_code code = co_await code_of(read(pair.server, message));
+    std::error_code code = co_await code_of(read(pair.server, message, 2ms));
     check_code(code, errc::timed_out);
     // Other read functions first return the data that arrived before the timeout, and then later data.
     std::array<std::byte, 3> three{};
@@ -99,7 +99,7 @@ task<> read_what_a_failed_read_left() {
     BOOST_TEST(taken == 3u);
     BOOST_TEST(text_of(three) == "HEA");
     co_await pair.client.close();
-    code = co_await code_of(read(pair.server, message));
+    code = co_await code_of(read(pair.server, message, 30s));
     check_code(code, errc::end_of_stream);
     const std::string rest = co_await read_to_end(pair.server);
     BOOST_TEST(rest == "Dtail");

@@ -56,7 +56,8 @@ task<> signal_and_yield(int turns_before) {
 
 /// The signal may arrive while the wait for it is being cancelled.
 task<> race_with_signals() {
-    for (int i = 0; i < 50; ++i) {
+    // The first round sends the signal only after until_signal() has installed a handler.
+    for (int i = 1; i <= 50; ++i) {
         const auto first = co_await when_any(signal_and_yield(i % 3), until_signal(ours));
         if (first.index() == 0) {
             const int kept = co_await with_deadline(until_signal(ours), 10s);

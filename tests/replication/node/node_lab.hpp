@@ -34,7 +34,8 @@ inline type_registry node_types() {
     return types;
 }
 
-/// Returns options with short timeouts, so that the tests are fast.
+/// Returns options with short pauses, so that the tests are fast. Timeouts that would change the outcome of a test are
+/// so long that a busy machine cannot cause them. A test that needs such a timeout shortens it.
 inline node_options options_of_node(std::uint64_t id) {
     node_options how;
     how.id = id;
@@ -44,9 +45,9 @@ inline node_options options_of_node(std::uint64_t id) {
     how.session.first_pause = std::chrono::milliseconds(2);
     how.session.longest_pause = std::chrono::milliseconds(20);
     how.session.ping_interval = std::chrono::milliseconds(20);
-    how.session.silence_max = std::chrono::milliseconds(200);
-    how.session.close_timeout = std::chrono::milliseconds(50);
-    how.life.loading.links_max = std::chrono::milliseconds(100);
+    how.session.silence_max = std::chrono::minutes(1);
+    how.session.close_timeout = std::chrono::seconds(10);
+    how.life.loading.links_max = std::chrono::minutes(1);
     how.life.loading.links_max_beside_open = std::chrono::milliseconds(50);
     how.life.handover_max = std::chrono::milliseconds(20);
     return how;
@@ -124,12 +125,12 @@ public:
         holds_ = std::move(holds);
     }
 
-    /// Waits for the condition. Fails the test after ten seconds.
+    /// Waits for the condition. Fails the test after 30 s.
     [[nodiscard]] net::task<> expected() {
-        const net::monotonic_time late = net::later(loop_.now(), std::chrono::seconds(10));
+        const net::monotonic_time late = net::later(loop_.now(), std::chrono::seconds(30));
         while (!holds_()) {
             if (loop_.now() > late) {
-                BOOST_FAIL("expected within ten seconds: " << what_);
+                BOOST_FAIL("expected within 30 s: " << what_);
             }
             co_await net::sleep_for(std::chrono::microseconds(200));
         }

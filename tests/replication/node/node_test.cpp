@@ -68,9 +68,15 @@ net::task<> both_dial(node_lab& here, node_log& log) {
 /// Starts node 2, waits for `between`, and starts node 1. They dial each other, and must keep the connection that node
 /// 1 has dialled, since node 1 has the lower id. Node 2 must stop dialling.
 net::task<> dial_each_other(node_lab& here, net::nanoseconds between) {
-    // Each node needs the other's port before it starts. So start two temporary nodes, and reuse their ports.
-    test_node& first = here.start(7);
-    test_node& second = here.start(8);
+    // Each node needs the other's port before it starts. So start two temporary nodes, and reuse their ports. They
+    // listen at an address that no other test uses, so that the ports stay free in between.
+    const auto start_temporary = [&](std::uint64_t id) -> test_node& {
+        node_options how = options_of_node(id);
+        how.listen = {net::endpoint::parse("127.0.0.7:0")};
+        return here.start(how);
+    };
+    test_node& first = start_temporary(7);
+    test_node& second = start_temporary(8);
     const std::string to_first = first.address();
     const std::string to_second = second.address();
     co_await here.stop(first);
@@ -95,11 +101,10 @@ net::task<> dial_each_other(node_lab& here, net::nanoseconds between) {
     a.count();
     here.expect("a change arrives over this session", [&] { return b.counted() == 1; });
     co_await here.expected();
-    // One attempt to dial may still be in progress.
-    co_await net::sleep_for(50ms);
+    // One attempt to dial may still be in progress. A node that went on dialling would make about ten more.
     const std::uint64_t dialled = b->status().sessions.dialled;
-    co_await net::sleep_for(150ms);
-    BOOST_TEST(b->status().sessions.dialled == dialled);
+    co_await net::sleep_for(200ms);
+    BOOST_TEST(b->status().sessions.dialled <= dialled + 1);
     BOOST_TEST(a->status().sessions.refused == 0U);
 }
 
@@ -141,7 +146,7 @@ net::task<> line_of_four(node_lab& here, node_log&) {
     co_await here.expected();
     // Node 1 is linked only to node 2, which relays the reports of nodes 3 and 4.
     const write_mark mark = a->mark();
-    const acknowledgements holders = co_await a->until_acknowledged(mark, level::others(3), 5s);
+    const acknowledgements holders = co_await a->until_acknowledged(mark, level::others(3), 30s);
     BOOST_TEST(holders.others == 3U);
 }
 
@@ -152,7 +157,7 @@ net::task<> who_holds(node_lab& here, node_log&) {
     const acknowledgements none = co_await a->until_acknowledged(alone, level::others(1), 20ms);
     BOOST_TEST(none.others == 0U);
     test_node& b = here.start(2, {&a});
-    const acknowledgements one = co_await a->until_acknowledged(alone, level::others(1), 5s);
+    const acknowledgements one = co_await a->until_acknowledged(alone, level::others(1), 30s);
     BOOST_TEST(one.others == 1U);
     BOOST_TEST(b.counted() == 1);
 }

@@ -91,7 +91,9 @@ net::task<> notify_twice(net::scope& children, detail::notifier* subscribers, co
     subscribers->notify(true);
     subscribers->notify(false);
     BOOST_TEST(!*was_told);
-    co_await net::sleep_for(5ms);
+    for (int sleeps = 0; sleeps < 5; ++sleeps) {
+        co_await net::sleep_for(1ms);
+    }
     BOOST_TEST(*was_told);
 }
 

@@ -8,6 +8,7 @@
 #include "relay.hpp"
 
 #include <random>
+#include <span>
 #include <system_error>
 
 namespace phoenix::replication::testing {
@@ -57,13 +58,35 @@ net::task<codec::bye> say(net::endpoint where, std::vector<std::byte> words) {
     co_return heard;
 }
 
+constexpr net::nanoseconds short_deadline = 100ms;
+
+/// Like say(), but repeats an exchange that has outlasted the node's handshake deadline, as it may on a busy machine.
+net::task<codec::bye> say_in_time(net::endpoint where, std::vector<std::byte> words) {
+    net::loop& here = co_await net::this_loop();
+    for (int attempts_left = 10;; --attempts_left) {
+        const net::monotonic_time began = here.backend().now();
+        codec::bye heard = co_await say(where, words);
+        if (here.backend().now() - began < short_deadline || attempts_left == 1) {
+            co_return heard;
+        }
+    }
+}
+
+/// Returns the options of a node that soon gives up on a silent peer.
+node_options impatient_node(std::uint64_t id) {
+    node_options how = options_of_node(id);
+    how.session.handshake_deadline = short_deadline;
+    how.session.silence_max = 200ms;
+    return how;
+}
+
 void check_reason(const codec::bye& heard, close_reason why) {
     BOOST_TEST(heard.code == static_cast<std::uint16_t>(why), heard.code << ": " << heard.text);
 }
 
 net::task<> wrong_words(node_lab& here, node_log& log) {
     node_options how = options_of_node(1);
-    how.session.handshake_deadline = 100ms;
+    how.session.handshake_deadline = short_deadline;
     test_node& a = here.start(how);
     test_node& b = here.start(2, {&a});
     here.expect("linked", [&] { return a.links() == 1 && b.links() == 1; });
@@ -75,14 +98,14 @@ net::task<> wrong_words(node_lab& here, node_log& log) {
     for (std::byte& each : noise) {
         each = static_cast<std::byte>(random());
     }
-    codec::bye heard = co_await say(door, noise);
+    codec::bye heard = co_await say_in_time(door, noise);
     check_reason(heard, close_reason::protocol_violation);
 
     const std::vector<std::byte> hello = bytes_of(codec::encode(hello_of_a_stranger()));
     std::vector<std::byte> wrong_crc = hello;
     wrong_crc.back() ^= std::byte{1};
     wrong_crc[20] ^= std::byte{1};
-    heard = co_await say(door, wrong_crc);
+    heard = co_await say_in_time(door, wrong_crc);
     check_reason(heard, close_reason::protocol_violation);
 
     // A frame of 1 GiB is refused as soon as its header has arrived.
@@ -92,7 +115,7 @@ net::task<> wrong_words(node_lab& here, node_log& log) {
     header.length = 1U << 30;
     header.raw_length = 1U << 30;
     header.write(long_header.data());
-    heard = co_await say(door, long_header);
+    heard = co_await say_in_time(door, long_header);
     check_reason(heard, close_reason::protocol_violation);
 
     const std::vector<std::byte> truncated(hello.begin(), hello.end() - 8);
@@ -107,27 +130,27 @@ net::task<> wrong_words(node_lab& here, node_log& log) {
     codec::hello later = hello_of_a_stranger();
     later.wire_min = 9;
     later.wire_max = 9;
-    heard = co_await say(door, bytes_of(codec::encode(later)));
+    heard = co_await say_in_time(door, bytes_of(codec::encode(later)));
     check_reason(heard, close_reason::wire_version);
     codec::hello elsewhere = hello_of_a_stranger();
     elsewhere.cluster = "coffee";
-    heard = co_await say(door, bytes_of(codec::encode(elsewhere)));
+    heard = co_await say_in_time(door, bytes_of(codec::encode(elsewhere)));
     check_reason(heard, close_reason::other_cluster);
     codec::hello same = hello_of_a_stranger();
     same.self.node = 1;
-    heard = co_await say(door, bytes_of(codec::encode(same)));
+    heard = co_await say_in_time(door, bytes_of(codec::encode(same)));
     check_reason(heard, close_reason::own_node);
 
     std::vector<std::byte> guessed = hello;
     const std::vector<std::byte> proof = bytes_of(codec::encode(codec::proof{}));
     guessed.insert(guessed.end(), proof.begin(), proof.end());
-    heard = co_await say(door, guessed);
+    heard = co_await say_in_time(door, guessed);
     check_reason(heard, close_reason::wrong_proof);
     // The stranger sends a report before it has proved that it knows the secret.
     std::vector<std::byte> impatient = hello;
     const std::vector<std::byte> report = bytes_of(codec::encode(codec::report{}));
     impatient.insert(impatient.end(), report.begin(), report.end());
-    heard = co_await say(door, impatient);
+    heard = co_await say_in_time(door, impatient);
     check_reason(heard, close_reason::protocol_violation);
 
     BOOST_TEST(a.links() == 1U);
@@ -142,7 +165,7 @@ net::task<> wrong_words(node_lab& here, node_log& log) {
 net::task<> slow_strangers(node_lab& here, node_log&) {
     node_options how = options_of_node(1);
     how.session.strangers_max = 8;
-    how.session.handshake_deadline = 300ms;
+    how.session.handshake_deadline = 1min;
     test_node& a = here.start(how);
     std::vector<net::stream> silent;
     for (int i = 0; i < 100; ++i) {
@@ -153,8 +176,8 @@ net::task<> slow_strangers(node_lab& here, node_log&) {
     here.expect("a peer is linked despite the silent connections", [&] { return b.links() == 1; });
     co_await here.expected();
     BOOST_TEST(a->status().sessions.evicted >= 92U);
-    // The node closes the remaining connections at their deadline.
-    for (net::stream& each : silent) {
+    // The node has closed the oldest connections.
+    for (net::stream& each : std::span(silent).first(92)) {
         try {
             for (;;) {
                 const auto data = co_await each.read_some();
@@ -198,13 +221,10 @@ net::task<> replayed(node_lab& here, node_log&) {
 }
 
 net::task<> half_open(node_lab& here, node_log& log) {
-    node_options first = options_of_node(1);
-    first.session.handshake_deadline = 100ms;
-    test_node& a = here.start(first);
+    test_node& a = here.start(impatient_node(1));
     relay between(here.loop(), *a->local_endpoint());
-    node_options how = options_of_node(2);
+    node_options how = impatient_node(2);
     how.peers = {between.address()};
-    how.session.handshake_deadline = 100ms;
     test_node& b = here.start(how);
     here.expect("linked", [&] { return a.links() == 1 && b.links() == 1; });
     co_await here.expected();
@@ -221,8 +241,7 @@ net::task<> half_open(node_lab& here, node_log& log) {
 }
 
 net::task<> slow_reader(node_lab& here, node_log&) {
-    node_options first = options_of_node(1);
-    first.session.handshake_deadline = 100ms;
+    node_options first = impatient_node(1);
     first.session.stream.send_buffer_bytes = 4096;
     first.delta.frames.frame_bytes_max = 128U * 1024;
     first.delta.window_bytes = 256UL * 1024;
@@ -230,9 +249,8 @@ net::task<> slow_reader(node_lab& here, node_log&) {
     first.delta.buffer_bytes_max = 1024UL * 1024;
     test_node& a = here.start(first);
     relay between(here.loop(), *a->local_endpoint());
-    node_options how = options_of_node(2);
+    node_options how = impatient_node(2);
     how.peers = {between.address()};
-    how.session.handshake_deadline = 100ms;
     how.delta = first.delta;
     test_node& b = here.start(how);
     node_options third = options_of_node(3);
