@@ -12,6 +12,9 @@ struct list_reaper {
     ~list_reaper() {
         thread_frames.are_closed = true;
         release_frames();
+        for (frame_list& list : thread_frames.classes) {
+            list.count_max = 0;
+        }
     }
 };
 
@@ -39,8 +42,9 @@ void frame_deallocate_slow(void* block, std::size_t size_class) noexcept {
     }
     static thread_local const list_reaper reaper;
     frame_list& list = thread_frames.classes[size_class];
-    const bool full = list.count * (size_class + 1) * frame_granularity_bytes >= frame_list_limit_bytes;
-    if (full) {
+    list.count_max =
+        static_cast<std::uint32_t>(frame_list_limit_bytes / ((size_class + 1) * frame_granularity_bytes));
+    if (list.count >= list.count_max) {
         ::operator delete(block);
         return;
     }

@@ -19,6 +19,8 @@ inline constexpr std::size_t frame_list_limit_bytes = std::size_t{1} << 20;
 struct frame_list {
     void* head = nullptr;
     std::uint32_t count = 0;
+    /// 0 until the thread has arranged to free its lists when it ends, and again after that.
+    std::uint32_t count_max = 0;
 };
 
 struct frame_lists {
@@ -60,8 +62,7 @@ inline void frame_deallocate(void* block, std::size_t bytes) noexcept {
         return;
     }
     frame_list& list = thread_frames.classes[size_class];
-    if (list.count == 0 || list.count * (size_class + 1) * frame_granularity_bytes >= frame_list_limit_bytes)
-        [[unlikely]] {
+    if (list.count >= list.count_max) [[unlikely]] {
         frame_deallocate_slow(block, size_class);
         return;
     }
