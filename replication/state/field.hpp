@@ -28,6 +28,7 @@
 #include <concepts>
 #include <cstdint>
 #include <functional>
+#include <memory>
 #include <optional>
 #include <type_traits>
 #include <utility>
@@ -75,7 +76,7 @@ public:
         detail::check_argument<Change>();
         detail::check_change<T, std::decay_t<Change>>();
         using operation = typename slot_type::template operation<std::decay_t<Change>>;
-        return apply<operation, std::decay_t<Change>>(&slot(), std::forward<Change>(change), wanted, timeout);
+        return apply<operation>(std::forward<Change>(change), wanted, timeout);
     }
 
     template <class Change>
@@ -90,7 +91,7 @@ public:
         static_assert(!detail::mergeable<T>, "a CRDT cannot be assigned: change it with update()");
         static_assert(std::convertible_to<Value, T>, "set() expects a value of the field's type");
         detail::check_argument<Value>();
-        return apply<typename slot_type::assignment, T>(&slot(), std::forward<Value>(value), wanted, timeout);
+        return apply<typename slot_type::assignment>(std::forward<Value>(value), wanted, timeout);
     }
 
     template <class Value>
@@ -162,13 +163,12 @@ private:
     [[nodiscard]] slot_type& slot() const { return static_cast<slot_type&>(any_slot()); }
 
     template <class Operation, class Argument>
-    [[nodiscard]] static net::task<update_result> apply(slot_type* slot, Argument argument, level wanted,
-                                                        net::nanoseconds timeout) {
-        Operation change(*slot, argument);
-        if (slot->try_update(change, wanted)) {
-            co_return update_result();
-        }
-        co_return co_await slot->update(&change, wanted, timeout);
+    [[nodiscard]] net::task<update_result> apply(Argument&& argument, const level& wanted,
+                                                 net::nanoseconds timeout) {
+        slot_type& target = slot();
+        std::unique_ptr<detail::field_operation> change(
+            new Operation(target, std::forward<Argument>(argument)));
+        return target.update(std::move(change), wanted, timeout);
     }
 
     [[nodiscard]] static net::task<std::optional<conflict_of<T>>> find_conflict(slot_type* slot,

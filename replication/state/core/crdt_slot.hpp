@@ -44,9 +44,9 @@ private:
             change(slot_.local_, unused, slot_.local_writer());
         }
 
-        void apply_to_cell(object_store& store, const cell_times& times) final {
-            store.edit<cell<T>>(slot_.key(), [&](const typename cell<T>::editor& target) {
-                target.change(times.now, times.deadline,
+        void apply_to_cell(const cell_change& how) final {
+            how.store.edit<cell<T>>(slot_.key(), [&](const typename cell<T>::editor& target) {
+                target.change(how.now, how.deadline,
                               [&](T& state, T& delta) { change(state, delta, target.here); });
             });
         }
@@ -61,8 +61,6 @@ private:
 
     protected:
         explicit any_operation(crdt_slot& slot) noexcept : slot_(slot) {}
-
-        ~any_operation() = default;
 
         /// Changes `state`, and joins the change into `delta`.
         virtual void change(T& state, T& delta, const crdt::replica_id& writer) = 0;
@@ -90,7 +88,7 @@ template <crdt::delta_crdt T>
 template <class Function>
 class crdt_slot<T>::operation final : public any_operation {
 public:
-    operation(crdt_slot& slot, Function& function) noexcept : any_operation(slot), function_(function) {}
+    operation(crdt_slot& slot, Function function) : any_operation(slot), function_(std::move(function)) {}
 
 private:
     void change(T& state, T& delta, const crdt::replica_id& writer) override {
@@ -114,7 +112,7 @@ private:
         }
     }
 
-    Function& function_;
+    Function function_;
 };
 
 } // namespace phoenix::replication::state::detail

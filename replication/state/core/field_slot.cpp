@@ -16,10 +16,12 @@ namespace phoenix::replication::state::detail {
 
 namespace {
 
-void refuse_level(tier where, const level& wanted) {
-    if (!wanted.is_local()) {
-        throw refusal("the tier " + std::string(to_text(where)) +
-                      " has no consistency levels: leave the level out, or choose another tier");
+void check_disk(const field_context& with, const level& promised) {
+    if (promised.is_durable() && !with.has_disk) {
+        throw refusal("the tier persistent needs a disk: set node_options::directory");
+    }
+    if (promised.is_durable() && with.store->is_disk_full()) {
+        throw refusal("the disk of this node is full or has failed");
     }
 }
 
@@ -63,40 +65,48 @@ bool field_slot::is_in_store() const noexcept {
     return epoch_.where == tier::crdt || epoch_.where == tier::persistent;
 }
 
-durability_level field_slot::durability() const noexcept {
-    const durability_level declared = field_.declared.durability();
-    if (epoch_.where == tier::persistent) {
-        return std::max(declared, durability_level::disk);
-    }
+level field_slot::promised_level() const noexcept {
+    const policy& rules = field_.declared;
     // A field is demoted to `crdt` so that its updates need not wait.
-    return epoch_.where == field_.declared.consistency() ? declared : durability_level::memory;
+    const bool keeps_declared = epoch_.where == tier::persistent || epoch_.where == rules.consistency();
+    const durability_level declared = keeps_declared ? rules.durability() : durability_level::memory;
+    if (declared == durability_level::replicated) {
+        return level::nodes(rules.factor()).durable();
+    }
+    const bool needs_disk = declared == durability_level::disk || epoch_.where == tier::persistent;
+    return needs_disk ? level::local.durable() : level::local;
+}
+
+void field_slot::learn(const tier_epoch& seen) noexcept {
+    if (seen != epoch_ && (!is_recorded_ || seen > epoch_)) {
+        epoch_ = seen;
+        is_adopted_ = false;
+    }
+    is_recorded_ = true;
+}
+
+void field_slot::find_cell() {
+    object_ = with_.store->find_object(*field_.stored, key_);
+    if (object_ == nullptr) {
+        summary_ = {std::nullopt, never};
+        return;
+    }
+    place_ = object_->place();
+    seen_change_ = object_->changed();
+    summary_ = field_.cells->summarize(*object_);
+    if (summary_.mark) {
+        learn(*summary_.mark);
+    }
 }
 
 void field_slot::refresh() {
-    const auto learn = [this](const tier_epoch& seen) {
-        if (seen != epoch_ && (!is_recorded_ || seen > epoch_)) {
-            epoch_ = seen;
-            is_adopted_ = false;
-        }
-        is_recorded_ = true;
-    };
     if (epoch_.where == tier::cache) {
         return;
     }
-    const object_table& objects = with_.store->table();
-    if (object_ = objects.find_at(place_);
-        object_ == nullptr || &object_->type() != field_.stored || object_->key() != key_) {
-        object_ = objects.find(*field_.stored, key_);
-    }
-    if (object_ == nullptr) {
-        summary_ = {std::nullopt, never};
-    } else if (object_->changed() != seen_change_) {
-        place_ = object_->place();
-        seen_change_ = object_->changed();
-        summary_ = field_.cells->summarize(*object_);
-        if (summary_.mark) {
-            learn(*summary_.mark);
-        }
+    // No two objects have the same change number.
+    object_ = with_.store->table().find_at(place_);
+    if (object_ == nullptr || object_->changed() != seen_change_) {
+        find_cell();
     }
     if (seen_moves_ != with_.agreed.moves()) [[unlikely]] {
         seen_moves_ = with_.agreed.moves();
@@ -141,14 +151,22 @@ net::task<> field_slot::until_ready(net::monotonic_time deadline) {
 // --- Updates.
 
 void field_slot::check_declaration() const {
-    if (with_.schema.is_disputed(field_.index)) {
-        throw refusal(with_.schema.why_disputed(field_.index));
+    if (with_.schema.is_disputed(field_.index)) [[unlikely]] {
+        throw_disputed();
     }
 }
 
-void field_slot::check_store() {
+void field_slot::check_no_level(const level& wanted) const {
+    if (!wanted.is_local()) [[unlikely]] {
+        throw_no_levels();
+    }
+}
+
+void field_slot::check_store() const {
     try {
-        with_.store->check_change(*field_.stored, key_);
+        if (!with_.store->can_change(*field_.stored, key_)) [[unlikely]] {
+            with_.store->check_change(*field_.stored, key_);
+        }
     } catch (const std::system_error& e) {
         throw refusal(e.what());
     }
@@ -174,108 +192,82 @@ void field_slot::change_local(field_operation& change) {
     change.apply_locally();
 }
 
-void field_slot::change_cell(field_operation& change) {
-    const auto ttl = field_.declared.ttl();
+bool field_slot::change_cell(field_operation& change, bool is_awaited) {
+    check_store();
+    const bool had_delta = is_awaited && object_ != nullptr && field_.cells->has_delta(*object_);
+    const std::optional<std::chrono::microseconds> ttl = field_.declared.ttl();
     // An earlier release of the program may have set a deadline, even if this one has no TTL.
     const std::uint64_t now = ttl || summary_.deadline != never ? with_.store->wall_time() : 0;
-    const auto lifetime = std::chrono::microseconds(ttl.value_or(std::chrono::milliseconds(0)));
+    const std::uint64_t deadline = ttl ? now + static_cast<std::uint64_t>(ttl->count()) : never;
     with_.store->table().locate(*field_.stored, key_, place_);
-    change.apply_to_cell(*with_.store,
-                         {now, ttl ? now + static_cast<std::uint64_t>(lifetime.count()) : never});
+    change.apply_to_cell({*with_.store, object_, now, deadline});
+    if (object_ != nullptr) {
+        seen_change_ = object_->changed();
+        summary_.deadline = deadline;
+    } else {
+        find_cell();
+    }
+    return is_awaited && !had_delta && object_ != nullptr && field_.cells->has_delta(*object_);
 }
 
-bool field_slot::try_update(field_operation& change, const level& wanted) {
-    if (!is_ready() || !wanted.is_local() || with_.schema.is_disputed(field_.index)) {
-        return false;
-    }
-    try {
-        if (epoch_.where == tier::local) {
-            change_local(change);
-        } else if (epoch_.where == tier::crdt && durability() == durability_level::memory &&
-                   with_.store->can_change(*field_.stored, key_)) {
-            change_cell(change);
-        } else {
-            return false;
-        }
-    } catch (const refusal&) {
-        return false;
-    }
-    with_.count(epoch_.where, update_outcome::done);
-    return true;
-}
-
-net::task<update_result> field_slot::update(field_operation* change, level wanted, net::nanoseconds timeout) {
+// The usual paths are all in this coroutine, since a nested one would cost more than the rest of a quick update.
+net::task<update_result> field_slot::update(std::unique_ptr<field_operation> change, level wanted,
+                                            net::nanoseconds timeout) {
     const net::monotonic_time deadline = net::later(with_.loop.now(), timeout);
-    std::optional<update_result> result;
+    update_result result;
     try {
-        while (!result) {
-            if (!is_ready()) {
-                co_await until_ready(deadline);
+        if (!is_ready()) {
+            co_await until_ready(deadline);
+        }
+        check_declaration();
+        if (epoch_.where == tier::consensus) {
+            std::optional<update_result> agreed = co_await update_agreed(change.get(), wanted, deadline);
+            if (!agreed) {
+                co_return co_await update(std::move(change), wanted, time_left(deadline));
             }
-            check_declaration();
-            if (epoch_.where == tier::consensus) {
-                result = co_await update_agreed(change, wanted, deadline);
-            } else if (is_in_store()) {
-                result = co_await update_stored(change, wanted, deadline);
-            } else if (epoch_.where == tier::cache) {
-                refuse_level(tier::cache, wanted);
-                result = co_await update_cached(change, deadline);
-            } else {
-                refuse_level(tier::local, wanted);
-                change_local(*change);
-                result.emplace();
+            result = *std::move(agreed);
+        } else if (is_in_store()) {
+            const level promised = promised_level();
+            check_disk(with_, promised);
+            const bool has_own_delta = change_cell(*change, !promised.is_local() || !wanted.is_local());
+            if (!promised.is_local() && !PHOENIX_PLANTED(persistent_field_not_awaited)) {
+                const acknowledgements kept =
+                    co_await with_.host.acknowledge_writes(has_own_delta, promised, time_left(deadline));
+                if (!kept) {
+                    result = not_on_disk(kept);
+                }
             }
+            if (result && !wanted.is_local()) {
+                result = co_await until_level(
+                    with_.host.acknowledge_writes(has_own_delta, wanted, time_left(deadline)));
+            }
+        } else if (epoch_.where == tier::cache) {
+            check_no_level(wanted);
+            result = co_await update_cached(*change, deadline);
+        } else {
+            check_no_level(wanted);
+            change_local(*change);
         }
     } catch (const refusal& why) {
         result = update_result::rejected(why.what());
     }
-    with_.count(epoch_.where, result->outcome);
-    co_return named(*std::move(result));
+    with_.count(epoch_.where, result.outcome);
+    if (result) [[likely]] {
+        co_return update_result();
+    }
+    co_return named(std::move(result));
 }
 
-net::task<update_result> field_slot::update_stored(field_operation* change, level wanted,
-                                                   net::monotonic_time deadline) {
-    const durability_level promised = durability();
-    if (promised != durability_level::memory && !with_.has_disk) {
-        throw refusal("the tier persistent needs a disk: set node_options::directory");
+net::task<update_result> field_slot::update_cached(field_operation& change, net::monotonic_time deadline) {
+    if (!change.is_blind()) {
+        return swap_cached(&change, deadline);
     }
-    if (promised != durability_level::memory && with_.store->is_disk_full()) {
-        throw refusal("the disk of this node is full or has failed");
-    }
-    check_store();
-    const bool had_delta = object_ != nullptr && field_.cells->has_delta(*object_);
-    change_cell(*change);
-    refresh();
-    const bool has_own_delta = !had_delta && object_ != nullptr && field_.cells->has_delta(*object_);
-
-    if (promised != durability_level::memory && !PHOENIX_PLANTED(persistent_field_not_awaited)) {
-        const level disks = promised == durability_level::disk
-                                ? level::local.durable()
-                                : level::nodes(field_.declared.factor()).durable();
-        const acknowledgements kept =
-            co_await with_.host.acknowledge_writes(has_own_delta, disks, time_left(deadline));
-        if (!kept) {
-            const std::size_t needed = promised == durability_level::disk ? 1 : field_.declared.factor();
-            co_return update_result::unconfirmed("expected the update on " + std::to_string(needed) +
-                                                 (needed == 1 ? " disk; " : " disks; ") + to_text(kept));
-        }
-    }
-    if (!wanted.is_local()) {
-        const acknowledgements more =
-            co_await with_.host.acknowledge_writes(has_own_delta, wanted, time_left(deadline));
-        if (!more) {
-            co_return update_result::unconfirmed(to_text(more));
-        }
-    }
-    co_return update_result();
-}
-
-net::task<update_result> field_slot::update_cached(field_operation* change, net::monotonic_time deadline) {
     const net::nanoseconds ttl = field_.declared.ttl().value_or(std::chrono::milliseconds(0));
-    if (change->is_blind()) {
-        encoded_state next = change->apply_to_cached({});
-        co_return co_await with_.cache.put(key_, std::move(next), ttl, time_left(deadline));
-    }
+    return with_.cache.put(key_, change.apply_to_cached({}), ttl, time_left(deadline));
+}
+
+net::task<update_result> field_slot::swap_cached(field_operation* change, net::monotonic_time deadline) {
+    const net::nanoseconds ttl = field_.declared.ttl().value_or(std::chrono::milliseconds(0));
     for (;;) {
         const std::optional<cache_entry> before = co_await with_.cache.get(key_, time_left(deadline));
         encoded_state next = change->apply_to_cached(before ? encoded_view(before->value) : encoded_view());
@@ -353,7 +345,7 @@ net::task<field_source> field_slot::fetch(level wanted, net::monotonic_time dead
             co_await catch_up(deadline);
             co_await commit_late_changes(deadline);
         } else if (!is_in_store()) {
-            refuse_level(epoch_.where, wanted);
+            check_no_level(wanted);
         } else if (!wanted.is_local()) {
             const acknowledgements fresh = co_await with_.host.read_barrier(wanted, time_left(deadline));
             if (!fresh) {

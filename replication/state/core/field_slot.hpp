@@ -8,6 +8,7 @@
 // the cell are joined into the group's state. After a demotion, the group's state is joined into the cell.
 #pragma once
 
+#include <phoenix/net/core/frame_pool.hpp>
 #include <phoenix/net/semaphore.hpp>
 #include <phoenix/net/task.hpp>
 #include <phoenix/net/time.hpp>
@@ -20,6 +21,7 @@
 #include <cstddef>
 #include <cstdint>
 #include <limits>
+#include <memory>
 #include <optional>
 #include <stdexcept>
 #include <string>
@@ -33,17 +35,23 @@ struct refusal : std::runtime_error {
     using std::runtime_error::runtime_error;
 };
 
-/// The times for a change of a cell, in cluster time: see cell::editor::change().
-struct cell_times {
+/// The circumstances of a change of a cell.
+struct cell_change {
+    object_store& store;
+    /// The cell before the change; null if there is none.
+    const stored_object* before;
+    /// In cluster time: see cell::editor::change().
     std::uint64_t now;
     std::uint64_t deadline;
 };
 
 /// An update, in the form that each tier needs. The functions may throw `refusal`.
-class field_operation {
+class field_operation : public net::detail::pooled {
 public:
+    virtual ~field_operation() = default;
+
     virtual void apply_locally() = 0;
-    virtual void apply_to_cell(object_store& store, const cell_times& times) = 0;
+    virtual void apply_to_cell(const cell_change& how) = 0;
     [[nodiscard]] virtual encoded_state apply_to_agreed(encoded_view state,
                                                         const crdt::replica_id& writer) = 0;
 
@@ -52,9 +60,6 @@ public:
 
     /// True if the result does not depend on the present value.
     [[nodiscard]] virtual bool is_blind() const noexcept { return false; }
-
-protected:
-    ~field_operation() = default;
 };
 
 /// The place of a field's present value. Valid until the caller is suspended.
@@ -97,10 +102,7 @@ public:
 
     // --- Updates. Exceptions of the user's function propagate.
 
-    /// Carries out an update that need not wait. Returns false, without any effect, if update() must be awaited.
-    [[nodiscard]] bool try_update(field_operation& change, const level& wanted);
-
-    [[nodiscard]] net::task<update_result> update(field_operation* change, level wanted,
+    [[nodiscard]] net::task<update_result> update(std::unique_ptr<field_operation> change, level wanted,
                                                   net::nanoseconds timeout);
     [[nodiscard]] net::task<update_result> invalidate(net::nanoseconds timeout);
 
@@ -172,27 +174,36 @@ private:
 
     // field_slot.cpp
     [[nodiscard]] bool is_in_store() const noexcept;
-    [[nodiscard]] durability_level durability() const noexcept;
+    /// Returns the level at which the policy's durability is met in the present tier.
+    [[nodiscard]] level promised_level() const noexcept;
     [[nodiscard]] bool is_ready();
     [[nodiscard]] net::task<> until_ready(net::monotonic_time deadline);
     [[nodiscard]] net::task<> until_loaded(net::monotonic_time deadline);
     void refresh();
+    void find_cell();
+    void learn(const tier_epoch& seen) noexcept;
     void check_declaration() const;
-    void check_store();
+    void check_no_level(const level& wanted) const;
+    void check_store() const;
     void expire_local();
     void change_local(field_operation& change);
-    void change_cell(field_operation& change);
+    /// Returns true if the change has certainly made a delta: see field_host::acknowledge_writes().
+    bool change_cell(field_operation& change, bool is_awaited);
     [[nodiscard]] field_source present();
-    [[nodiscard]] net::task<update_result> update_stored(field_operation* change, level wanted,
+    [[nodiscard]] net::task<update_result> update_cached(field_operation& change,
                                                          net::monotonic_time deadline);
-    [[nodiscard]] net::task<update_result> update_cached(field_operation* change,
-                                                         net::monotonic_time deadline);
+    [[nodiscard]] net::task<update_result> swap_cached(field_operation* change, net::monotonic_time deadline);
     [[nodiscard]] net::task<field_source> fetch(level wanted, net::monotonic_time deadline);
 
     // field_slot_errors.cpp
     [[nodiscard]] update_result named(update_result result) const;
+    [[nodiscard]] update_result not_on_disk(const acknowledgements& kept) const;
+    [[noreturn]] void throw_disputed() const;
+    [[noreturn]] void throw_no_levels() const;
     [[noreturn]] void throw_unavailable(const refusal& why) const;
     [[nodiscard]] net::nanoseconds time_left(net::monotonic_time deadline) const noexcept;
+    /// Returns the result of an update that was applied, and whose level `waiting` awaits.
+    [[nodiscard]] static net::task<update_result> until_level(net::task<acknowledgements> waiting);
     /// Turns an error of `work` into a refusal. Cancellation propagates.
     [[nodiscard]] static net::task<> or_refuse(net::task<> work);
 
@@ -206,8 +217,6 @@ private:
     /// Without `change`, commits only the late changes. Returns nothing if the field has left the tier.
     [[nodiscard]] net::task<std::optional<update_result>> update_agreed(field_operation* change, level wanted,
                                                                         net::monotonic_time deadline);
-    [[nodiscard]] net::task<update_result> until_applied(std::uint64_t index, level wanted,
-                                                         net::monotonic_time deadline);
     [[nodiscard]] net::task<> commit_late_changes(net::monotonic_time deadline);
 
     // field_slot_moves.cpp

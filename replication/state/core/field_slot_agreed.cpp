@@ -157,7 +157,8 @@ net::task<std::optional<update_result>> field_slot::update_agreed(field_operatio
             if (wanted.is_local()) {
                 co_return update_result();
             }
-            co_return co_await until_applied(sent.index.value, wanted, deadline);
+            co_return co_await until_level(
+                with_.commits.until_applied(sent.index, wanted, time_left(deadline)));
         }
         if (with_.loop.now() >= deadline) {
             throw refusal("other nodes kept changing the field");
@@ -166,13 +167,6 @@ net::task<std::optional<update_result>> field_slot::update_agreed(field_operatio
             co_await net::sleep_for(turn_poll);
         }
     }
-}
-
-net::task<update_result> field_slot::until_applied(std::uint64_t index, level wanted,
-                                                   net::monotonic_time deadline) {
-    const raft::log_index entry{index};
-    const acknowledgements more = co_await with_.commits.until_applied(entry, wanted, time_left(deadline));
-    co_return more ? update_result() : update_result::unconfirmed(to_text(more));
 }
 
 net::task<> field_slot::commit_late_changes(net::monotonic_time deadline) {

@@ -17,6 +17,22 @@ update_result field_slot::named(update_result result) const {
     return result;
 }
 
+update_result field_slot::not_on_disk(const acknowledgements& kept) const {
+    const bool is_replicated = field_.declared.durability() == durability_level::replicated;
+    const std::size_t needed = is_replicated ? field_.declared.factor() : 1;
+    return update_result::unconfirmed("expected the update on " + std::to_string(needed) +
+                                      (needed == 1 ? " disk; " : " disks; ") + to_text(kept));
+}
+
+void field_slot::throw_disputed() const {
+    throw refusal(with_.schema.why_disputed(field_.index));
+}
+
+void field_slot::throw_no_levels() const {
+    throw refusal("the tier " + std::string(to_text(epoch_.where)) +
+                  " has no consistency levels: leave the level out, or choose another tier");
+}
+
 void field_slot::throw_unavailable(const refusal& why) const {
     throw_error(errc::unavailable, "reading " + key_ + ": " + why.what());
 }
@@ -28,6 +44,11 @@ void field_slot::throw_wrong_type() const {
 
 net::nanoseconds field_slot::time_left(net::monotonic_time deadline) const noexcept {
     return std::max(deadline - with_.loop.now(), net::nanoseconds(0));
+}
+
+net::task<update_result> field_slot::until_level(net::task<acknowledgements> waiting) {
+    const acknowledgements found = co_await std::move(waiting);
+    co_return found ? update_result() : update_result::unconfirmed(to_text(found));
 }
 
 net::task<> field_slot::or_refuse(net::task<> work) {

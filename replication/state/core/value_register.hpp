@@ -21,6 +21,7 @@
 #include <cstddef>
 #include <cstdint>
 #include <functional>
+#include <memory>
 #include <optional>
 #include <span>
 #include <string>
@@ -35,7 +36,7 @@ using encoded_value = std::string;
 struct value_version {
     /// The node that wrote the value; 0 for a combination of concurrent writes.
     std::uint64_t writer = 0;
-    /// Counts the writes of each node that led to the value. Empty if the strategy needs no ancestor.
+    /// Counts the writes of each node that led to the value.
     crdt::version_vector clock;
     encoded_value bytes;
 
@@ -45,15 +46,29 @@ struct value_version {
     [[nodiscard]] static value_version read(crdt::byte_reader& in);
 };
 
-struct written_value {
+/// The past of a write, for strategies that need a common ancestor.
+struct write_history {
     static constexpr std::size_t ancestors_max = 8;
 
-    /// A hash of the name of the value's type.
-    std::uint64_t type = 0;
-    value_version latest;
+    /// Counts the writes of each node that led to the value, including this one.
+    crdt::version_vector clock;
     std::vector<value_version> ancestors;
 
-    friend bool operator==(const written_value&, const written_value&) = default;
+    friend bool operator==(const write_history&, const write_history&) = default;
+};
+
+struct written_value {
+    /// A hash of the name of the value's type.
+    std::uint64_t type = 0;
+    std::uint64_t writer = 0;
+    encoded_value bytes;
+    /// Null if the strategy needs no ancestor. Copies share it.
+    std::shared_ptr<const write_history> past;
+
+    /// Returns an empty history if `past` is null.
+    [[nodiscard]] const write_history& history() const noexcept;
+
+    friend bool operator==(const written_value& one, const written_value& other);
 
     void write(crdt::byte_writer& out) const;
     [[nodiscard]] static written_value read(crdt::byte_reader& in);

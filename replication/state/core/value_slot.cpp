@@ -86,19 +86,23 @@ void any_value_slot::any_operation::check(const value_register& /*stored*/, cons
 
 written_value any_value_slot::any_operation::replace(const value_register& stored) {
     const value_rules& rules = slot_.definition().values;
-    const bool needs_value = !is_blind() || stored.size() > 1;
-    const resolved_value before = needs_value ? resolve(stored, rules, slot_.key()) : resolved_value();
+    if (is_blind() && stored.size() <= 1 && !rules.needs_ancestor()) {
+        return {rules.type, slot_.node(), encoded_value(rewrite(std::nullopt)), nullptr};
+    }
+    const resolved_value before = resolve(stored, rules, slot_.key());
     check(stored, before);
     return next_write(stored, rules, before, slot_.node(), rewrite(before.bytes));
 }
 
-void any_value_slot::any_operation::apply_to_cell(object_store& store, const cell_times& times) {
+void any_value_slot::any_operation::apply_to_cell(const cell_change& how) {
     // The user's function runs first, so that an exception leaves the cell as it was.
-    const auto& found = store.read<cell<value_register>>(slot_.key());
-    written_value next = times.now < found.deadline() ? replace(found.state()) : replace(value_register());
-    const crdt::timestamp time = store.stamp();
-    store.edit<cell<value_register>>(slot_.key(), [&](const cell<value_register>::editor& target) {
-        target.change(times.now, times.deadline, [&](value_register& state, value_register& delta) {
+    const cell<value_register>* const found =
+        how.before != nullptr ? &value_cells::cell_in(*how.before) : nullptr;
+    written_value next =
+        found != nullptr && how.now < found->deadline() ? replace(found->state()) : replace(value_register());
+    const crdt::timestamp time = how.store.stamp();
+    how.store.edit<cell<value_register>>(slot_.key(), [&](const cell<value_register>::editor& target) {
+        target.change(how.now, how.deadline, [&](value_register& state, value_register& delta) {
             state.edit(target.here, delta, [&](auto stored) { stored.set(std::move(next), time); });
         });
     });
@@ -160,7 +164,7 @@ std::vector<encoded_value> any_value_slot::siblings_at(const field_source& sourc
     return with_register(source, [](const value_register& stored) {
         std::vector<encoded_value> all;
         for (const auto& each : stored.siblings()) {
-            all.push_back(each.value.latest.bytes);
+            all.push_back(each.value.bytes);
         }
         return all;
     });
@@ -189,9 +193,8 @@ private:
             throw refusal("expected one of the conflict's " + std::to_string(stored.size()) + " writes");
         }
         const auto writes = stored.siblings();
-        kept_ = chosen_
-                    ? *chosen_
-                    : (*std::next(writes.begin(), static_cast<std::ptrdiff_t>(write_))).value.latest.bytes;
+        kept_ = chosen_ ? *chosen_
+                        : (*std::next(writes.begin(), static_cast<std::ptrdiff_t>(write_))).value.bytes;
     }
 
     [[nodiscard]] std::string_view rewrite(std::optional<std::string_view> /*before*/) override {
@@ -210,14 +213,12 @@ private:
 
 net::task<update_result> any_value_slot::keep(std::uint64_t ticket, std::size_t write,
                                               net::nanoseconds timeout) {
-    decision made(*this, ticket, std::nullopt, write);
-    co_return co_await update(&made, level::local, timeout);
+    return update(std::make_unique<decision>(*this, ticket, std::nullopt, write), level::local, timeout);
 }
 
 net::task<update_result> any_value_slot::decide(std::uint64_t ticket, encoded_value chosen,
                                                 net::nanoseconds timeout) {
-    decision made(*this, ticket, std::move(chosen), 0);
-    co_return co_await update(&made, level::local, timeout);
+    return update(std::make_unique<decision>(*this, ticket, std::move(chosen), 0), level::local, timeout);
 }
 
 // --- The tier `local`.

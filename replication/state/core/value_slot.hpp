@@ -33,14 +33,12 @@ public:
 protected:
     class any_operation : public field_operation {
     public:
-        void apply_to_cell(object_store& store, const cell_times& times) final;
+        void apply_to_cell(const cell_change& how) final;
         [[nodiscard]] encoded_state apply_to_agreed(encoded_view bytes, const crdt::replica_id& writer) final;
         [[nodiscard]] encoded_state apply_to_cached(encoded_view entry) final;
 
     protected:
         explicit any_operation(any_value_slot& slot) noexcept : slot_(slot) {}
-
-        ~any_operation() = default;
 
         /// Returns the new value, which is valid until the next operation. `before` is empty if the field is, or if the operation is blind.
         [[nodiscard]] virtual std::string_view rewrite(std::optional<std::string_view> before) = 0;
@@ -82,7 +80,8 @@ public:
     template <class Function>
     class operation final : public any_operation {
     public:
-        operation(value_slot& slot, Function& function) noexcept : any_operation(slot), function_(function) {}
+        operation(value_slot& slot, Function function)
+            : any_operation(slot), function_(std::move(function)) {}
 
     private:
         void apply_locally() override {
@@ -96,12 +95,14 @@ public:
             return to_bytes(value, slot_.buffer());
         }
 
-        Function& function_;
+        Function function_;
     };
 
     class assignment final : public any_operation {
     public:
-        assignment(value_slot& slot, T& value) noexcept : any_operation(slot), value_(value) {}
+        template <class Value>
+        assignment(value_slot& slot, Value&& value)
+            : any_operation(slot), value_(std::forward<Value>(value)) {}
 
     private:
         void apply_locally() override { static_cast<value_slot&>(slot_).local_ = std::move(value_); }
@@ -112,7 +113,7 @@ public:
 
         [[nodiscard]] bool is_blind() const noexcept override { return true; }
 
-        T& value_;
+        T value_;
     };
 
     /// Returns null if the field is empty.
