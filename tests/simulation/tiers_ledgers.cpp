@@ -38,6 +38,11 @@ void tiers_witness::lose_disk(std::uint64_t node) {
     lost_disks_.emplace_back(now(), node);
 }
 
+void tiers_witness::distrust_disk(std::uint64_t node) {
+    world_.note("the disk of node " + std::to_string(node) + " begins to corrupt data");
+    lost_disks_.emplace_back(field_call::never, node);
+}
+
 bool tiers_witness::survives(const field_call& update, std::size_t disks) const {
     // A single disk is that of the writer.
     const auto lost = std::ranges::count_if(lost_disks_, [&](const auto& each) {

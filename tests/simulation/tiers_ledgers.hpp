@@ -40,6 +40,9 @@ public:
 
     void lose_disk(std::uint64_t node);
 
+    /// Records a disk that may lose any update, including later ones.
+    void distrust_disk(std::uint64_t node);
+
     /// True if an update must still exist: its process runs, or one of the `disks` that acknowledged it is left.
     [[nodiscard]] bool survives(const field_call& update, std::size_t disks) const;
 

@@ -1,9 +1,10 @@
 // Agents on 3 to 5 nodes use all tiers of replication/state at once, while networks, disks, processes and clocks fail.
 // A counter and a set move between the tiers. The ledgers (tiers_ledgers.hpp) check each read.
 //
-// In a quarter of the runs, one node loses its disk during the faults. In half of the runs, the faults end with a power
-// failure on all machines. Afterwards, each kind of call must succeed again, and all nodes must read the same. A third
-// of the runs then end with another power failure, which destroys all but one of the disks that acknowledged an update.
+// In a quarter of the runs, one node may lose its disk during the faults. In another sixth, one disk may begin to
+// corrupt data. In half of the runs, the faults end with a power failure on all machines. Afterwards, each kind of call
+// must succeed again, and all nodes must read the same. A third of the runs then end with another power failure, which
+// destroys all but one of the disks that acknowledged an update.
 #include <phoenix/net/error.hpp>
 #include <phoenix/net/file_system.hpp>
 #include <phoenix/net/sim/random.hpp>
@@ -38,6 +39,7 @@ struct tiers_shape {
     replication::state_options state;
     bool are_clocks_close = false;
     bool loses_one_disk = false;
+    bool has_damaging_disk = false;
     bool ends_in_blackout = false;
     /// The number of disks that the last power failure destroys; 0 if there is no such failure.
     std::size_t disks_destroyed = 0;
@@ -77,6 +79,8 @@ struct tiers_shape {
         raft.group.trailing_entries = random.between(0, 20);
         raft.group.uses_leases = random.below(2) == 0;
         drawn.state.cache.lease = std::chrono::milliseconds(random.between(300, 1'000));
+        // The guarantees do not survive the loss of yet another disk.
+        drawn.has_damaging_disk = !drawn.loses_one_disk && drawn.disks_destroyed == 0 && random.below(3) == 0;
         return drawn;
     }
 
@@ -84,7 +88,7 @@ struct tiers_shape {
         net::sim::plan plan = net::sim::plan::drawn_from(seed, tiers_faulty_time);
         // A process ends if its Raft log fails.
         plan.restart_after = 500ms;
-        // The guarantees assume that disks keep what they have confirmed.
+        // At most one disk corrupts data: see damage_disk().
         plan.disk.corrupt_rate = plan.disk.misdirect_rate = 0;
         if (plan.disk.capacity_bytes > 0) {
             plan.disk.capacity_bytes +=
@@ -99,6 +103,7 @@ struct tiers_shape {
 
     [[nodiscard]] std::string describe() const {
         return std::to_string(nodes) + " nodes" + (loses_one_disk ? ", a lost disk" : "") +
+               (has_damaging_disk ? ", a disk that corrupts data" : "") +
                (ends_in_blackout ? ", a power failure on all machines" : "") +
                (disks_destroyed > 0 ? ", disks destroyed at the end: " + std::to_string(disks_destroyed)
                                     : "");
@@ -107,10 +112,10 @@ struct tiers_shape {
 
 class tiers_run {
 public:
-    tiers_run(const net::sim::run_options& how, tiers_shape shape)
-        : shape_(std::move(shape)), random_(how.seed, "tiers events"), machines_(shape_.nodes),
-          witness_(world_), clients_(witness_, shape_.are_clocks_close),
-          world_(how.seed, how.adjusted(shape_.draw_plan(how.seed)), how.journal) {
+    tiers_run(const net::sim::run_options& how, tiers_shape shape, const net::sim::plan& plan)
+        : shape_(std::move(shape)), disk_(plan.disk), random_(how.seed, "tiers events"),
+          machines_(shape_.nodes), witness_(world_), clients_(witness_, shape_.are_clocks_close),
+          world_(how.seed, plan, how.journal) {
         for (std::size_t index = 0; index < machines_.size(); ++index) {
             machines_[index].node =
                 &world_.add_node([this, index](net::sim::node& on) { return run_process(&on, index); });
@@ -200,14 +205,18 @@ private:
     // --- Events.
 
     void disturb() {
-        bool loses_disk = shape_.loses_one_disk;
+        bool loses_disk = shape_.loses_one_disk || shape_.has_damaging_disk;
         while (world_.elapsed() < tiers_faulty_time && witness_.violation().empty()) {
             world_.run_for(std::chrono::milliseconds(random_.between(100, 1'000)));
             if (loses_disk && random_.below(4) == 0 && has_all_voters()) {
                 loses_disk = false;
                 const std::size_t index = random_.below(machines_.size());
                 world_.lose_power(*machines_[index].node);
-                lose_disk(index);
+                if (shape_.has_damaging_disk) {
+                    damage_disk(index);
+                } else {
+                    lose_disk(index);
+                }
                 world_.run_for(10ms);
                 world_.start(*machines_[index].node);
             }
@@ -253,6 +262,13 @@ private:
         witness_.lose_disk(index + 1);
     }
 
+    void damage_disk(std::size_t index) {
+        net::sim::disk_plan damaging = disk_;
+        damaging.corrupt_rate = damaging.misdirect_rate = 30'000;
+        world_.change_disk(*machines_[index].node, damaging);
+        witness_.distrust_disk(index + 1);
+    }
+
     // --- Observations.
 
     /// True if the Raft group survives the loss of any one disk.
@@ -290,6 +306,7 @@ private:
     }
 
     const tiers_shape shape_;
+    const net::sim::disk_plan disk_;
     net::sim::random_source random_;
     std::vector<machine> machines_;
     tiers_witness witness_;
@@ -303,7 +320,9 @@ private:
 
 net::sim::outcome run_tiers(const net::sim::run_options& how) {
     net::sim::random_source random(how.seed, "tiers");
-    return tiers_run(how, tiers_shape::drawn_from(random)).run();
+    tiers_shape shape = tiers_shape::drawn_from(random);
+    shape.has_damaging_disk = shape.has_damaging_disk && !how.without_faults;
+    return tiers_run(how, shape, how.adjusted(shape.draw_plan(how.seed))).run();
 }
 
 } // namespace phoenix::simulation
