@@ -69,6 +69,16 @@ struct open_transfer {
     std::uint64_t id = 0;
 };
 
+/// Links node 0 to node 1, and delivers only the first frames of node 0. A transfer to node 1 stays incomplete.
+void begin_transfer(lab& bench, int frames) {
+    bench.connect(0, 1);
+    bench.hold(0, 1);
+    for (int i = 0; i < frames; ++i) {
+        bench.pass(1ms);
+        bench.let_through(0, 1, 1);
+    }
+}
+
 } // namespace
 
 BOOST_AUTO_TEST_CASE(a_full_batch_is_closed_although_another_is_in_flight) {
@@ -256,12 +266,7 @@ BOOST_AUTO_TEST_CASE(objects_of_an_interrupted_transfer_are_put_into_a_new_batch
     lab bench(3, how);
     fill(bench, 0, 100);
     flush_buffer(bench, 1);
-    bench.connect(0, 1);
-    bench.hold(0, 1);
-    for (int i = 0; i < 8; ++i) {
-        bench.pass(1ms);
-        bench.let_through(0, 1, 1);
-    }
+    begin_transfer(bench, 8);
     const std::size_t came = bench.objects(1).size() - 1;
     BOOST_TEST_REQUIRE(came > 0U);
     bench.restart(0);
@@ -280,12 +285,7 @@ BOOST_AUTO_TEST_CASE(
     lab bench(3, how);
     fill(bench, 0, 100);
     flush_buffer(bench, 2);
-    bench.connect(0, 1);
-    bench.hold(0, 1);
-    for (int i = 0; i < 8; ++i) {
-        bench.pass(1ms);
-        bench.let_through(0, 1, 1);
-    }
+    begin_transfer(bench, 8);
     BOOST_TEST_REQUIRE(bench.objects(1).size() > 0U);
     bench.restart(0);
     bench.connect(2, 1);
@@ -304,12 +304,7 @@ BOOST_AUTO_TEST_CASE(no_objects_are_published_for_a_transfer_while_a_peer_may_st
     fill(bench, 0, 100);
     fill(bench, 1, 1);
     flush_buffer(bench, 1);
-    bench.connect(0, 1);
-    bench.hold(0, 1);
-    for (int i = 0; i < 8; ++i) {
-        bench.pass(1ms);
-        bench.let_through(0, 1, 1);
-    }
+    begin_transfer(bench, 8);
     bench.restart(0);
     BOOST_TEST_REQUIRE(!bench.machine(1).is_covered());
 
@@ -327,12 +322,7 @@ BOOST_AUTO_TEST_CASE(no_objects_are_published_for_a_transfer_while_a_peer_may_st
 BOOST_AUTO_TEST_CASE(a_cancelled_transfer_does_not_end_the_one_in_the_other_direction) {
     lab bench(2, small_buffers());
     fill(bench, 0, 100);
-    bench.connect(0, 1);
-    bench.hold(0, 1);
-    for (int i = 0; i < 3; ++i) {
-        bench.pass(1ms);
-        bench.let_through(0, 1, 1);
-    }
+    begin_transfer(bench, 3);
     BOOST_TEST_REQUIRE(bench.machine(1).is_receiving_transfer());
     // Node 0 cancels a transfer with id 1. The transfer that node 1 requested has the same id, but must continue.
     bench.receive(0, 1, codec::encode(codec::transfer_cancel{1}));
