@@ -117,13 +117,18 @@ void leave_additions_with_absent_remover(trio& here) {
     BOOST_TEST_REQUIRE(here[2]->status().objects == 0U);
 }
 
-/// Node 3 is isolated in the middle of a state transfer, so it has objects without their batches.
-void interrupt_transfer(trio& here) {
-    here.all.kill(here[3].machine());
+/// Node 1 adds the objects "0" to "19", each in a batch of its own.
+void add_large_objects(trio& here) {
     for (int i = 0; i < 20; ++i) {
         add(here[1], std::to_string(i), std::string(30'000, 'x'));
         here.all.run_for(10ms);
     }
+}
+
+/// Node 3 is isolated in the middle of a state transfer, so it has objects without their batches.
+void interrupt_transfer(trio& here) {
+    here.all.kill(here[3].machine());
+    add_large_objects(here);
     here.all.start(here[3].machine());
     BOOST_TEST_REQUIRE(
         here.all.run_until([&] { return here[3].is_running() && here[3]->status().objects > 0; }, 1s));
@@ -310,6 +315,33 @@ BOOST_AUTO_TEST_CASE(a_stopping_node_waits_for_a_peer_to_publish_the_objects_of_
     here.all.run_for(10s);
     BOOST_TEST(here[1]->status().objects == only_here);
     BOOST_TEST(!here[3].has_said("no linked peer has"));
+}
+
+/// A limit in BEHAVIOUR.md. Once the removals are forgotten, nothing distinguishes the objects that were removed from
+/// those that never arrived. The latter must not be lost, so the former reappear.
+BOOST_AUTO_TEST_CASE(a_returning_node_restores_all_objects_of_an_interrupted_transfer_even_removed_ones) {
+    trio here([](node_options& how) {
+        if (how.id == 1) {
+            with_slow_transfers(how);
+        }
+    });
+    here.all.kill(here[2].machine());
+    add_large_objects(here);
+    here.send_away();
+    here.all.start(here[2].machine());
+    BOOST_TEST_REQUIRE(
+        here.all.run_until([&] { return here[2].is_running() && here[2]->status().objects > 0; }, 1s));
+    here.restart(1);
+    here.all.run_for(40s);
+    BOOST_TEST_REQUIRE((here[1]->status().objects > 0U && here[1]->status().objects < 20U));
+    for (int i = 0; i < 20; ++i) {
+        here[1]->open<names>(std::to_string(i)).remove();
+    }
+    here.all.run_for(5s);
+    BOOST_TEST_REQUIRE(here[2]->status().objects == 0U);
+
+    here.let_return();
+    BOOST_TEST(here.all_have(20));
 }
 
 BOOST_AUTO_TEST_CASE(a_node_whose_peers_die_during_its_reload_asks_for_a_restart) {
