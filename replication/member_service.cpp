@@ -52,6 +52,7 @@ void member_options::validate() const {
     expect(is_member_address(address), "address",
            "empty, or HOST:PORT at which other nodes can dial this one (no wildcard, and not port 0)");
     expect(voters_max >= 3 && voters_max <= 7, "voters_max", "from 3 to 7");
+    expect(founding_delay >= net::nanoseconds(0), "founding_delay", "no less than zero");
 }
 
 class member_service::parts {
@@ -90,9 +91,13 @@ private:
     [[nodiscard]] net::task<> save_lists();
     [[nodiscard]] net::task<> keep_list();
     [[nodiscard]] std::string diagnose() const;
+    /// Waits until `founding_due_`. Returns the reason if this node must not found a list; otherwise, an empty string.
+    [[nodiscard]] net::task<std::string> delay_founding(net::monotonic_time deadline);
 
     [[nodiscard]] std::string path() const { return options.directory + "/members"; }
 
+    /// The end of member_options::founding_delay. Unknown until run() begins.
+    net::monotonic_time founding_due_ = net::no_deadline;
     net::event saving_due_;
     net::event keeping_due_;
     detail::change_signal progress_;
@@ -112,6 +117,8 @@ void member_service::parts::changed() {
 
 // NOLINTNEXTLINE(cppcoreguidelines-avoid-reference-coroutine-parameters): with_scope() keeps the scope alive
 net::task<> member_service::parts::serve(net::scope& children, parts* self) {
+    self->founding_due_ = net::later(self->loop.now(), self->options.founding_delay);
+    self->progress_.notify();
     if (self->options.directory.empty()) {
         self->exchange.use(self->exchange.latest());
     } else {
@@ -223,6 +230,20 @@ net::task<list_outcome> member_service::parts::wait(condition is_done, net::nano
     }
 }
 
+net::task<std::string> member_service::parts::delay_founding(net::monotonic_time deadline) {
+    // Other obstacles are checked only once, since a link that is still opening would count as one.
+    std::string obstacle = loop.now() < founding_due_ ? exchange.founding_obstacle() : std::string();
+    while (obstacle.empty() && loop.now() < founding_due_ && exchange.latest().number == 0) {
+        if (loop.now() >= deadline) {
+            co_return "this node has just started, and the members of an existing list may not have dialled "
+                      "it "
+                      "yet: try again";
+        }
+        co_await progress_.wait_until(std::min(founding_due_, deadline));
+    }
+    co_return obstacle;
+}
+
 net::task<list_outcome> member_service::parts::establish(bool recovers, net::nanoseconds timeout) {
     if (!keeper) {
         co_return list_outcome::rejected("expected a node that can vote, found one without a disk");
@@ -231,7 +252,14 @@ net::task<list_outcome> member_service::parts::establish(bool recovers, net::nan
         co_return list_outcome::rejected("this node has no member list");
     }
     const net::monotonic_time deadline = net::later(loop.now(), timeout);
-    net::task<list_outcome> work = recovers ? keeper->recover(timeout) : keeper->found(timeout);
+    if (!recovers) {
+        std::string obstacle = co_await delay_founding(deadline);
+        if (!obstacle.empty()) {
+            co_return list_outcome::rejected(std::move(obstacle));
+        }
+    }
+    const net::nanoseconds left = deadline - loop.now();
+    net::task<list_outcome> work = recovers ? keeper->recover(left) : keeper->found(left);
     list_outcome made;
     try {
         made = co_await std::move(work);

@@ -47,6 +47,9 @@ struct member_options {
     std::string directory = {};
     /// The leader promotes members to voters until there are this many voters: 3 to 7. Use the same value on all nodes.
     std::size_t voters_max = 5;
+    /// A node founds no list for this long after its start. If it is a member that has lost its disk, the other members
+    /// dial it meanwhile. The delay must exceed the time between their attempts (session_options::longest_pause).
+    net::nanoseconds founding_delay = std::chrono::seconds(5);
 
     /// Throws errc::invalid_options with the name of the invalid field.
     void validate() const;
@@ -118,7 +121,8 @@ public:
 
     /// Creates the first list from this node's present members. Rejected if this node cannot vote, or if there is a
     /// list already. Also rejected unless all members and dialled peers are linked to this node and have a
-    /// member_service. Of the members that can vote, only the one with the lowest id may found the list.
+    /// member_service. Of the members that can vote, only the one with the lowest id may found the list. Waits until
+    /// member_options::founding_delay has passed since run() began.
     [[nodiscard]] net::task<list_outcome> found(net::nanoseconds timeout = default_timeout);
 
     /// Waits until the list contains this node with its present address. Rejected if the node has left, or if the list

@@ -52,16 +52,29 @@ bool node_impl::needs_open_peer() const {
     if (source_ == nullptr) {
         return refused_by_ != 0;
     }
-    // The peers may have a list. This node cannot tell, unless it has met one of them, now or before a restart.
     const member_list& members = others().members();
-    return members.number() == 0 && members.rows().size() <= 1 && is_alone() && expects_peers();
+    if (members.number() != 0 || reloads_ > 0) {
+        return false;
+    }
+    // The peers may have a list. This node cannot tell, unless it has met one of them, now or before a restart.
+    if (members.rows().size() <= 1 && is_alone()) {
+        return expects_peers();
+    }
+    // The linked nodes may be newcomers, too. They are not if they have the data of some other process.
+    const auto is_self_or_linked = [this](const auto& origin) {
+        return origin.replica == objects_.self() ||
+               std::ranges::any_of(delta_.reports().links(),
+                                   [&](const auto& link) { return link.second.peer == origin.replica; });
+    };
+    return std::ranges::all_of(delta_.joined(), is_self_or_linked) &&
+           std::ranges::any_of(mesh_.targets(), &target_status::is_missing);
 }
 
 void node_impl::log_blocked_loading(const std::vector<target_status>& targets) {
     const std::string why =
         source_ == nullptr
             ? "node " + std::to_string(refused_by_) + " has refused it as a non-member"
-            : "it has no member list, and has never reached one of its peers: " + describe_missing(targets);
+            : "it has no member list, and these peers may have one: " + describe_missing(targets);
     loop_.log(net::log_level::warning, node_component, "loading_blocked",
               "this node keeps loading, because " + why, {{"node", objects_.self().node}, {"reason", why}});
 }

@@ -75,7 +75,8 @@ struct member_process {
         : voting(own.can_vote
                      ? std::make_unique<replication::raft::raft_service>(here, own.id, raft_options())
                      : nullptr),
-          members(here, {own.address(), own.has_disk() ? "/" : "", voters_max}, voting.get()),
+          // The founder never loses its disk, so it needs no delay.
+          members(here, {own.address(), own.has_disk() ? "/" : "", voters_max, 0s}, voting.get()),
           watch(judge, members), peer(here, ledger::types(), how) {
         if (voting) {
             peer.add(*voting);

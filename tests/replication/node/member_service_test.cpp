@@ -22,6 +22,7 @@
 #include <csignal>
 #include <deque>
 #include <optional>
+#include <set>
 #include <string>
 #include <system_error>
 #include <vector>
@@ -50,6 +51,8 @@ struct host {
     net::sim::node* machine = nullptr;
     node* self = nullptr;
     member_service* members = nullptr;
+    /// The events of all log records.
+    std::set<std::string> events = {};
 
     [[nodiscard]] std::string address() const {
         return "10.0.0." + std::to_string(id) + ":" + std::to_string(port);
@@ -70,6 +73,8 @@ struct host {
     [[nodiscard]] bool holds(const std::string& key) const { return self->open<names>(key)->contains("tea"); }
 
     [[nodiscard]] std::size_t links() const { return self->status().links.size(); }
+
+    [[nodiscard]] bool has_logged(const std::string& event) const { return events.contains(event); }
 };
 
 net::task<> run_parts(net::scope& children, host* own, raft::raft_service* voting) {
@@ -140,7 +145,12 @@ struct lab {
         if (through != nullptr) {
             added.peers = {through->address()};
         }
-        added.machine = &all.add_node([&added](net::sim::node& on) { return run_host(on.here(), &added); });
+        net::loop_options logged;
+        logged.log.sink = [&added](const net::log_record& each) {
+            added.events.emplace(each.event);
+        };
+        added.machine =
+            &all.add_node([&added](net::sim::node& on) { return run_host(on.here(), &added); }, logged);
         all.run_for(1s);
         return added;
     }
@@ -260,6 +270,40 @@ BOOST_AUTO_TEST_CASE(a_newcomer_keeps_loading_while_its_only_peer_is_down) {
     here.all.start(*here[1].machine);
     BOOST_TEST(here.all.run_until([&] { return !newcomer.self->is_loading(); }, 30s));
     BOOST_TEST(newcomer.holds("old"));
+}
+
+BOOST_AUTO_TEST_CASE(newcomers_that_reach_only_each_other_keep_loading) {
+    lab here;
+    here.found({memory});
+    here[1].write("old");
+    here.all.kill(*here[2].machine);
+    const host& third = here.add(disk, &here[2]);
+    const host& fourth = here.add(memory, &here[2]);
+    fourth.self->dial(third.address());
+    fourth.write("early");
+    here.all.run_for(15s);
+    BOOST_TEST(third.holds("early"));
+    BOOST_TEST(third.self->is_loading());
+    BOOST_TEST(fourth.self->is_loading());
+
+    here.all.start(*here[2].machine);
+    BOOST_TEST(here.all.run_until([&] { return !fourth.self->is_loading(); }, 30s));
+    BOOST_TEST(fourth.holds("old"));
+}
+
+BOOST_AUTO_TEST_CASE(without_a_list_nodes_that_have_earlier_data_open_although_a_peer_is_down) {
+    lab here;
+    const host& first = here.add(memory);
+    const host& second = here.add(memory, &first);
+    first.write("old");
+    here.all.run_for(1s);
+    here.all.kill(*first.machine);
+    const host& third = here.add(memory, &first);
+    third.self->dial(second.address());
+    BOOST_TEST_REQUIRE(here.all.run_until([&] { return third.holds("old"); }, 1s));
+    here.all.kill(*second.machine);
+    here.all.run_for(11s);
+    BOOST_TEST(!third.self->is_loading());
 }
 
 BOOST_AUTO_TEST_CASE(a_node_without_the_service_keeps_loading_while_it_is_refused) {
@@ -386,14 +430,38 @@ BOOST_AUTO_TEST_CASE(a_founder_with_an_emptied_disk_founds_no_second_list) {
     BOOST_TEST(first.members->status().voters == (ids{1, 2, 3}));
 }
 
+BOOST_AUTO_TEST_CASE(a_founder_with_an_emptied_disk_and_no_peers_waits_until_the_members_have_dialled_it) {
+    lab here;
+    here.found({disk, disk});
+    host& first = here[1];
+    first.write("old");
+    here.all.run_for(1s);
+    here.all.kill(*first.machine);
+    first.directory = "/second";
+    here.all.run_for(8s);
+    here.all.start(*first.machine);
+    here.all.run_for(10ms);
+    BOOST_TEST_REQUIRE(first.links() == 0U);
+
+    BOOST_TEST(is_outcome(here.finish(first, first.members->found(10ms)), rejected, "has just started"));
+    BOOST_TEST(is_outcome(here.finish(first, first.members->found()), rejected, "already has member list"));
+    here.all.run_for(5s);
+    BOOST_TEST(first.holds("old"));
+}
+
 BOOST_AUTO_TEST_CASE(nodes_of_separately_founded_lists_exchange_nothing) {
     lab here;
     here.found({memory});
     const host& other = here.add(disk);
     BOOST_TEST(here.finish(other, other.members->found()).is_committed());
 
+    other.write("theirs");
+    here[1].write("ours");
     other.self->dial(here[1].address());
     here.all.run_for(5s);
+    BOOST_TEST((!other.holds("ours") && !here[1].holds("theirs")));
+    BOOST_TEST(
+        (other.has_logged("member_list_founded_twice") && here[1].has_logged("member_list_founded_twice")));
     BOOST_TEST(other.links() == 0U);
     BOOST_TEST(other.listed() == ids{3});
     BOOST_TEST(here[1].listed() == (ids{1, 2}));
@@ -625,6 +693,26 @@ BOOST_AUTO_TEST_CASE(an_absent_member_blocks_forgetting_until_it_is_removed_and_
         BOOST_TEST(each.holds("unsent"));
         BOOST_TEST(!each.holds("deleted"));
     }
+}
+
+BOOST_AUTO_TEST_CASE(a_member_with_an_old_list_settles_no_time_at_which_a_newcomer_has_written) {
+    lab here;
+    here.found({disk, disk});
+    const host& late = here[3];
+    here.all.stall_disk(*late.machine, 1min);
+    const host& newcomer = here.add(memory, &here[1]);
+    here.all.run_for(4s);
+    BOOST_TEST_REQUIRE(!newcomer.self->is_loading());
+    here.all.isolate(*newcomer.machine);
+    const std::uint64_t written = newcomer.self->cluster_time();
+    newcomer.write("only here");
+    here.all.run_for(30s);
+    BOOST_TEST_REQUIRE(late.listed() == (ids{1, 2, 3}));
+    BOOST_TEST(late.self->settled_until() < written);
+
+    here.all.rejoin(*newcomer.machine);
+    BOOST_TEST(here.all.run_until([&] { return late.self->settled_until() >= written; }, 1min));
+    BOOST_TEST(late.holds("only here"));
 }
 
 BOOST_AUTO_TEST_CASE(a_surviving_voter_recovers_the_list) {
