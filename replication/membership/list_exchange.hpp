@@ -140,6 +140,8 @@ private:
     [[nodiscard]] bool is_foreign(const link_state& link) const noexcept;
     [[nodiscard]] std::optional<codec::list_row> own_request() const;
     void advance_leaving();
+    /// Sets `to_hand_over_` if it is missing. Returns true once enough members have these batches.
+    [[nodiscard]] bool try_hand_over();
     void cancel_leaving(protocol_output& out);
     void send_requests(protocol_output& out);
     void check() const noexcept;
@@ -171,8 +173,9 @@ private:
     std::set<std::string> dialled_;
 
     bool is_leaving_ = false;
-    /// The batches that a leaving node must hand over.
+    /// The batches that a leaving node must hand over in the present round.
     std::optional<crdt::version_vector> to_hand_over_;
+    bool is_in_second_round_ = false;
     bool has_handed_over_ = false;
     /// False as long as no link or list has changed since the last tick().
     bool is_unsettled_ = false;

@@ -96,13 +96,26 @@ void list_exchange::leave() {
 }
 
 void list_exchange::advance_leaving() {
+    // The first round may take long, and the node acknowledges further writes meanwhile. A second round hands these
+    // over. Waiting until nothing is left would never end while the others keep writing.
+    if (!is_in_second_round_ && try_hand_over()) {
+        is_in_second_round_ = true;
+        to_hand_over_.reset();
+    }
+    if (is_in_second_round_ && try_hand_over()) {
+        has_handed_over_ = true;
+        retry_due_ = {};
+    }
+}
+
+bool list_exchange::try_hand_over() {
     // A node that reloads drops its batches. It may never get them back, if the peer that took them over dies.
     if (!to_hand_over_ || !to_hand_over_->leq(others_->joined())) {
         to_hand_over_ = node_->refuse_writes();
     }
     // A node that is removed too early joins again, since only members exchange data.
     if (!to_hand_over_ || !has_member(current_, self_)) {
-        return;
+        return false;
     }
     // A majority of the remaining members is needed, so that their majority reads see all writes of this node.
     const std::vector<std::uint64_t> remaining = other_members(others_->peers(), others_->members());
@@ -114,15 +127,12 @@ void list_exchange::advance_leaving() {
     const auto lags = [&](std::uint64_t node) {
         return list_at(node) && !holds(node);
     };
-    if (2 * static_cast<std::size_t>(std::ranges::count_if(remaining, holds)) > remaining.size() &&
-        std::ranges::none_of(remaining, lags)) {
-        has_handed_over_ = true;
-        retry_due_ = {};
-    }
+    return 2 * static_cast<std::size_t>(std::ranges::count_if(remaining, holds)) > remaining.size() &&
+           std::ranges::none_of(remaining, lags);
 }
 
 void list_exchange::cancel_leaving(protocol_output& out) {
-    is_leaving_ = has_handed_over_ = false;
+    is_leaving_ = is_in_second_round_ = has_handed_over_ = false;
     to_hand_over_.reset();
     // A request that is left over would remove this node as soon as another voter has joined.
     outgoing_.erase(self_);

@@ -59,7 +59,7 @@ public:
     /// Called once, by node::add().
     virtual void set_node(member_host& node) = 0;
 
-    /// True if enough members have the data that this node had when it began to leave.
+    /// True if this node is leaving, and enough members have its data.
     [[nodiscard]] virtual bool has_handed_over() const noexcept = 0;
 };
 

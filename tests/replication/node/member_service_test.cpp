@@ -544,6 +544,26 @@ BOOST_AUTO_TEST_CASE(a_leaving_node_waits_for_every_linked_member_since_a_majori
     BOOST_TEST(here[1].holds("last"));
 }
 
+BOOST_AUTO_TEST_CASE(a_leaving_node_also_hands_over_the_writes_that_it_has_acknowledged_while_waiting) {
+    lab here;
+    here.found({memory, memory, memory, memory});
+    const host& leaving = here[5];
+    here.all.kill(*here[3].machine);
+    here.all.kill(*here[4].machine);
+    leaving.write("early");
+    BOOST_TEST(is_outcome(here.finish(leaving, leaving.members->leave(1s)), unknown, "too few members have"));
+    here.all.isolate(*here[2].machine);
+    here[1].write("late");
+    here.all.run_for(7s);
+
+    // Nodes 1 and 2 become a majority of the other members. Both have the early write, but node 2 lacks the late one.
+    BOOST_TEST(here.finish(here[1], here[1].members->remove(4)).is_committed());
+    BOOST_TEST(is_outcome(here.finish(leaving, leaving.members->leave(2s)), unknown, "too few members have"));
+    here.all.rejoin(*here[2].machine);
+    BOOST_TEST(here.finish(leaving, leaving.members->leave()).is_committed());
+    BOOST_TEST(here[2].holds("late"));
+}
+
 BOOST_AUTO_TEST_CASE(a_leaving_node_that_stops_while_it_is_listed_hands_over_later_data_too) {
     lab here;
     here.found({disk, memory, memory});
