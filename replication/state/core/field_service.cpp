@@ -69,7 +69,11 @@ std::shared_ptr<field_slot> field_service::open(const field_definition& field, s
     if (const auto found = context_.slots.find(key); found != context_.slots.end()) {
         return found->second.lock();
     }
-    std::shared_ptr<field_slot> made = field.make_slot(context_, field, agent);
+    const auto close = [](field_slot* slot) {
+        const std::unique_ptr<field_slot> owner(slot);
+        owner->close();
+    };
+    std::shared_ptr<field_slot> made(field.make_slot(context_, field, agent).release(), close);
     context_.slots.emplace(std::move(key), made);
     return made;
 }

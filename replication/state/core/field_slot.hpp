@@ -143,6 +143,9 @@ public:
     /// True if this node has local changes from an earlier epoch. until_held() hands them over.
     [[nodiscard]] bool has_stranded_changes();
 
+    /// Hands such changes over without waiting. Call this before the slot is destroyed.
+    void close() noexcept;
+
     [[nodiscard]] field_status status();
     [[nodiscard]] net::task<field_status> until_settled(net::nanoseconds timeout);
 

@@ -6,6 +6,7 @@
 
 #include <algorithm>
 #include <chrono>
+#include <exception>
 #include <iterator>
 #include <utility>
 
@@ -61,6 +62,19 @@ bool field_slot::has_stranded_changes() {
         refresh();
     }
     return has_local_changes_ && !is_adopted_;
+}
+
+void field_slot::close() noexcept {
+    try {
+        if (has_stranded_changes()) {
+            join_into_cell(export_local(), std::nullopt);
+        }
+    } catch (const std::exception& e) {
+        with_.loop.log(net::log_level::warning, "fields", "field_changes_dropped",
+                       "the local changes of a promoted field are lost, because its agent was closed before "
+                       "they could be handed over",
+                       {{"field", key_}, {"reason", e.what()}});
+    }
 }
 
 net::task<bool> field_slot::confirm_epoch(net::nanoseconds timeout) {

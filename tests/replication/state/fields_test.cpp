@@ -590,6 +590,25 @@ BOOST_AUTO_TEST_CASE(a_local_write_before_a_node_learns_of_a_promotion_is_handed
     BOOST_TEST(finish(3, on(3).scratch.read()) == 2);
 }
 
+/// The node is still confirming one move when the next one is committed.
+net::task<> promote_and_close(state_node* self, int agents) {
+    for (int id = 0; id < agents; ++id) {
+        agent<worker> state = self->open<worker>(std::to_string(id));
+        const update_result written = co_await state.scratch.set(5);
+        const update_result moved = co_await state.scratch.promote(tier::persistent);
+        BOOST_TEST((written && moved));
+    }
+}
+
+BOOST_AUTO_TEST_CASE(a_local_value_survives_if_its_agent_is_closed_right_after_a_promotion) {
+    constexpr int agents = 20;
+    machine(1).here().spawn(promote_and_close(&node(1), agents));
+    settle();
+    for (int id = 0; id < agents; ++id) {
+        BOOST_TEST(finish(2, open<worker>(2, std::to_string(id)).scratch.read()) == 5);
+    }
+}
+
 BOOST_AUTO_TEST_CASE(a_restarted_node_does_not_fall_back_to_the_declared_tier) {
     apply(1, on(1).name.promote(tier::consensus));
     BOOST_TEST(finish(1, on(1).name.until_settled()).is_settled());
