@@ -119,14 +119,17 @@ void field_slot::check_move(tier to) {
         throw refusal(why);
     }
     refresh();
-    if (to == tier::consensus && epoch_.where != tier::consensus && object_ != nullptr) {
+    if (to == tier::consensus && epoch_.where != tier::consensus) {
         // The other half of the limit is for the changes of other nodes.
         constexpr std::size_t bytes_max = raft::command_bytes_max / 2;
         crdt::byte_writer state;
-        object_->write_state(state);
-        if (state.size() > bytes_max) {
+        if (object_ != nullptr) {
+            object_->write_state(state);
+        }
+        const std::size_t bytes = std::max(state.size(), has_local_changes_ ? export_local().size() : 0);
+        if (bytes > bytes_max) {
             throw refusal("expected at most " + std::to_string(bytes_max) +
-                          " bytes for the tier consensus, found " + std::to_string(state.size()));
+                          " bytes for the tier consensus, found " + std::to_string(bytes));
         }
     }
     if (to == tier::persistent) {

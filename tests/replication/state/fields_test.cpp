@@ -54,6 +54,7 @@ struct worker {
     field<map<std::string, int>> scores;
     field<flag> is_active;
     field<set<std::string>> visitors{policy::crdt.with_ttl(10s)};
+    field<std::string> draft{policy::local};
 };
 
 [[nodiscard]] std::optional<std::string> check_workers(const int& workers) {
@@ -660,6 +661,12 @@ BOOST_AUTO_TEST_CASE(impossible_moves_are_rejected_with_advice) {
     apply(1, on(1).name.set(std::string(300'000, 'x')));
     BOOST_TEST(says(outcome(1, on(1).name.promote(tier::consensus)), {"rejected", "262144 bytes"}));
     BOOST_TEST(says(outcome(1, on(1).name.invalidate()), {"rejected", "policy::cache"}));
+}
+
+BOOST_AUTO_TEST_CASE(a_local_value_that_is_too_large_for_consensus_stays_local) {
+    apply(1, on(1).draft.set(std::string(600'000, 'x')));
+    BOOST_TEST(says(outcome(1, on(1).draft.promote(tier::consensus)), {"rejected", "262144 bytes"}));
+    BOOST_TEST(finish(1, on(1).draft.read()).size() == 600'000U);
 }
 
 BOOST_AUTO_TEST_SUITE_END()
