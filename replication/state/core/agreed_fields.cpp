@@ -11,7 +11,7 @@ namespace {
 enum class field_command : std::uint8_t { write = 1, move = 2, confirm = 3 };
 
 /// An upper bound for the size of a write command without its key and its state.
-constexpr std::size_t write_overhead = 64;
+constexpr std::size_t write_overhead = 80;
 
 void write_blob(crdt::byte_writer& out, std::span<const std::byte> bytes) {
     out.write_varint(bytes.size());
@@ -54,6 +54,7 @@ void agreed_field::write(crdt::byte_writer& out) const {
     out.write_varint(deadline);
     crdt::write_value(out, turns);
     out.write_varint(turn_ends);
+    stamp.write(out);
 }
 
 agreed_field agreed_field::read(crdt::byte_reader& in) {
@@ -68,6 +69,7 @@ agreed_field agreed_field::read(crdt::byte_reader& in) {
     made.deadline = in.read_varint();
     made.turns = crdt::read_value<std::vector<std::uint64_t>>(in);
     made.turn_ends = in.read_varint();
+    made.stamp = crdt::timestamp::read(in);
     return made;
 }
 
@@ -82,6 +84,7 @@ std::vector<std::byte> agreed_fields::encode(const write_command& command) {
     out.write_varint(command.ttl);
     out.write_fixed64(command.type);
     write_blob(out, command.state);
+    command.stamp.write(out);
     return out.take();
 }
 
@@ -127,7 +130,7 @@ verdict agreed_fields::execute(const raft::command& next) {
     switch (kind) {
     case field_command::write:
         return write({key, in.read_varint(), tier_epoch::read(in), in.read_varint(), in.read_varint(),
-                      in.read_fixed64(), read_blob(in)},
+                      in.read_fixed64(), read_blob(in), crdt::timestamp::read(in)},
                      next);
     case field_command::move:
         return move({key, tier_epoch::read(in),
@@ -166,6 +169,7 @@ verdict agreed_fields::write(const write_command& command, const raft::command& 
     }
     field.version = entry.index.value;
     field.type = command.type;
+    field.stamp = command.stamp;
     field.state.assign(command.state.begin(), command.state.end());
     set_deadline(command.key, field, command.ttl == 0 ? 0 : microseconds_of(entry.time) + command.ttl);
     return verdict::accepted;

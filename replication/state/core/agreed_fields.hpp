@@ -9,6 +9,7 @@
 // arrive first. So a node that loses a race gets a turn: for a short time, only that node may write the field.
 #pragma once
 
+#include <phoenix/crdt/hybrid_clock.hpp>
 #include <phoenix/replication/raft/group/outcome.hpp>
 #include <phoenix/replication/raft/group/snapshot_map.hpp>
 #include <phoenix/replication/raft/group/state_machine.hpp>
@@ -45,6 +46,8 @@ struct agreed_field {
     /// The nodes that have lost a race, in the order of their turns, and the group's time at which the first turn ends.
     std::vector<std::uint64_t> turns;
     std::uint64_t turn_ends = 0;
+    /// The latest timestamp that a writer has used for the field.
+    crdt::timestamp stamp;
 
     void write(crdt::byte_writer& out) const;
     [[nodiscard]] static agreed_field read(crdt::byte_reader& in);
@@ -60,6 +63,7 @@ struct write_command {
     std::uint64_t ttl = 0;
     std::uint64_t type = 0;
     std::span<const std::byte> state;
+    crdt::timestamp stamp;
 };
 
 struct move_command {

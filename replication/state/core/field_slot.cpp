@@ -49,7 +49,7 @@ crdt::byte_writer& field_slot::buffer() noexcept {
 }
 
 crdt::timestamp field_slot::stamp() {
-    return with_.store->stamp();
+    return epoch_.where == tier::consensus ? next_agreed_stamp() : with_.store->stamp();
 }
 
 crdt::timestamp field_slot::last_local_change() const {

@@ -215,6 +215,7 @@ private:
     [[nodiscard]] net::task<> until_enough_voters(net::monotonic_time deadline);
     [[nodiscard]] net::task<> catch_up(net::monotonic_time deadline);
     [[nodiscard]] field_source agreed_source() const;
+    [[nodiscard]] crdt::timestamp next_agreed_stamp();
     [[nodiscard]] std::optional<encoded_state> with_late_changes(encoded_view agreed);
     [[nodiscard]] std::vector<std::byte> write_command_for(field_operation* change);
     /// Without `change`, commits only the late changes. Returns nothing if the field has left the tier.
@@ -248,6 +249,8 @@ private:
     cell_type::summary summary_{std::nullopt, never};
     /// The group's state is known to contain the cell as it was after this change.
     std::uint64_t committed_change_ = 0;
+    /// The latest timestamp in the state that an update of the tier `consensus` is computing.
+    crdt::timestamp agreed_stamp_;
 
     crdt::replica_id local_writer_;
     std::uint64_t local_revision_ = 0;

@@ -7,6 +7,7 @@
 #include <phoenix/replication/state/core/field_context.hpp>
 #include <phoenix/replication/state/core/field_slot.hpp>
 
+#include <algorithm>
 #include <chrono>
 #include <system_error>
 #include <utility>
@@ -88,6 +89,14 @@ field_source field_slot::agreed_source() const {
     return {{tier::consensus, found->state.empty(), found->version}, nullptr, found->state};
 }
 
+crdt::timestamp field_slot::next_agreed_stamp() {
+    // In a type such as lww_map, a later commit must win even if its writer's clock is behind. The node's own clock is
+    // left alone, so that a wrong time in one field cannot spread to other objects.
+    const crdt::timestamp successor{agreed_stamp_.wall_us, agreed_stamp_.logical + 1};
+    agreed_stamp_ = std::max(with_.store->stamp(), successor);
+    return agreed_stamp_;
+}
+
 std::optional<encoded_state> field_slot::with_late_changes(encoded_view agreed) {
     // A disputed field may have changes from a node that is configured wrongly. They wait until that is corrected.
     if (object_ == nullptr || seen_change_ == committed_change_ || field_.declared.ttl() ||
@@ -108,6 +117,8 @@ std::vector<std::byte> field_slot::write_command_for(field_operation* change) {
         join_into_cell({}, epoch_);
     }
     const encoded_view before = next ? encoded_view(*next) : source.bytes;
+    const agreed_field* const found = with_.agreed.find(key_);
+    agreed_stamp_ = found != nullptr ? found->stamp : crdt::timestamp();
     if (change != nullptr) {
         // Each committed state is derived from the one before it, so all nodes can write as the same replica.
         next = change->apply_to_agreed(before, {0, epoch_.number});
@@ -115,7 +126,7 @@ std::vector<std::byte> field_slot::write_command_for(field_operation* change) {
     const std::chrono::microseconds ttl = field_.declared.ttl().value_or(std::chrono::milliseconds(0));
     return agreed_fields::encode(write_command{key_, node(), epoch_, source.at.number,
                                                static_cast<std::uint64_t>(ttl.count()), field_.stored->id(),
-                                               next ? encoded_view(*next) : source.bytes});
+                                               next ? encoded_view(*next) : source.bytes, agreed_stamp_});
 }
 
 net::task<std::optional<update_result>> field_slot::update_agreed(field_operation* change, level wanted,

@@ -33,6 +33,10 @@ void field_slot::seed_cell() {
     const agreed_field* const found = with_.agreed.find(key_);
     if (found != nullptr && found->epoch == epoch_) {
         const bool has_state = epoch_.where != tier::consensus && !PHOENIX_PLANTED(demoted_without_state);
+        if (crdt::hybrid_clock& clock = with_.store->timestamps();
+            clock.accepts(found->stamp, with_.store->wall_time())) {
+            clock.restore(found->stamp);
+        }
         join_into_cell(has_state ? agreed_source().bytes : encoded_view(), epoch_);
     }
 }

@@ -55,6 +55,7 @@ struct worker {
     field<flag> is_active;
     field<set<std::string>> visitors{policy::crdt.with_ttl(10s)};
     field<std::string> draft{policy::local};
+    field<map<std::string, int>> jobs{policy::consensus};
 };
 
 [[nodiscard]] std::optional<std::string> check_workers(const int& workers) {
@@ -103,6 +104,12 @@ constexpr auto entries = [](const log<std::string>& all) {
 [[nodiscard]] auto append(const char* entry) {
     return [entry](auto all) {
         all.append(entry);
+    };
+}
+
+[[nodiscard]] auto put(const std::string& key, int value) {
+    return [&key, value](auto all, crdt::timestamp now) {
+        all.put(key, value, now);
     };
 }
 
@@ -507,6 +514,21 @@ BOOST_AUTO_TEST_CASE(the_changes_before_an_exception_expire_too) {
     BOOST_TEST(finish(1, on(1).visitors.read()).size() == 1U);
     world.run_for(11s);
     BOOST_TEST(finish(1, on(1).visitors.read()).size() == 0U);
+}
+
+BOOST_AUTO_TEST_CASE(the_later_commit_wins_in_a_consensus_map_even_if_the_clocks_were_set_back) {
+    const std::string job = "job";
+    apply(1, on(1).jobs.update(put(job, 1)));
+    for (const std::uint64_t id : {1, 2, 3}) {
+        world.jump_clock(machine(id), -30s);
+    }
+    restart_all();
+    apply(2, on(2).jobs.update(put(job, 2)));
+    BOOST_TEST(*finish(2, on(2).jobs.read()).find(job) == 2);
+    apply(2, on(2).jobs.demote(tier::crdt));
+    settle();
+    apply(3, on(3).jobs.update(put(job, 3)));
+    BOOST_TEST(*finish(3, on(3).jobs.read()).find(job) == 3);
 }
 
 BOOST_AUTO_TEST_CASE(a_snapshot_covers_all_tiers_and_does_not_change) {
