@@ -55,6 +55,7 @@ void agreed_field::write(crdt::byte_writer& out) const {
     crdt::write_value(out, turns);
     out.write_varint(turn_ends);
     stamp.write(out);
+    crdt::write_value(out, has_copies);
 }
 
 agreed_field agreed_field::read(crdt::byte_reader& in) {
@@ -70,6 +71,7 @@ agreed_field agreed_field::read(crdt::byte_reader& in) {
     made.turns = crdt::read_value<std::vector<std::uint64_t>>(in);
     made.turn_ends = in.read_varint();
     made.stamp = crdt::timestamp::read(in);
+    made.has_copies = crdt::read_value<bool>(in);
     return made;
 }
 
@@ -85,6 +87,7 @@ std::vector<std::byte> agreed_fields::encode(const write_command& command) {
     out.write_fixed64(command.type);
     write_blob(out, command.state);
     command.stamp.write(out);
+    crdt::write_value(out, command.has_copies);
     return out.take();
 }
 
@@ -130,7 +133,8 @@ verdict agreed_fields::execute(const raft::command& next) {
     switch (kind) {
     case field_command::write:
         return write({key, in.read_varint(), tier_epoch::read(in), in.read_varint(), in.read_varint(),
-                      in.read_fixed64(), read_blob(in), crdt::timestamp::read(in)},
+                      in.read_fixed64(), read_blob(in), crdt::timestamp::read(in),
+                      crdt::read_value<bool>(in)},
                      next);
     case field_command::move:
         return move({key, tier_epoch::read(in),
@@ -170,6 +174,7 @@ verdict agreed_fields::write(const write_command& command, const raft::command& 
     field.version = entry.index.value;
     field.type = command.type;
     field.stamp = command.stamp;
+    field.has_copies = command.has_copies;
     field.state.assign(command.state.begin(), command.state.end());
     set_deadline(command.key, field, command.ttl == 0 ? 0 : microseconds_of(entry.time) + command.ttl);
     return verdict::accepted;

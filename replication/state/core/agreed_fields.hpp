@@ -48,6 +48,8 @@ struct agreed_field {
     std::uint64_t turn_ends = 0;
     /// The latest timestamp that a writer has used for the field.
     crdt::timestamp stamp;
+    /// True once a writer has had data of the field in its cell. From then on, the state keeps its tombstones.
+    bool has_copies = false;
 
     void write(crdt::byte_writer& out) const;
     [[nodiscard]] static agreed_field read(crdt::byte_reader& in);
@@ -64,6 +66,7 @@ struct write_command {
     std::uint64_t type = 0;
     std::span<const std::byte> state;
     crdt::timestamp stamp;
+    bool has_copies = false;
 };
 
 struct move_command {

@@ -56,6 +56,12 @@ private:
             T state = decode_state<T>(bytes);
             T unused;
             change(state, unused, writer);
+            // A removable type keeps no record for each removal.
+            if constexpr (crdt::forgetful<T> && !crdt::removable<T>) {
+                if (state.has_garbage() && !slot_.has_copies()) {
+                    state.forget(T(state), writer);
+                }
+            }
             return crdt::encode(state);
         }
 

@@ -154,6 +154,9 @@ public:
     [[nodiscard]] std::uint64_t node() const noexcept;
     [[nodiscard]] crdt::timestamp stamp();
 
+    /// In the tier `consensus`: true if a cell may hold data that only the tombstones in the group's state keep out.
+    [[nodiscard]] bool has_copies() const;
+
     /// A buffer that all fields of the node share. Its contents last until the next operation.
     [[nodiscard]] crdt::byte_writer& buffer() noexcept;
 

@@ -89,6 +89,12 @@ field_source field_slot::agreed_source() const {
     return {{tier::consensus, found->state.empty(), found->version}, nullptr, found->state};
 }
 
+bool field_slot::has_copies() const {
+    const agreed_field* const found = with_.agreed.find(key_);
+    return (found != nullptr && found->has_copies) ||
+           (object_ != nullptr && field_.cells->extend({}, *object_));
+}
+
 crdt::timestamp field_slot::next_agreed_stamp() {
     // In a type such as lww_map, a later commit must win even if its writer's clock is behind. The node's own clock is
     // left alone, so that a wrong time in one field cannot spread to other objects.
@@ -124,9 +130,9 @@ std::vector<std::byte> field_slot::write_command_for(field_operation* change) {
         next = change->apply_to_agreed(before, {0, epoch_.number});
     }
     const std::chrono::microseconds ttl = field_.declared.ttl().value_or(std::chrono::milliseconds(0));
-    return agreed_fields::encode(write_command{key_, node(), epoch_, source.at.number,
-                                               static_cast<std::uint64_t>(ttl.count()), field_.stored->id(),
-                                               next ? encoded_view(*next) : source.bytes, agreed_stamp_});
+    return agreed_fields::encode(write_command{
+        key_, node(), epoch_, source.at.number, static_cast<std::uint64_t>(ttl.count()), field_.stored->id(),
+        next ? encoded_view(*next) : source.bytes, agreed_stamp_, has_copies()});
 }
 
 net::task<std::optional<update_result>> field_slot::update_agreed(field_operation* change, level wanted,

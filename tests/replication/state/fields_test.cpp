@@ -113,6 +113,12 @@ constexpr auto entries = [](const log<std::string>& all) {
     };
 }
 
+[[nodiscard]] auto erase(const std::string& key) {
+    return [&key](auto all, crdt::timestamp now) {
+        all.remove(key, now);
+    };
+}
+
 [[nodiscard]] boost::test_tools::predicate_result says(const std::string& text, const texts& parts) {
     boost::test_tools::predicate_result found(
         std::ranges::all_of(parts, [&](const std::string& each) { return text.find(each) != text.npos; }));
@@ -529,6 +535,24 @@ BOOST_AUTO_TEST_CASE(the_later_commit_wins_in_a_consensus_map_even_if_the_clocks
     settle();
     apply(3, on(3).jobs.update(put(job, 3)));
     BOOST_TEST(*finish(3, on(3).jobs.read()).find(job) == 3);
+}
+
+BOOST_AUTO_TEST_CASE(removed_keys_do_not_fill_a_consensus_map) {
+    for (const char letter : {'a', 'b', 'c'}) {
+        const std::string job(200'000, letter);
+        apply(1, on(1).jobs.update(put(job, 1)));
+        apply(2, on(2).jobs.update(erase(job)));
+    }
+    BOOST_TEST(finish(3, on(3).jobs.read()).empty());
+}
+
+BOOST_AUTO_TEST_CASE(a_key_that_is_removed_after_a_promotion_does_not_return_from_the_old_tier) {
+    const std::string player = "ann";
+    apply(1, on(1).scores.update(put(player, 1)));
+    apply(1, on(1).scores.promote(tier::consensus));
+    apply(1, on(1).scores.update(erase(player)));
+    restart_all();
+    BOOST_TEST(finish(2, on(2).scores.read()).empty());
 }
 
 BOOST_AUTO_TEST_CASE(a_snapshot_covers_all_tiers_and_does_not_change) {
