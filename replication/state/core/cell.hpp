@@ -1,7 +1,8 @@
 // The object in a node's store that holds one field of one agent: the field's state, a deadline, and a mark.
 //
 // The mark is the latest epoch that has reached the cell. It is set before the cell is copied to the tier `consensus`,
-// and together with the state that comes back from there. So each epoch's state is joined into the cell only once.
+// and together with the state that comes back from there. So each epoch's state is joined into the cell only once. A
+// field that begins in the tier `consensus` gets a marked cell with its first write, unless it has a TTL.
 //
 // A marked cell forgets nothing (crdt/forgetting.hpp). Otherwise, a copy outside the store could bring back removed
 // data. A node cannot forget a removal that such a copy lacks without having seen the mark: the mark was written before

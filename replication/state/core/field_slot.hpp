@@ -219,6 +219,7 @@ private:
     [[nodiscard]] net::task<> catch_up(net::monotonic_time deadline);
     [[nodiscard]] field_source agreed_source() const;
     [[nodiscard]] crdt::timestamp next_agreed_stamp();
+    void mark_as_agreed();
     [[nodiscard]] std::optional<encoded_state> with_late_changes(encoded_view agreed);
     [[nodiscard]] std::vector<std::byte> write_command_for(field_operation* change);
     /// Without `change`, commits only the late changes. Returns nothing if the field has left the tier.

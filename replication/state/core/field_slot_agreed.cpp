@@ -135,6 +135,15 @@ std::vector<std::byte> field_slot::write_command_for(field_operation* change) {
         next ? encoded_view(*next) : source.bytes, agreed_stamp_, has_copies()});
 }
 
+void field_slot::mark_as_agreed() {
+    // A later release may declare another tier. A starting node must then see at once that the value is in the group.
+    refresh();
+    if (epoch_.where == tier::consensus && summary_.mark < epoch_ && !field_.declared.ttl() &&
+        with_.store->can_change(*field_.stored, key_)) {
+        join_into_cell({}, epoch_);
+    }
+}
+
 net::task<std::optional<update_result>> field_slot::update_agreed(field_operation* change, level wanted,
                                                                   net::monotonic_time deadline) {
     std::optional<net::semaphore::permit> turn = writing_.try_acquire();
@@ -170,6 +179,7 @@ net::task<std::optional<update_result>> field_slot::update_agreed(field_operatio
         }
         const verdict found = agreed_fields::verdict_of(sent);
         if (found == verdict::accepted) {
+            mark_as_agreed();
             turn.reset();
             if (wanted.is_local()) {
                 co_return update_result();

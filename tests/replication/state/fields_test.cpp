@@ -17,6 +17,7 @@
 namespace phoenix::replication::state::field_tests {
 
 using namespace std::chrono_literals;
+using testing::says;
 using testing::state_lab;
 namespace conflict = crdt::conflict;
 using texts = std::vector<std::string>;
@@ -117,13 +118,6 @@ constexpr auto entries = [](const log<std::string>& all) {
     return [&key](auto all, crdt::timestamp now) {
         all.remove(key, now);
     };
-}
-
-[[nodiscard]] boost::test_tools::predicate_result says(const std::string& text, const texts& parts) {
-    boost::test_tools::predicate_result found(
-        std::ranges::all_of(parts, [&](const std::string& each) { return text.find(each) != text.npos; }));
-    found.message() << "found: " << text;
-    return found;
 }
 
 [[nodiscard]] std::string error_of(const std::function<void()>& work) {

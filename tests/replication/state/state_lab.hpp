@@ -24,6 +24,15 @@
 
 namespace phoenix::replication::testing {
 
+/// Checks that a text contains all parts.
+[[nodiscard]] inline boost::test_tools::predicate_result says(const std::string& text,
+                                                              const std::vector<std::string>& parts) {
+    boost::test_tools::predicate_result found(
+        std::ranges::all_of(parts, [&](const std::string& each) { return text.find(each) != text.npos; }));
+    found.message() << "found: " << text;
+    return found;
+}
+
 class agent_machine {
 public:
     /// The settings for the next start.

@@ -1,0 +1,66 @@
+// Fields while their cluster changes: new releases of the program, and nodes that join and leave.
+#include "state_lab.hpp"
+
+#include <boost/test/unit_test.hpp>
+
+#include <array>
+
+namespace phoenix::replication::state::change_tests {
+
+using namespace std::chrono_literals;
+using testing::says;
+using testing::state_lab;
+
+struct first_release {
+    field<int> limit;
+    field<counter> hits;
+    field<std::string> name;
+};
+
+struct second_release {
+    field<int> limit{policy::consensus};
+    field<counter> hits;
+    field<std::string> name;
+};
+
+constexpr auto add_one = [](int& number) {
+    ++number;
+};
+
+/// Chooses the release for a node's next start.
+template <class State>
+void install(testing::any_state_lab& lab, std::uint64_t id) {
+    lab.at(id).declare = [](schema& kinds) {
+        kinds.add<State>("worker");
+    };
+}
+
+/// Restarts all three nodes at once with another release.
+template <class State>
+void replace_release(testing::any_state_lab& lab) {
+    for (const std::uint64_t id : {1, 2, 3}) {
+        install<State>(lab, id);
+        lab.world.lose_power(lab.machine(id));
+    }
+    lab.world.run_for(10ms);
+    for (const std::uint64_t id : {1, 2, 3}) {
+        lab.world.start(lab.machine(id));
+    }
+}
+
+BOOST_AUTO_TEST_SUITE(state_changes_test)
+
+BOOST_AUTO_TEST_CASE(a_consensus_field_keeps_its_value_if_a_release_declares_another_tier) {
+    state_lab<second_release> lab;
+    lab.found();
+    lab.apply(1, lab[1].limit.set(41));
+    lab.settle();
+    replace_release<first_release>(lab);
+    lab.apply(2, lab.open<first_release>(2).limit.update(add_one));
+    lab.settle();
+    BOOST_TEST(lab.finish(3, lab.open<first_release>(3).limit.read()) == 42);
+}
+
+BOOST_AUTO_TEST_SUITE_END()
+
+} // namespace phoenix::replication::state::change_tests
