@@ -107,6 +107,13 @@ public:
     /// Returns null if the field has neither a value nor an epoch here. Valid until the caller is suspended.
     [[nodiscard]] const agreed_field* find(std::string_view key) const { return fields_.find(key); }
 
+    /// Like find(), but also returns null for a field that will expire. Such a field must not decide a slot's tier, since
+    /// a slot that is opened later would not see it.
+    [[nodiscard]] const agreed_field* find_lasting(std::string_view key) const {
+        const agreed_field* const found = find(key);
+        return found != nullptr && found->deadline == 0 ? found : nullptr;
+    }
+
     /// A number that changes whenever an epoch may have begun.
     [[nodiscard]] std::uint64_t moves() const noexcept { return moves_; }
 

@@ -110,7 +110,7 @@ void field_slot::refresh() {
     }
     if (seen_moves_ != with_.agreed.moves()) [[unlikely]] {
         seen_moves_ = with_.agreed.moves();
-        if (const agreed_field* const found = with_.agreed.find(key_)) {
+        if (const agreed_field* const found = with_.agreed.find_lasting(key_)) {
             learn(found->epoch);
         }
     }

@@ -61,6 +61,27 @@ BOOST_AUTO_TEST_CASE(a_consensus_field_keeps_its_value_if_a_release_declares_ano
     BOOST_TEST(lab.finish(3, lab.open<first_release>(3).limit.read()) == 42);
 }
 
+struct agreed_lease {
+    field<std::string> holder{policy::consensus.with_ttl(10s)};
+};
+
+struct shared_lease {
+    field<std::string> holder{policy::crdt.with_ttl(10s)};
+};
+
+BOOST_AUTO_TEST_CASE(all_nodes_use_the_same_tier_after_a_release_has_moved_a_field_with_a_ttl) {
+    state_lab<agreed_lease> lab;
+    lab.found();
+    lab.apply(1, lab[1].holder.set("ann"));
+    replace_release<shared_lease>(lab);
+    lab.settle();
+    auto& opened_early = lab.open<shared_lease>(1);
+    (void)lab.finish(1, opened_early.holder.read());
+    lab.world.run_for(10s);
+    lab.apply(2, lab.open<shared_lease>(2).holder.set("bob", level::all));
+    BOOST_TEST(lab.finish(1, opened_early.holder.read()) == "bob");
+}
+
 BOOST_AUTO_TEST_SUITE_END()
 
 } // namespace phoenix::replication::state::change_tests
