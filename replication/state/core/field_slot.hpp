@@ -217,6 +217,8 @@ private:
     [[nodiscard]] bool has_enough_voters() const noexcept;
     [[nodiscard]] net::task<> until_enough_voters(net::monotonic_time deadline);
     [[nodiscard]] net::task<> catch_up(net::monotonic_time deadline);
+    /// True if an earlier release may have left the field's value in a cell that this node has not loaded yet.
+    [[nodiscard]] bool may_lack_cell() const;
     [[nodiscard]] field_source agreed_source() const;
     [[nodiscard]] crdt::timestamp next_agreed_stamp();
     void mark_as_agreed();

@@ -76,6 +76,13 @@ net::task<> field_slot::catch_up(net::monotonic_time deadline) {
         co_await until_enough_voters(deadline);
     }
     co_await or_refuse(with_.group.catch_up(time_left(deadline)));
+    if (may_lack_cell()) {
+        co_await until_loaded(deadline);
+    }
+}
+
+bool field_slot::may_lack_cell() const {
+    return with_.host.is_loading() && !field_.declared.ttl() && with_.agreed.find(key_) == nullptr;
 }
 
 field_source field_slot::agreed_source() const {
@@ -152,7 +159,9 @@ net::task<std::optional<update_result>> field_slot::update_agreed(field_operatio
     }
     // The first attempt saves a round trip by assuming that this node's copy is up to date.
     for (bool is_up_to_date = false;; is_up_to_date = true) {
-        if (!has_enough_voters()) {
+        if (may_lack_cell()) {
+            co_await catch_up(deadline);
+        } else if (!has_enough_voters()) {
             co_await until_enough_voters(deadline);
         }
         if (!is_ready() || epoch_.where != tier::consensus) {

@@ -82,6 +82,39 @@ BOOST_AUTO_TEST_CASE(all_nodes_use_the_same_tier_after_a_release_has_moved_a_fie
     BOOST_TEST(lab.finish(1, opened_early.holder.read()) == "bob");
 }
 
+net::task<> expect_at_least(const field<int>* number, int least) {
+    const int found = co_await number->read();
+    BOOST_TEST(found >= least);
+}
+
+BOOST_AUTO_TEST_CASE(a_loading_node_waits_for_the_value_that_a_consensus_field_had_in_an_earlier_release) {
+    state_lab<first_release> lab;
+    for (const std::uint64_t id : {1, 2, 3}) {
+        // Node 3 will need a state transfer, which takes longer than catching up with the group.
+        lab.at(id).how.delta.buffer_batches_max = 2;
+        lab.at(id).how.delta.transfer_window_bytes = 1;
+    }
+    lab.found();
+    lab.world.kill(lab.machine(3));
+    for (int id = 0; id < 50; ++id) {
+        auto& other = lab.open<first_release>(1, std::to_string(id));
+        lab.apply(1, other.name.set(std::string(100'000, 'x'), level::majority));
+    }
+    lab.apply(1, lab.open<first_release>(1, "last").limit.set(41, level::majority.durable()));
+    for (const std::uint64_t id : {1, 2, 3}) {
+        install<second_release>(lab, id);
+    }
+    lab.restart(1);
+    lab.restart(2);
+    lab.world.run_for(15s);
+    lab.world.start(lab.machine(3));
+    auto& last = lab.open<second_release>(3, "last");
+    lab.machine(3).here().spawn(expect_at_least(&last.limit, 41));
+    lab.apply(3, last.limit.update(add_one));
+    lab.settle();
+    BOOST_TEST(lab.finish(3, last.limit.read()) == 42);
+}
+
 BOOST_AUTO_TEST_SUITE_END()
 
 } // namespace phoenix::replication::state::change_tests
