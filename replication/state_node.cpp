@@ -70,7 +70,19 @@ public:
             children.spawn(all->members->run());
         }
         all->fields.start(children);
-        co_await all->self.run();
+        try {
+            co_await all->self.run();
+        } catch (const std::system_error& e) {
+            if (e.code() != errc::unknown_type) {
+                throw;
+            }
+            throw_error(
+                errc::unknown_type,
+                std::string("starting a state_node: if this release has removed or changed the last field "
+                            "of a CRDT type, declare a field of that type again, for example with "
+                            "policy::local. The directory is intact. The cause: ") +
+                    e.what());
+        }
     }
 
     raft::raft_service agreement;

@@ -115,6 +115,26 @@ BOOST_AUTO_TEST_CASE(a_loading_node_waits_for_the_value_that_a_consensus_field_h
     BOOST_TEST(lab.finish(3, last.limit.read()) == 42);
 }
 
+struct without_counter {
+    field<int> limit;
+};
+
+struct with_unused_counter {
+    field<int> limit;
+    field<counter> unused{policy::local};
+};
+
+BOOST_AUTO_TEST_CASE(a_release_that_drops_a_type_is_told_how_to_keep_the_other_fields) {
+    state_lab<first_release> lab;
+    lab.apply(1, lab[1].hits.update([](auto hits) { hits.increment(); }));
+    lab.apply(1, lab[1].limit.set(5, level::all.durable()));
+    replace_release<without_counter>(lab);
+    lab.settle();
+    BOOST_TEST(says(lab.machine(1).failure(), {"last field", "policy::local"}));
+    replace_release<with_unused_counter>(lab);
+    BOOST_TEST(lab.finish(1, lab.open<with_unused_counter>(1).limit.read()) == 5);
+}
+
 BOOST_AUTO_TEST_SUITE_END()
 
 } // namespace phoenix::replication::state::change_tests
