@@ -6,7 +6,8 @@
 //
 // Nodes identify a field by the kind and the member's name, such as "worker.settings", and a type by its unqualified
 // name. So members can be added and reordered. A renamed member is a new, empty field. A renamed type keeps its data if
-// it declares `static constexpr std::string_view type_name` with the old name.
+// it declares `static constexpr std::string_view type_name` with the old name. A memberwise struct becomes another type
+// when the types of its members change. To extend a value in place, give it a write() and a read() that know versions.
 #pragma once
 
 #include <phoenix/replication/state/field.hpp>

@@ -135,6 +135,37 @@ BOOST_AUTO_TEST_CASE(a_release_that_drops_a_type_is_told_how_to_keep_the_other_f
     BOOST_TEST(lab.finish(1, lab.open<with_unused_counter>(1).limit.read()) == 5);
 }
 
+struct tuning {
+    static constexpr bool is_memberwise = true;
+    std::string region;
+    int workers = 4;
+};
+
+/// The struct `tuning` of a later release.
+struct wider_tuning {
+    static constexpr bool is_memberwise = true;
+    static constexpr std::string_view type_name = "tuning";
+    std::string region;
+    int workers = 4;
+    int limit = 0;
+};
+
+template <class Entry>
+struct history {
+    field<log<Entry>> changes;
+    field<int> limit;
+};
+
+BOOST_AUTO_TEST_CASE(a_struct_with_another_member_is_another_type) {
+    state_lab<history<tuning>> lab;
+    install<history<wider_tuning>>(lab, 3);
+    lab.settle();
+    auto& newer = lab.open<history<wider_tuning>>(3);
+    BOOST_TEST(says(lab.outcome(3, newer.changes.update([](auto all) { all.append({}); })),
+                    {"rejected", "tuning{string,int32,int32}", "tuning{string,int32}"}));
+    lab.apply(3, newer.limit.set(1, level::all));
+}
+
 BOOST_AUTO_TEST_SUITE_END()
 
 } // namespace phoenix::replication::state::change_tests

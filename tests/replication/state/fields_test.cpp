@@ -819,13 +819,19 @@ BOOST_AUTO_TEST_CASE(nodes_beyond_the_replication_factor_use_the_group_without_v
     BOOST_TEST(lab.finish(4, lab[4].sequence.read()) == 1);
 }
 
+struct tree {
+    static constexpr bool is_memberwise = true;
+    tier label = tier::local;
+    std::vector<tree> children;
+};
+
 // These names are stored and sent, so they must be the same for all compilers and releases.
 BOOST_AUTO_TEST_CASE(names_do_not_depend_on_the_compiler) {
     struct of_a_function {
         field<int> größe;
     };
 
-    struct renamed : tuning {};
+    struct renamed {};
 
     BOOST_TEST((detail::member_name<worker, 1>()) == "settings");
     BOOST_TEST((detail::member_name<of_a_function, 0>()) == "größe");
@@ -833,7 +839,8 @@ BOOST_AUTO_TEST_CASE(names_do_not_depend_on_the_compiler) {
     BOOST_TEST(detail::type_name<counter>() == "pn_counter");
     BOOST_TEST(detail::type_name<flag>() == "enable_wins_flag");
     BOOST_TEST(detail::type_name<set<std::string>>() == "or_set<string>");
-    BOOST_TEST(detail::type_name<log<tuning>>() == "append_log<tuning>");
+    BOOST_TEST(detail::type_name<log<tuning>>() == "append_log<tuning{string,int32}>");
+    BOOST_TEST(detail::type_name<tree>() == "tree{enum,vector<tree>}");
     BOOST_TEST((detail::type_name<map<std::string, long>>()) == "lww_map<string,int64,0>");
     BOOST_TEST((detail::type_name<std::map<unsigned, std::vector<double>>>()) ==
                "map<uint32,vector<float64>>");
