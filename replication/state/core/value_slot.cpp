@@ -63,6 +63,13 @@ void any_value_slot::define(field_definition& field) {
     field.cells = std::make_unique<value_cells>();
     rules.type = crdt::bytes_hash(field.type);
     rules.kind = field.declared.conflicts();
+    rules.show = [show = std::move(rules.show)](const encoded_value& bytes) {
+        try {
+            return show(bytes);
+        } catch (const crdt::decode_error&) {
+            return "(" + std::to_string(bytes.size()) + " unreadable bytes)";
+        }
+    };
     if (rules.kind == conflict_strategy::semantic) {
         rules.strategy = on_bytes(semantic_by_kind());
     } else if (rules.kind == conflict_strategy::vector_clock && rules.has_semantics) {

@@ -166,6 +166,40 @@ BOOST_AUTO_TEST_CASE(a_struct_with_another_member_is_another_type) {
     lab.apply(3, newer.limit.set(1, level::all));
 }
 
+/// A class whose encoding differs between releases, although its name does not.
+template <int Numbers>
+struct version_number {
+    static constexpr std::string_view type_name = "version_number";
+
+    void write(crdt::byte_writer& out) const { crdt::write_value(out, parts); }
+
+    [[nodiscard]] static version_number read(crdt::byte_reader& in) {
+        return {crdt::read_value<std::array<int, Numbers>>(in)};
+    }
+
+    std::array<int, Numbers> parts{};
+};
+
+template <int Numbers>
+struct deployment {
+    field<version_number<Numbers>> version{policy::crdt.with_conflicts(conflict_strategy::manual)};
+};
+
+BOOST_AUTO_TEST_CASE(a_conflict_can_be_listed_and_resolved_even_if_its_values_are_unreadable) {
+    state_lab<deployment<1>> lab;
+    lab.settle();
+    lab.world.isolate(lab.machine(1));
+    lab.apply(1, lab[1].version.set(version_number<1>{{1}}));
+    lab.apply(2, lab[2].version.set(version_number<1>{{2}}));
+    lab.world.rejoin(lab.machine(1));
+    lab.world.run_for(10s);
+    replace_release<deployment<2>>(lab);
+    const std::vector<field_conflict> listed = lab.finish(3, lab.node(3).conflicts());
+    BOOST_TEST_REQUIRE(listed.size() == 1U);
+    BOOST_TEST(says(listed[0].writes.at(0).value, {"unreadable"}));
+    lab.apply(3, lab.open<deployment<2>>(3).version.resolve(listed[0], {{2, 1}}));
+}
+
 BOOST_AUTO_TEST_SUITE_END()
 
 } // namespace phoenix::replication::state::change_tests
