@@ -8,6 +8,7 @@
 
 #include <algorithm>
 #include <chrono>
+#include <functional>
 #include <system_error>
 #include <tuple>
 #include <utility>
@@ -41,6 +42,14 @@ constexpr std::size_t cells_per_turn = 256;
         highest = std::max(highest, each->declared.factor());
     }
     return highest;
+}
+
+/// Returns true if the node is a learner that follows the leader's log. `group` is the leader's status.
+[[nodiscard]] bool is_ready_to_vote(const raft::group_status& group, std::uint64_t node) noexcept {
+    return raft::find_node(group.members.voters, node) == nullptr &&
+           std::ranges::any_of(group.followers, [node](const raft::group_status::follower& each) {
+               return each.id.node == node && each.state == raft::replication_state::replicating;
+           });
 }
 
 } // namespace
@@ -99,45 +108,72 @@ net::task<> field_service::found(net::nanoseconds timeout) {
     }
 }
 
+bool field_service::leads() const noexcept {
+    return group_.core() != nullptr && group_.core()->role() == raft::role::leader;
+}
+
 net::task<> field_service::keep_members() {
     for (;;) {
         co_await net::sleep_for(upkeep_interval);
-        const raft::consensus* const core = group_.core();
-        if (core == nullptr || core->role() != raft::role::leader) {
+        if (!leads()) {
             continue;
         }
-        try {
-            co_await excuse_former_members();
-            co_await change_one_member();
-        } catch (const std::system_error& e) {
-            if (net::is_canceled(e.code())) {
-                throw;
-            }
-            context_.loop.log(net::log_level::warning, fields_component, "field_group_change_delayed",
-                              std::string("a change of the fields' Raft group is delayed: ") + e.what(),
-                              {{"reason", e.what()}});
+        co_await excuse_former_members();
+        const std::vector<member_change> changes =
+            leads() ? plan_member_changes() : std::vector<member_change>();
+        for (auto next = changes.begin(); next != changes.end() && leads(); ++next) {
+            co_await change_member(*next);
         }
     }
 }
 
-net::task<> field_service::change_one_member() {
-    const raft::configuration present = group_.core()->log().members();
+std::vector<field_service::member_change> field_service::plan_member_changes() const {
+    const raft::group_status group = group_.status();
+    const std::vector<raft::member> in_group = group.members.all();
     const std::vector<std::uint64_t> members = announcements_.members();
-    const std::vector<raft::member> in_group = present.all();
-    for (const raft::member& each : in_group) {
-        if (announcements_.knows_members() && !std::ranges::binary_search(members, each.id.node)) {
-            co_return co_await group_.remove_member(each.id.node, upkeep_timeout);
+    const std::vector<schema_exchange::participant> linked = announcements_.linked();
+    const auto is_former = [&](const raft::member& each) {
+        return announcements_.knows_members() && !std::ranges::binary_search(members, each.id.node);
+    };
+    auto voters =
+        static_cast<std::size_t>(std::ranges::count_if(group.members.voters, std::not_fn(is_former)));
+
+    // New voters come first, since the group may be unable to do without the old ones.
+    std::vector<member_change> changes;
+    for (const schema_exchange::participant& each : linked) {
+        if (!std::ranges::binary_search(members, each.node)) {
+            continue;
+        }
+        if (raft::find_node(in_group, each.node) == nullptr) {
+            changes.push_back({each.node, raft::member_kind::learner});
+        } else if (voters < voters_ && (each.has_disk || !context_.has_disk) &&
+                   is_ready_to_vote(group, each.node)) {
+            changes.push_back({each.node, raft::member_kind::voter});
+            ++voters;
         }
     }
-    const std::vector<schema_exchange::participant> linked = announcements_.linked();
-    for (const schema_exchange::participant& each : linked) {
-        const raft::member* const known = raft::find_node(in_group, each.node);
-        const bool shall_vote = present.voters.size() < voters_ && (each.has_disk || !context_.has_disk) &&
-                                raft::find_node(present.voters, each.node) == nullptr;
-        if (std::ranges::binary_search(members, each.node) && (known == nullptr || shall_vote)) {
-            const auto kind = shall_vote ? raft::member_kind::voter : raft::member_kind::learner;
-            co_return co_await group_.add_member(each.node, kind, 0, upkeep_timeout);
+    for (const raft::member& each : in_group) {
+        if (is_former(each)) {
+            changes.push_back({each.id.node, std::nullopt});
         }
+    }
+    return changes;
+}
+
+net::task<> field_service::change_member(member_change wanted) {
+    try {
+        if (wanted.kind) {
+            co_await group_.add_member(wanted.node, *wanted.kind, 0, upkeep_timeout);
+        } else {
+            co_await group_.remove_member(wanted.node, upkeep_timeout);
+        }
+    } catch (const std::system_error& e) {
+        if (net::is_canceled(e.code())) {
+            throw;
+        }
+        context_.loop.log(net::log_level::warning, fields_component, "field_group_change_delayed",
+                          std::string("a change of the fields' Raft group is delayed: ") + e.what(),
+                          {{"reason", e.what()}});
     }
 }
 

@@ -13,6 +13,7 @@
 #include <cstddef>
 #include <cstdint>
 #include <memory>
+#include <optional>
 #include <string>
 #include <string_view>
 #include <vector>
@@ -54,13 +55,22 @@ public:
     [[nodiscard]] const field_context& context() const noexcept { return context_; }
 
 private:
+    struct member_change {
+        std::uint64_t node = 0;
+        /// Empty to remove the node from the group.
+        std::optional<raft::member_kind> kind;
+    };
+
     /// Returns null if the schema has no field of this name.
     [[nodiscard]] const field_definition* find_field(std::string_view name) const noexcept;
     /// Returns null if the schema has no field for this key.
     [[nodiscard]] std::shared_ptr<field_slot> open_key(std::string_view key);
     [[nodiscard]] bool may_have_conflict(const stored_object& object) const;
     [[nodiscard]] net::task<> keep_members();
-    [[nodiscard]] net::task<> change_one_member();
+    [[nodiscard]] bool leads() const noexcept;
+    [[nodiscard]] std::vector<member_change> plan_member_changes() const;
+    /// Logs a failure, so that one node cannot hold up the changes of the others.
+    [[nodiscard]] net::task<> change_member(member_change wanted);
     [[nodiscard]] net::task<> excuse_former_members();
     [[nodiscard]] net::task<> confirm_moves();
     [[nodiscard]] net::task<bool> hand_over_stranded_changes();

@@ -200,6 +200,24 @@ BOOST_AUTO_TEST_CASE(a_conflict_can_be_listed_and_resolved_even_if_its_values_ar
     lab.apply(3, lab.open<deployment<2>>(3).version.resolve(listed[0], {{2, 1}}));
 }
 
+BOOST_AUTO_TEST_CASE(a_node_with_a_group_of_its_own_does_not_keep_others_from_joining) {
+    state_lab<second_release> lab(4);
+    lab.world.isolate(lab.machine(2));
+    for (const std::uint64_t id : {1, 2}) {
+        lab.world.isolate(lab.machine(id + 2));
+        lab.machine(id).here().spawn(lab.node(id).found());
+    }
+    lab.world.run_for(1s);
+    lab.world.rejoin(lab.machine(2));
+    lab.world.run_for(10s);
+    for (const std::uint64_t id : {3, 4}) {
+        lab.world.cut(lab.machine(2), lab.machine(id));
+        lab.world.rejoin(lab.machine(id));
+    }
+    lab.world.run_for(10s);
+    lab.apply(4, lab[4].limit.set(1));
+}
+
 BOOST_AUTO_TEST_SUITE_END()
 
 } // namespace phoenix::replication::state::change_tests
