@@ -218,6 +218,18 @@ BOOST_AUTO_TEST_CASE(a_node_with_a_group_of_its_own_does_not_keep_others_from_jo
     lab.apply(4, lab[4].limit.set(1));
 }
 
+BOOST_AUTO_TEST_CASE(a_group_that_was_founded_twice_does_not_flood_the_log) {
+    state_lab<second_release> lab;
+    for (const std::uint64_t id : {1, 2, 3}) {
+        lab.machine(id).here().spawn(lab.node(id).found());
+    }
+    lab.world.run_for(10s);
+    BOOST_TEST(lab.at(1).has_said("founded twice"));
+    const std::size_t lines = lab.at(1).said.size();
+    lab.world.run_for(10s);
+    BOOST_TEST(lab.at(1).said.size() == lines);
+}
+
 BOOST_AUTO_TEST_SUITE_END()
 
 } // namespace phoenix::replication::state::change_tests

@@ -34,6 +34,12 @@ void group_driver::receive(const message& received, std::uint64_t founding) {
                            " leads the group that replaces it");
         }
     } else if (is_foreign) {
+        const net::monotonic_time now = group_.context().loop.now();
+        net::monotonic_time& due = foreign_log_due_.try_emplace(received.from.node, now).first->second;
+        if (now < due) {
+            return;
+        }
+        due = net::later(now, std::chrono::minutes(1));
         group_.context().loop.log(net::log_level::error, raft_component, "raft_founded_twice",
                                   "group " + group_.name() + " was founded twice, or recovered: node " +
                                       std::to_string(received.from.node) +
@@ -50,6 +56,7 @@ void group_driver::receive(const message& received, std::uint64_t founding) {
 void group_driver::reset_peer(std::uint64_t node) {
     sender_.reset_peer(node);
     group_.reset_peer(node);
+    foreign_log_due_.erase(node);
     replacement_due_ = {};
 }
 

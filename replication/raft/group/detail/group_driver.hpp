@@ -12,6 +12,7 @@
 #include <cstdint>
 #include <deque>
 #include <functional>
+#include <map>
 #include <memory>
 #include <vector>
 
@@ -79,6 +80,8 @@ private:
     /// Number of foundings in progress. Meanwhile, messages are ignored: they could make this node join another group.
     unsigned foundings_ = 0;
     net::monotonic_time replacement_due_;
+    /// For each linked node that belongs to another group of this name, the time at which that is logged again.
+    std::map<std::uint64_t, net::monotonic_time> foreign_log_due_;
 };
 
 } // namespace phoenix::replication::raft
