@@ -33,7 +33,7 @@ struct field_schema {
 
     /// Sorted by name, without duplicates.
     std::vector<declared_field> fields = {};
-    /// True if the sender has a Raft group for its fields.
+    /// True if the sender has a Raft group for its fields, and is not giving up its vote there.
     bool has_group = false;
     /// True if the sender can keep fields on disk.
     bool has_disk = false;

@@ -321,7 +321,14 @@ net::task<list_outcome> member_service::until_joined(net::nanoseconds timeout) {
 
 net::task<list_outcome> member_service::leave(net::nanoseconds timeout) {
     list_exchange& lists = parts_->exchange;
+    const net::monotonic_time deadline = net::later(parts_->loop.now(), timeout);
     if (!lists.is_leaving() && has_other_voter(lists.current(), lists.self())) {
+        if (parts_->options.before_leaving) {
+            std::string obstacle = co_await parts_->options.before_leaving(timeout);
+            if (!obstacle.empty()) {
+                co_return list_outcome::rejected(std::move(obstacle));
+            }
+        }
         lists.leave();
     }
     const parts::condition has_left = [&]() -> std::optional<list_outcome> {
@@ -335,7 +342,7 @@ net::task<list_outcome> member_service::leave(net::nanoseconds timeout) {
         }
         return std::nullopt;
     };
-    co_return co_await parts_->wait(has_left, timeout);
+    co_return co_await parts_->wait(has_left, deadline - parts_->loop.now());
 }
 
 net::task<list_outcome> member_service::remove(std::uint64_t node, departure how, net::nanoseconds timeout) {
@@ -373,6 +380,7 @@ members_status member_service::status() const {
     members_status now;
     now.number = lists.current().number;
     now.is_member = has_member(lists.current(), lists.self());
+    now.is_leaving = lists.is_leaving();
     for (const codec::list_row& each : lists.current().rows) {
         if (each.is_member()) {
             now.members.push_back({each.node, each.address, each.can_vote,

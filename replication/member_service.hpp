@@ -21,6 +21,7 @@
 #include <chrono>
 #include <cstddef>
 #include <cstdint>
+#include <functional>
 #include <memory>
 #include <optional>
 #include <string>
@@ -45,6 +46,9 @@ struct member_options {
     /// An existing directory for the file `members`, which holds the latest list. It may be node_options::directory.
     /// Without a directory, the node gets the list from its peers after each start.
     std::string directory = {};
+    /// If set, leave() first awaits this function with its timeout, so that other services can hand over their duties,
+    /// such as votes in their own Raft groups. A result that is not empty rejects the call. A state_node sets this.
+    std::function<net::task<std::string>(net::nanoseconds)> before_leaving = {};
     /// The leader promotes members to voters until there are this many voters: 3 to 7. Use the same value on all nodes.
     std::size_t voters_max = 5;
     /// A node founds no list for this long after its start. If it is a member that has lost its disk, the other members
@@ -92,6 +96,8 @@ struct members_status {
     /// The number of the list; 0 if this node has none yet.
     std::uint64_t number = 0;
     bool is_member = false;
+    /// True once leave() has made this node refuse writes.
+    bool is_leaving = false;
     /// Sorted by node.
     std::vector<member> members;
     /// The voters and their leader. Both are known only to voters; elsewhere, they are empty and 0.

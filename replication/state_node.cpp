@@ -58,6 +58,9 @@ public:
         if (more.members) {
             member_options list = *more.members;
             list.directory = list.directory.empty() ? how.directory : list.directory;
+            list.before_leaving = [this](net::nanoseconds timeout) {
+                return fields.give_up_vote(timeout);
+            };
             self.add(members.emplace(owner, list, how.directory.empty() ? nullptr : &agreement).exchange());
         }
         metrics_ = self.metrics().add_collector(
@@ -106,6 +109,8 @@ private:
     }
 
     [[nodiscard]] bool is_loading() const noexcept override { return self.is_loading(); }
+
+    [[nodiscard]] bool is_leaving() const override { return members && members->status().is_leaving; }
 
     [[nodiscard]] net::task<> caught_up() override { return self.caught_up(); }
 

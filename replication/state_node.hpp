@@ -97,7 +97,7 @@ public:
     /// The fields' Raft group, for its status, backups and recovery. Include raft/group/group.hpp.
     [[nodiscard]] raft::group group() noexcept;
 
-    /// Null unless state_options::members is set.
+    /// Null unless state_options::members is set. Its leave() also gives up this node's vote in the fields' group.
     [[nodiscard]] member_service* members() noexcept;
 
 private:

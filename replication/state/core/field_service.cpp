@@ -4,11 +4,11 @@
 #include <phoenix/net/deadline.hpp>
 #include <phoenix/net/error.hpp>
 #include <phoenix/net/sleep.hpp>
+#include <phoenix/replication/core/scope_exit.hpp>
 #include <phoenix/replication/raft/core/consensus.hpp>
 
 #include <algorithm>
 #include <chrono>
-#include <functional>
 #include <system_error>
 #include <tuple>
 #include <utility>
@@ -21,6 +21,7 @@ constexpr std::string_view fields_component = "fields";
 /// The interval at which the leader looks for new members, and at which a failed confirmation is repeated.
 constexpr std::chrono::milliseconds upkeep_interval(200);
 constexpr std::chrono::seconds upkeep_timeout(2);
+constexpr std::chrono::milliseconds vote_poll(10);
 constexpr std::size_t cells_per_turn = 256;
 
 [[nodiscard]] std::vector<field_description> describe(const schema& declared) {
@@ -108,6 +109,38 @@ net::task<> field_service::found(net::nanoseconds timeout) {
     }
 }
 
+bool field_service::may_be_voter() const {
+    if (group_.core() == nullptr) {
+        return true;
+    }
+    const raft::entry_log& log = group_.core()->log();
+    const std::uint64_t self = context_.store->self().node;
+    const raft::member* const learner = raft::find_node(log.members().learners, self);
+    return log.committed() < log.members_since() || log.members().is_joint() ||
+           raft::find_node(log.members().voters, self) != nullptr ||
+           (learner != nullptr && learner->is_joining);
+}
+
+void field_service::set_gives_up_vote(bool gives_up) {
+    gives_up_vote_ = gives_up;
+    announcements_.set_has_group(!gives_up);
+}
+
+net::task<std::string> field_service::give_up_vote(net::nanoseconds timeout) {
+    const net::monotonic_time deadline = net::later(context_.loop.now(), timeout);
+    ++waiting_to_leave_;
+    const scope_exit guard([this] { --waiting_to_leave_; });
+    set_gives_up_vote(true);
+    while (may_be_voter()) {
+        if (context_.loop.now() >= deadline) {
+            co_return "the fields' Raft group still needs this node's vote: check that its other voters are "
+                      "up";
+        }
+        co_await net::sleep_for(vote_poll);
+    }
+    co_return std::string();
+}
+
 bool field_service::leads() const noexcept {
     return group_.core() != nullptr && group_.core()->role() == raft::role::leader;
 }
@@ -115,6 +148,9 @@ bool field_service::leads() const noexcept {
 net::task<> field_service::keep_members() {
     for (;;) {
         co_await net::sleep_for(upkeep_interval);
+        if (gives_up_vote_ && waiting_to_leave_ == 0 && !context_.host.is_leaving()) {
+            set_gives_up_vote(false);
+        }
         if (!leads()) {
             continue;
         }
@@ -135,13 +171,19 @@ std::vector<field_service::member_change> field_service::plan_member_changes() c
     const auto is_former = [&](const raft::member& each) {
         return announcements_.knows_members() && !std::ranges::binary_search(members, each.id.node);
     };
-    auto voters =
-        static_cast<std::size_t>(std::ranges::count_if(group.members.voters, std::not_fn(is_former)));
+    const auto gives_up_vote = [&](const raft::member& each) {
+        const auto peer = std::ranges::find(linked, each.id.node, &schema_exchange::participant::node);
+        return peer != linked.end() ? !peer->has_group : each.id == group.self && gives_up_vote_;
+    };
+    const auto stays = [&](const raft::member& each) {
+        return !is_former(each) && !gives_up_vote(each);
+    };
+    auto voters = static_cast<std::size_t>(std::ranges::count_if(group.members.voters, stays));
 
     // New voters come first, since the group may be unable to do without the old ones.
     std::vector<member_change> changes;
     for (const schema_exchange::participant& each : linked) {
-        if (!std::ranges::binary_search(members, each.node)) {
+        if (!each.has_group || !std::ranges::binary_search(members, each.node)) {
             continue;
         }
         if (raft::find_node(in_group, each.node) == nullptr) {
@@ -155,6 +197,8 @@ std::vector<field_service::member_change> field_service::plan_member_changes() c
     for (const raft::member& each : in_group) {
         if (is_former(each)) {
             changes.push_back({each.id.node, std::nullopt});
+        } else if (gives_up_vote(each) && (each.is_joining || group.members.is_voter(each.id))) {
+            changes.push_back({each.id.node, raft::member_kind::learner});
         }
     }
     return changes;

@@ -44,6 +44,10 @@ public:
     /// Founds the group, unless this node is in it already.
     [[nodiscard]] net::task<> found(net::nanoseconds timeout);
 
+    /// Waits until the group does not need this node's vote. Returns the reason if the time is up, otherwise an empty
+    /// string. The node can become a voter again afterwards, unless field_host::is_leaving() is true by then.
+    [[nodiscard]] net::task<std::string> give_up_vote(net::nanoseconds timeout);
+
     [[nodiscard]] net::task<std::vector<field_conflict>> conflicts() override;
     [[nodiscard]] net::task<update_result> resolve(std::string field, std::string agent, std::uint64_t ticket,
                                                    std::size_t write) override;
@@ -68,6 +72,9 @@ private:
     [[nodiscard]] bool may_have_conflict(const stored_object& object) const;
     [[nodiscard]] net::task<> keep_members();
     [[nodiscard]] bool leads() const noexcept;
+    /// True unless a committed configuration shows that this node is no voter, and is not about to become one.
+    [[nodiscard]] bool may_be_voter() const;
+    void set_gives_up_vote(bool gives_up);
     [[nodiscard]] std::vector<member_change> plan_member_changes() const;
     /// Logs a failure, so that one node cannot hold up the changes of the others.
     [[nodiscard]] net::task<> change_member(member_change wanted);
@@ -79,6 +86,10 @@ private:
     const schema schema_;
     /// The number of voters that the group should have.
     const std::size_t voters_;
+    /// The number of active calls of give_up_vote().
+    std::size_t waiting_to_leave_ = 0;
+    /// The opposite of the `has_group` that this node has announced.
+    bool gives_up_vote_ = false;
     net::event has_moved_;
     agreed_fields agreed_;
     raft::group group_;

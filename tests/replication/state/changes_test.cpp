@@ -230,6 +230,47 @@ BOOST_AUTO_TEST_CASE(a_group_that_was_founded_twice_does_not_flood_the_log) {
     BOOST_TEST(lab.at(1).said.size() == lines);
 }
 
+/// The nodes agree on their member list. Nodes 1 to 3 vote in the fields' group, and node 1 leads it.
+struct listed_lab : state_lab<second_release> {
+    explicit listed_lab(std::uint64_t nodes) : state_lab(nodes) {
+        for (std::uint64_t id = 1; id <= nodes; ++id) {
+            at(id).how.members = {};
+            at(id).more.members = member_options{.address = "10.0.0." + std::to_string(id) + ":7000"};
+        }
+        settle();
+        BOOST_TEST_REQUIRE(finish(1, node(1).members()->found()).is_committed());
+        found();
+        settle();
+        apply(1, (*this)[1].limit.set(9));
+    }
+
+    [[nodiscard]] list_outcome leave(std::uint64_t id) { return finish(id, node(id).members()->leave()); }
+};
+
+BOOST_AUTO_TEST_CASE(consensus_fields_survive_if_all_voters_leave_and_stop) {
+    listed_lab lab(6);
+    for (const std::uint64_t id : {1, 2, 3}) {
+        BOOST_TEST(lab.leave(id).reason == "");
+        lab.world.kill(lab.machine(id));
+    }
+    BOOST_TEST(lab.finish(6, lab[6].limit.read()) == 9);
+}
+
+BOOST_AUTO_TEST_CASE(a_node_stays_while_the_fields_need_its_vote) {
+    listed_lab lab(5);
+    lab.world.kill(lab.machine(3));
+    lab.world.cut(lab.machine(1), lab.machine(4));
+    lab.world.cut(lab.machine(1), lab.machine(5));
+    lab.world.run_for(15s);
+    const list_outcome refused = lab.leave(2);
+    BOOST_TEST((refused.kind == list_outcome::result::rejected));
+    BOOST_TEST(says(refused.reason, {"fields' Raft group"}));
+    lab.apply(2, lab[2].name.set("ann"));
+    lab.world.start(lab.machine(3));
+    lab.world.run_for(10s);
+    BOOST_TEST(lab.node(1).group().status().members.voters.size() == 3U);
+}
+
 BOOST_AUTO_TEST_SUITE_END()
 
 } // namespace phoenix::replication::state::change_tests
