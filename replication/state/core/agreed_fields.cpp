@@ -200,7 +200,7 @@ verdict agreed_fields::move(const move_command& command, const raft::command& en
     field.turns.clear();
     set_deadline(command.key, field, 0);
     moving_.emplace(command.key);
-    note_move();
+    note_move(command.key);
     return verdict::accepted;
 }
 
@@ -220,9 +220,9 @@ verdict agreed_fields::confirm(const confirm_command& command) {
     return verdict::accepted;
 }
 
-void agreed_fields::note_move() {
+void agreed_fields::note_move(std::string_view key) {
     ++moves_;
-    on_move_();
+    on_move_(key);
 }
 
 // --- Expiry.
@@ -268,8 +268,8 @@ void agreed_fields::restore_part(crdt::byte_reader& in) {
         if (field.deadline != 0) {
             deadlines_.emplace(field.deadline, key);
         }
+        note_move(key);
     }
-    note_move();
 }
 
 } // namespace phoenix::replication::state::detail

@@ -94,8 +94,8 @@ class agreed_fields final : public raft::state_machine {
 public:
     static constexpr std::chrono::microseconds turn_length = std::chrono::milliseconds(200);
 
-    /// `on_move` is called when an epoch may have begun. It must not use this object.
-    explicit agreed_fields(std::function<void()> on_move) : on_move_(std::move(on_move)) {}
+    /// `on_move` is called with the key of a field whose epoch may have changed. It must not use this object.
+    explicit agreed_fields(std::function<void(std::string_view)> on_move) : on_move_(std::move(on_move)) {}
 
     [[nodiscard]] static std::vector<std::byte> encode(const write_command& command);
     [[nodiscard]] static std::vector<std::byte> encode(const move_command& command);
@@ -139,14 +139,14 @@ private:
     [[nodiscard]] verdict move(const move_command& command, const raft::command& entry);
     [[nodiscard]] verdict confirm(const confirm_command& command);
     void set_deadline(std::string_view key, agreed_field& field, std::uint64_t deadline);
-    void note_move();
+    void note_move(std::string_view key);
 
     raft::snapshot_map<std::string, agreed_field> fields_;
     /// Indexes of `fields_`: the fields with `awaited` members, and those with a deadline.
     std::set<std::string, std::less<>> moving_;
     std::set<std::pair<std::uint64_t, std::string>> deadlines_;
     std::uint64_t moves_ = 1;
-    std::function<void()> on_move_;
+    std::function<void(std::string_view)> on_move_;
 };
 
 } // namespace phoenix::replication::state::detail

@@ -57,7 +57,8 @@ constexpr std::size_t cells_per_turn = 256;
 
 field_service::field_service(net::loop& owner, field_host& host, raft::raft_service& agreement,
                              schema declared, const cache_options& cache, bool has_disk)
-    : schema_(std::move(declared)), voters_(highest_factor(schema_)), agreed_([this] { has_moved_.set(); }),
+    : schema_(std::move(declared)), voters_(highest_factor(schema_)),
+      agreed_([this](std::string_view key) { note_move(key); }),
       group_(agreement.open("phoenix.fields", agreed_)), cache_(owner, cache),
       announcements_(describe(schema_), true, has_disk), commits_(owner, group_), conflict_server_(*this),
       context_{owner, host, agreed_, group_, cache_, announcements_, commits_, has_disk} {}
@@ -245,12 +246,20 @@ net::task<> field_service::excuse_former_members() {
     }
 }
 
+void field_service::note_move(std::string_view key) {
+    if (context_.slots.contains(key)) {
+        moved_slots_.emplace(key);
+    }
+    has_moved_.set();
+}
+
 net::task<bool> field_service::hand_over_stranded_changes() {
     // A restarted node may have updated a local field before it learnt of a promotion that had settled long ago.
     bool are_handed_over = true;
     std::size_t visited = 0;
-    for (auto next = context_.slots.begin(); next != context_.slots.end();) {
-        const std::shared_ptr<field_slot> slot = next->second.lock();
+    const std::set<std::string> keys = std::exchange(moved_slots_, {});
+    for (const std::string& key : keys) {
+        const std::shared_ptr<field_slot> slot = open_key(key);
         try {
             if (slot->has_stranded_changes()) {
                 co_await slot->until_held(net::later(context_.loop.now(), upkeep_timeout));
@@ -259,12 +268,12 @@ net::task<bool> field_service::hand_over_stranded_changes() {
             if (net::is_canceled(e.code())) {
                 throw;
             }
+            moved_slots_.insert(key);
             are_handed_over = false;
         }
         if (++visited % cells_per_turn == 0) {
             co_await net::yield();
         }
-        next = context_.slots.upper_bound(slot->key());
     }
     co_return are_handed_over;
 }

@@ -14,6 +14,7 @@
 #include <cstdint>
 #include <memory>
 #include <optional>
+#include <set>
 #include <string>
 #include <string_view>
 #include <vector>
@@ -79,6 +80,7 @@ private:
     /// Logs a failure, so that one node cannot hold up the changes of the others.
     [[nodiscard]] net::task<> change_member(member_change wanted);
     [[nodiscard]] net::task<> excuse_former_members();
+    void note_move(std::string_view key);
     [[nodiscard]] net::task<> confirm_moves();
     [[nodiscard]] net::task<bool> hand_over_stranded_changes();
     [[nodiscard]] net::task<bool> confirm_move(std::string key);
@@ -91,6 +93,8 @@ private:
     /// The opposite of the `has_group` that this node has announced.
     bool gives_up_vote_ = false;
     net::event has_moved_;
+    /// The keys of the fields that have moved while they were open, until their local changes are handed over.
+    std::set<std::string> moved_slots_;
     agreed_fields agreed_;
     raft::group group_;
     cache_service cache_;
