@@ -41,7 +41,7 @@ public:
     public:
         using detail::state_editor<append_log>::state_editor;
 
-        void append(Entry entry) { this->call(&append_log::append, std::move(entry)); }
+        void append(Entry entry) { this->delta().join(this->state().append(this->here(), std::move(entry))); }
 
         void trim(std::size_t kept) { this->delta().join(this->state().trim(kept)); }
     };
@@ -54,6 +54,10 @@ public:
         entries_.emplace_hint(entries_.end(), next, std::move(entry));
         return delta;
     }
+
+    /// A compile error with advice, for a function that takes the state where it should take an editor.
+    void append(Entry entry) __attribute__((
+        unavailable("pass the writer's replica_id, or take an editor: [](auto log) { log.append(entry); }")));
 
     /// Removes the oldest entries, so that at most `kept` are left.
     append_log trim(std::size_t kept) {

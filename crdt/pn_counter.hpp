@@ -42,6 +42,10 @@ public:
     pn_counter increment(const replica_id& here, std::int64_t amount = 1);
     pn_counter decrement(const replica_id& here, std::int64_t amount = 1);
 
+    /// A compile error with advice, for a function that takes the state where it should take an editor.
+    void increment(std::int64_t amount = 1) __attribute__((unavailable(
+        "pass the writer's replica_id, or take an editor: [](auto counter) { counter.increment(); }")));
+
     [[nodiscard]] std::int64_t value() const noexcept;
 
     /// The sum of all increments by `replica`.
@@ -68,7 +72,7 @@ class pn_counter::editor : public detail::state_editor<pn_counter> {
 public:
     using state_editor::state_editor;
 
-    void increment(std::int64_t amount = 1) { call(&pn_counter::increment, amount); }
+    void increment(std::int64_t amount = 1) { delta().join(state().increment(here(), amount)); }
 
     void decrement(std::int64_t amount = 1) { call(&pn_counter::decrement, amount); }
 };

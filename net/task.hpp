@@ -213,7 +213,7 @@ private:
 } // namespace detail
 
 template <class T>
-class [[nodiscard]] task {
+class [[nodiscard("a task does nothing until it is awaited: write co_await before the call")]] task {
 public:
     using promise_type = detail::promise<T>;
     using value_type = T;
@@ -265,6 +265,12 @@ public:
                       "await a task where it is created, as in `co_await work()`, or a named one as "
                       "`co_await std::move(t)`: it can be awaited only once");
         return std::move(*this).operator co_await();
+    }
+
+    template <std::same_as<T> Result>
+    operator Result() && {
+        static_assert(detail::never<T>, "a task is not its result: write co_await before the call");
+        return std::move(*this).operator co_await().await_resume();
     }
 
     [[nodiscard]] std::coroutine_handle<promise_type> release() noexcept {
