@@ -99,6 +99,9 @@ private:
             try {
                 co_await net::create_directory(raft_parent_ + "/raft");
             } catch (const std::system_error& e) {
+                if (e.code() == std::errc::no_such_file_or_directory) {
+                    co_return; // node::run() reports the missing directory
+                }
                 if (e.code() != std::errc::file_exists) {
                     throw;
                 }

@@ -2,6 +2,7 @@
 
 #include <phoenix/replication/core/error.hpp>
 
+#include <optional>
 #include <system_error>
 #include <utility>
 
@@ -36,13 +37,23 @@ net::task<net::file> lock_directory(std::string directory) {
     net::file_options how;
     how.access = net::file_access::read_write;
     how.creation = net::file_creation::if_missing;
-    net::file lock = co_await net::file::open(directory + "/lock", how);
-    if (!lock.try_lock()) {
+    std::optional<net::file> lock;
+    try {
+        lock = co_await net::file::open(directory + "/lock", how);
+    } catch (const std::system_error& e) {
+        if (e.code() != std::errc::no_such_file_or_directory) {
+            throw;
+        }
+        throw std::system_error(e.code(),
+                                "opening " + directory +
+                                    ": expected an existing directory: correct the path, or create it");
+    }
+    if (!lock->try_lock()) {
         throw_error(errc::storage_in_use,
                     "opening " + directory +
                         ": another process uses this directory; give each node a directory of its own");
     }
-    co_return lock;
+    co_return *std::move(lock);
 }
 
 } // namespace phoenix::replication

@@ -123,7 +123,8 @@ net::task<std::optional<update_result>> cache_client::update(codec::cache_reques
         }
         if (net::later(shared_.now(), pause) >= last_attempt) {
             if (node == 0) {
-                co_return update_result::rejected("expected a running node that has added this cache");
+                co_return update_result::rejected(
+                    "expected a running node that has added this cache: await its run() beside this task");
             }
             if (!link) {
                 co_return update_result::rejected(owner_text(node) + "is not linked, or has no cache");
