@@ -2,14 +2,13 @@
 
 #include <phoenix/crdt/bytes.hpp>
 #include <phoenix/replication/core/error.hpp>
-#include <phoenix/replication/membership/holders.hpp>
 #include <phoenix/replication/membership/membership.hpp>
 #include <phoenix/replication/state/cache/detail/cache_client.hpp>
+#include <phoenix/replication/state/exchange/member_view.hpp>
 
 #include <algorithm>
 #include <array>
 #include <iterator>
-#include <tuple>
 #include <utility>
 
 namespace phoenix::replication::state {
@@ -39,9 +38,7 @@ struct cache_service::parts {
 
     const crdt::replica_id* node_self = nullptr;
     const membership* others = nullptr;
-    /// The node's condition at the last observe_node(): the changes of its member list, its number of peers, its
-    /// identity, and its phase.
-    std::optional<std::tuple<std::uint64_t, std::size_t, crdt::replica_id, codec::node_phase>> observed;
+    member_view listed;
     std::uint64_t view = 0;
     net::monotonic_time next_tick = net::no_deadline;
     std::uint64_t hits = 0;
@@ -121,19 +118,17 @@ void cache_service::attach(const crdt::replica_id& self, const membership& other
     }
     parts_->node_self = &self;
     parts_->others = &others;
+    parts_->listed.attach(others);
 }
 
 void cache_service::parts::observe_node() {
-    const member_list& list = others->members();
-    const std::tuple condition(list.changes().count(), others->peers().all().size(), *node_self,
-                               others->phase());
-    if (observed == condition) {
+    if (!listed.refresh() && shared.self == *node_self) {
         return;
     }
-    std::vector<std::uint64_t> members = other_members(others->peers(), list);
-    const bool is_member = list.is_listed(node_self->node);
-    if (is_member) {
-        members.insert(std::ranges::lower_bound(members, node_self->node), node_self->node);
+    std::vector<std::uint64_t> members = listed.all();
+    const bool is_member = others->members().is_listed(node_self->node);
+    if (!is_member) {
+        std::erase(members, node_self->node);
     }
     // A loading node may not know all members yet.
     const bool takes_part =
@@ -147,7 +142,6 @@ void cache_service::parts::observe_node() {
         authority.change_view(shared.now(), next_view);
         view = next_view;
     }
-    observed = condition;
 }
 
 void cache_service::link_up(net::monotonic_time /*now*/, link_id link, const link_peer& peer) {
