@@ -22,14 +22,31 @@ template <class T>
     requires(T::is_memberwise && !has_byte_members<T>)
 struct value_bytes<T> {
     static void write(byte_writer& out, const T& value) {
-        boost::pfr::for_each_field(value, [&](const auto& member) { write_value(out, member); });
+        for_each_member(value, [&](const auto& member) { write_value(out, member); });
     }
 
     static T read(byte_reader& in) {
         T made{};
-        boost::pfr::for_each_field(made,
-                                   [&]<class Member>(Member& member) { member = read_value<Member>(in); });
+        for_each_member(made, [&]<class Member>(Member& member) { member = read_value<Member>(in); });
         return made;
+    }
+
+private:
+    template <class Member>
+    static void refuse_member() {
+        static_assert(byte_value<Member>,
+                      "each member of a memberwise struct must be serializable: add `static constexpr bool "
+                      "is_memberwise = true;` to a nested struct, too, or use a type of crdt/bytes.hpp");
+    }
+
+    static void for_each_member(auto& value, auto visit) {
+        boost::pfr::for_each_field(value, [&]<class Member>(Member& member) {
+            if constexpr (byte_value<std::remove_const_t<Member>>) {
+                visit(member);
+            } else {
+                refuse_member<std::remove_const_t<Member>>();
+            }
+        });
     }
 };
 

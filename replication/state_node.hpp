@@ -69,7 +69,7 @@ public:
     [[nodiscard]] state::agent<State> open(std::string_view id) {
         const state::schema::kind& found = kind_of(typeid(State));
         return {std::static_pointer_cast<const State>(found.layout),
-                open_slots(found, boost::pfr::tuple_size_v<State>, id)};
+                open_slots(found, state::detail::member_count<State>(), id)};
     }
 
     /// Founds the fields' Raft group; its leader then adds the other members. Call this on one node of a new cluster.

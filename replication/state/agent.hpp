@@ -48,9 +48,21 @@ public:
     /// Use state_node::open(). `slots` has one element for each member of the struct.
     agent(std::shared_ptr<const State> layout, std::vector<std::shared_ptr<detail::field_slot>> slots)
         : State(*layout), layout_(std::move(layout)) {
-        boost::pfr::for_each_field(static_cast<State&>(*this), [&](field_base& member, std::size_t index) {
+        for_each_field([&](field_base& member, std::size_t index) {
             detail::field_access::slot(member) = std::move(slots[index]);
         });
+    }
+
+    agent(const agent&) = default;
+    agent(agent&&) noexcept = default;
+
+    /// Makes this a handle on the other agent.
+    agent& operator=(agent other) noexcept {
+        for_each_field([&](field_base& member, auto index) {
+            member = std::move(boost::pfr::get<index>(static_cast<State&>(other)));
+        });
+        layout_ = std::move(other.layout_);
+        return *this;
     }
 
     /// Copies the values of all fields in one turn of the loop. Asks no other node, so the values of the tiers
@@ -70,10 +82,23 @@ public:
     }
 
 private:
+    /// Calls visit(field, index) for each member. Skips members for which schema::add() has reported an error.
+    template <class Visit>
+    void for_each_field(Visit visit) {
+        if constexpr (detail::member_count<State>() > 0) {
+            const auto visit_field = [&]<class Member>(Member& member, auto index) {
+                if constexpr (detail::valid_field<Member>) {
+                    visit(member, index);
+                }
+            };
+            boost::pfr::for_each_field(static_cast<State&>(*this), visit_field);
+        }
+    }
+
     /// Returns a slot whose value this node does not hold yet; null if all values were copied.
     [[nodiscard]] detail::field_slot* copy_values(std::vector<std::shared_ptr<const void>>& values) {
         detail::field_slot* missing = nullptr;
-        boost::pfr::for_each_field(static_cast<State&>(*this), [&]<class T>(field<T>& member) {
+        for_each_field([&]<class T>(field<T>& member, std::size_t /*index*/) {
             auto& slot = static_cast<detail::slot_of<T>&>(*detail::field_access::slot(member));
             if (const std::optional<detail::field_source> source = slot.held()) {
                 const T* const value = slot.value(*source);

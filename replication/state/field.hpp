@@ -45,7 +45,14 @@ struct conflict_of : field_conflict {
 
 template <class T>
 class field : public field_base {
-    static_assert(detail::check_type<T>());
+    static_assert(std::semiregular<T>, "a field's type must be default-constructible and copyable");
+    static_assert(
+        crdt::byte_value<T> || !std::semiregular<T>,
+        "a field's type must be serializable: add `static constexpr bool is_memberwise = true;` to a "
+        "struct (crdt/memberwise.hpp), or write() and read() to a class (crdt/bytes.hpp)");
+    static_assert(!detail::mergeable<T> || crdt::lattice<T>,
+                  "a type with join() is a CRDT: give it == and `bool leq(const T& theirs) const`, too "
+                  "(crdt/lattice.hpp)");
 
 public:
     using value_type = T;
@@ -54,13 +61,13 @@ public:
     field() = default;
 
     /// An impossible policy is a compile error. Wrap a policy that is not a constant in runtime_policy().
-    field(detail::constant_or_runtime_policy<T, false> given) : field_base(given.chosen) {}
+    field(detail::constant_or_runtime_policy<T, false> given) : field_base(given.value) {}
 
     /// A field whose concurrent writes are combined by a function, such as those of crdt/conflict/strategy.hpp. In the
     /// function's context, `ancestor` and `current` are the last value that all of the writers had seen.
     template <std::same_as<T> Value>
     field(detail::constant_or_runtime_policy<T, true> given, crdt::conflict::strategy<Value> strategy)
-        : field_base(given.chosen, detail::on_bytes(std::move(strategy))) {}
+        : field_base(given.value, detail::on_bytes(std::move(strategy))) {}
 
     // --- Updates.
 
@@ -71,31 +78,28 @@ public:
     /// faster. So it should have no other effects. Its exceptions propagate. A local field or a CRDT keeps the changes
     /// that were made before the exception.
     template <class Change>
-    [[nodiscard]] net::task<update_result> update(Change&& change, const level& wanted = level::local,
-                                                  net::nanoseconds timeout = default_timeout) {
+    net::task<update_result> update(Change&& change, const level& wanted = level::local,
+                                    net::nanoseconds timeout = default_timeout) {
         detail::check_argument<Change>();
-        detail::check_change<T, std::decay_t<Change>>();
         using operation = typename slot_type::template operation<std::decay_t<Change>>;
         return apply<operation>(std::forward<Change>(change), wanted, timeout);
     }
 
     template <class Change>
-    [[nodiscard]] net::task<update_result> update(Change&& change, net::nanoseconds timeout) {
+    net::task<update_result> update(Change&& change, net::nanoseconds timeout) {
         return update(std::forward<Change>(change), level::local, timeout);
     }
 
     /// Replaces a plain value.
     template <class Value>
-    [[nodiscard]] net::task<update_result> set(Value&& value, const level& wanted = level::local,
-                                               net::nanoseconds timeout = default_timeout) {
-        static_assert(!detail::mergeable<T>, "a CRDT cannot be assigned: change it with update()");
-        static_assert(std::convertible_to<Value, T>, "set() expects a value of the field's type");
+    net::task<update_result> set(Value&& value, const level& wanted = level::local,
+                                 net::nanoseconds timeout = default_timeout) {
         detail::check_argument<Value>();
         return apply<typename slot_type::assignment>(std::forward<Value>(value), wanted, timeout);
     }
 
     template <class Value>
-    [[nodiscard]] net::task<update_result> set(Value&& value, net::nanoseconds timeout) {
+    net::task<update_result> set(Value&& value, net::nanoseconds timeout) {
         return set(std::forward<Value>(value), level::local, timeout);
     }
 
@@ -157,6 +161,52 @@ public:
         return slot().decide(found.ticket, detail::to_bytes(value), timeout);
     }
 
+    /// A copy is a handle on the same field.
+    field(const field&) = default;
+    field(field&&) noexcept = default;
+
+    // --- Frequent mistakes. Each of these functions is a compile error with advice.
+
+    field(const T& /*initial*/) {
+        static_assert(net::detail::never<T>, "a field takes a policy, and has no initial value: write "
+                                             "field<T> name{policy::crdt}, and set() it later");
+    }
+
+    field& operator=(const field& /*other*/) {
+        detail::refuse_assignment<T>();
+        return *this;
+    }
+
+    template <class Value>
+    field& operator=(const Value& /*value*/) {
+        detail::refuse_assignment<T>();
+        return *this;
+    }
+
+    template <std::same_as<T> Value>
+    operator Value() const {
+        static_assert(net::detail::never<T>, "a field is not its value: write co_await field.read()");
+        return T();
+    }
+
+    template <class Change>
+        requires(!detail::change_of<std::decay_t<Change>, T>)
+    net::task<update_result> update(Change&&, const level& = level::local, net::nanoseconds = {}) {
+        detail::refuse_change<T, std::decay_t<Change>>();
+        co_return update_result();
+    }
+
+    template <class Value>
+        requires(detail::mergeable<T> || !std::convertible_to<Value, T>)
+    net::task<update_result> set(Value&&, const level& = level::local, net::nanoseconds = {}) {
+        static_assert(!detail::mergeable<T>, "a CRDT cannot be assigned: change it with update(), as in "
+                                             "update([](auto counter) { counter.increment(); })");
+        static_assert(
+            detail::mergeable<T> || std::convertible_to<Value, T>,
+            "set() expects a value of the field's type: convert the value, or use update() for a function");
+        co_return update_result();
+    }
+
 private:
     using slot_type = detail::slot_of<T>;
 
@@ -181,5 +231,10 @@ private:
         co_return conflict_of<T>{*std::move(found), slot->siblings(source)};
     }
 };
+
+namespace detail {
+template <class Member>
+concept valid_field = std::derived_from<Member, field_base> && field_value<typename Member::value_type>;
+}
 
 } // namespace phoenix::replication::state

@@ -1,9 +1,6 @@
 #include <phoenix/replication/state/policy.hpp>
 
-#include <phoenix/replication/state/core/policy_rules.hpp>
-
 #include <array>
-#include <stdexcept>
 
 namespace phoenix::replication::state {
 
@@ -28,10 +25,6 @@ std::string to_text(const policy& value) {
     text.append(", ").append(to_text(value.conflicts()));
     text.append(", ").append(to_text(value.durability()));
     return text + (value.ttl() ? ", TTL " + std::to_string(value.ttl()->count()) + " ms" : ", no TTL");
-}
-
-void detail::impossible_policy(const char* advice) {
-    throw std::invalid_argument(advice);
 }
 
 } // namespace phoenix::replication::state

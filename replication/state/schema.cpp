@@ -3,7 +3,6 @@
 #include <phoenix/replication/core/error.hpp>
 
 #include <algorithm>
-#include <stdexcept>
 #include <string_view>
 
 namespace phoenix::replication::state {
@@ -67,11 +66,9 @@ void schema::insert(std::string name, const field_base& member, detail::field_tr
     made->declared = member.declared();
     made->values.strategy = detail::field_access::strategy(member);
     traits.has_strategy = static_cast<bool>(made->values.strategy.decide);
-    try {
-        detail::check(made->declared, traits);
-    } catch (const std::invalid_argument& e) {
+    if (const char* const advice = detail::find_violation(made->declared, traits)) {
         throw_error(errc::invalid_options, "the field " + made->name + " has the policy \"" +
-                                               to_text(made->declared) + "\": " + e.what());
+                                               to_text(made->declared) + "\": " + advice);
     }
     if (traits.has_strategy) {
         made->declared = made->declared.with_conflicts(conflict_strategy::custom);

@@ -48,11 +48,11 @@ public:
         static_assert(std::is_aggregate_v<State>,
                       "a state must be a plain struct of fields, without constructors or private members");
         check_kind(name, typeid(State));
-        const auto layout = std::make_shared<State>();
+        const std::shared_ptr<State> layout(new State{});
         const std::size_t first = fields_.size();
         [&]<std::size_t... Index>(std::index_sequence<Index...>) {
             (add_field<State, Index>(name, boost::pfr::get<Index>(*layout)), ...);
-        }(std::make_index_sequence<boost::pfr::tuple_size_v<State>>());
+        }(std::make_index_sequence<detail::member_count<State>()>());
         kinds_.push_back({name, typeid(State), first, layout});
         return *this;
     }
@@ -71,7 +71,7 @@ private:
     void add_field(const std::string& kind_name, Member& member) {
         static_assert(std::derived_from<Member, field_base>,
                       "each member of a state must be a field: write field<T> name{policy::local}");
-        if constexpr (std::derived_from<Member, field_base>) {
+        if constexpr (detail::valid_field<Member>) {
             using value = typename Member::value_type;
             detail::field_access::position(member) = Index;
             insert(kind_name + "." + detail::member_name<State, Index>(), member,

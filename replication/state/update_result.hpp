@@ -17,7 +17,7 @@ enum class update_outcome : std::uint8_t {
     unknown,     ///< applied at most once, perhaps later. Repeat it only if that does no harm
 };
 
-struct [[nodiscard]] update_result {
+struct [[nodiscard("an update can fail: check its result")]] update_result {
     update_outcome outcome = update_outcome::done;
     /// The reason, unless the update is done.
     std::string reason = {};

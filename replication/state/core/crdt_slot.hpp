@@ -102,11 +102,12 @@ private:
             crdt::edit(state, writer, delta, [&]<class Editor>(Editor editor) {
                 if constexpr (std::invocable<Function&, Editor&, crdt::timestamp>) {
                     function_(editor, this->slot_.stamp());
+                } else if constexpr (std::invocable<Function&, Editor&>) {
+                    function_(editor);
                 } else {
                     static_assert(std::invocable<Function&, Editor&>,
-                                  "update() of a CRDT expects a function that takes an editor: "
+                                  "update() of a CRDT passes an editor: declare the parameter as auto, as in "
                                   "[](auto counter) { counter.increment(); }");
-                    function_(editor);
                 }
             });
         } else {

@@ -32,6 +32,18 @@ namespace phoenix::replication::state::detail {
     return std::to_string(static_cast<long long>(number));
 }
 
+/// Returns the number of a struct's members; 0 for a class that does not compile in schema::add().
+template <class State>
+[[nodiscard]] constexpr std::size_t member_count() noexcept {
+    // If `State{}` is invalid, as it is after an error in a policy, Boost.PFR tries every number up to the size of the
+    // struct in bits. The compiler then needs many gigabytes.
+    if constexpr (std::is_aggregate_v<State> && requires { State{}; }) {
+        return boost::pfr::tuple_size_v<State>;
+    } else {
+        return 0;
+    }
+}
+
 /// Storage whose members have constant addresses. No State is ever constructed in it.
 template <class State>
 union layout_of {

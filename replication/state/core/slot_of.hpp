@@ -17,31 +17,29 @@
 namespace phoenix::replication::state::detail {
 
 template <class T>
+concept plain_value = !mergeable<T> && std::semiregular<T> && crdt::byte_value<T>;
+
+template <class T>
+concept field_value = plain_value<T> || crdt::delta_crdt<T>;
+
+/// A field of any other type has caused an error already. It gets an arbitrary slot, so that no further errors follow.
+template <class T>
 struct slot_choice {
+    using type = any_value_slot;
+};
+
+template <plain_value T>
+struct slot_choice<T> {
     using type = value_slot<T>;
 };
 
-template <mergeable T>
+template <crdt::delta_crdt T>
 struct slot_choice<T> {
     using type = crdt_slot<T>;
 };
 
 template <class T>
 using slot_of = typename slot_choice<T>::type;
-
-template <class T>
-constexpr bool check_type() noexcept {
-    if constexpr (mergeable<T>) {
-        crdt::require_delta_crdt<T>();
-    } else {
-        static_assert(std::semiregular<T>, "a field's type must be default-constructible and copyable");
-        static_assert(
-            crdt::byte_value<T>,
-            "a field's type must be serializable: add `static constexpr bool is_memberwise = true;` to a "
-            "struct (crdt/memberwise.hpp), or write() and read() to a class (crdt/bytes.hpp)");
-    }
-    return true;
-}
 
 /// `Argument` is the deduced type of a forwarding reference.
 template <class Argument>
@@ -54,16 +52,31 @@ constexpr void check_argument() noexcept {
                   "co_await: give it a name first, or capture by reference");
 }
 
+/// A CRDT's slot checks the function itself.
+template <class Change, class T>
+concept change_of = mergeable<T> || (std::invocable<Change&, T&> && !std::invocable<Change&, T&&> &&
+                                     !net::detail::is_task<std::invoke_result_t<Change&, T&>>);
+
 template <class T, class Change>
-constexpr void check_change() noexcept {
-    if constexpr (!mergeable<T>) {
+void refuse_change() {
+    if constexpr (!std::invocable<Change&, T&>) {
+        static_assert(change_of<Change, T>, "update() expects a function that takes the value by reference, "
+                                            "as in [](auto& value): use set() to assign a value");
+    } else if constexpr (std::invocable<Change&, T&&>) {
         static_assert(
-            std::invocable<Change&, T&>,
-            "update() expects a function that takes the value by reference: use set() to assign a value");
-        static_assert(
-            !std::invocable<Change&, T&&>,
+            change_of<Change, T>,
             "this function would change only a copy: take the value by reference, as in [](auto& value)");
+    } else {
+        static_assert(
+            change_of<Change, T>,
+            "update() cannot await its function: use co_await before the call, not in the function");
     }
+}
+
+template <class T>
+void refuse_assignment() {
+    static_assert(net::detail::never<T>, "a field cannot be assigned: write co_await field.set(value), or "
+                                         "co_await field.update(function) for a CRDT");
 }
 
 template <class T>

@@ -1,34 +1,33 @@
-"""Compiles files with mistakes, and expects the errors that are quoted in them after `says:`."""
+"""Compiles files with mistakes, and expects the errors that are quoted in them after `says:`, and no others."""
 
 import re
+import resource
 import subprocess
 import sys
 from pathlib import Path
 
+MEMORY_MAX = 4 << 30  # an error can send a compiler into an endless search
 
-def compile_file(name):
-    """Returns the expected texts, and the compiler's output without lines of source code."""
+
+def check(name):
     compiler, include = sys.argv[1:]
     source = Path(__file__).parent / name
-    result = subprocess.run([compiler, "-std=c++20", "-fsyntax-only", f"-I{include}",
+    output = subprocess.run([compiler, "-std=c++20", "-fsyntax-only", f"-I{include}",
                              *(["-ferror-limit=0"] if "clang" in Path(compiler).name else []), str(source)],
-                            stdout=subprocess.PIPE, stderr=subprocess.STDOUT, text=True)
-    return re.findall(r"// says: (.*)", source.read_text()), re.sub(r"(?m)^ +\d* \|.*$", "", result.stdout)
-
-
-def main():
-    expected, output = compile_file("mistakes.cpp")
-    errors = re.findall(r"error: (.*)", output)
-    missing = [words for words in expected if not any(words in error for error in errors)]
-    if missing or not expected or len(errors) != len(expected):
-        sys.exit(f"{output}\nexpected these errors and no others: {expected}")
-
-    # The advice for an impossible policy is in a note that follows the error.
-    expected, output = compile_file("field_mistakes.cpp")
-    missing = [words for words in expected if words not in output]
-    if missing or not expected:
-        sys.exit(f"{output}\nexpected these texts, too: {missing}")
+                            stdout=subprocess.PIPE, stderr=subprocess.STDOUT, text=True).stdout
+    errors = re.findall(r"(?m)^\S+ (?:fatal )?error: (.*)", output)
+    expected = re.findall(r"// says: (.*)", source.read_text())
+    missing = []
+    for words in expected:
+        if found := next((error for error in errors if words in error), None):
+            errors.remove(found)
+        else:
+            missing.append(words)
+    if missing or errors or not expected:
+        sys.exit(f"{output}\n{name}: missing errors: {missing}\nunexpected errors: {errors}")
 
 
 if __name__ == "__main__":
-    main()
+    resource.setrlimit(resource.RLIMIT_DATA, (MEMORY_MAX, MEMORY_MAX))
+    check("mistakes.cpp")
+    check("field_mistakes.cpp")
