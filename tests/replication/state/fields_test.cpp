@@ -17,6 +17,7 @@
 namespace phoenix::replication::state::field_tests {
 
 using namespace std::chrono_literals;
+using testing::error_of;
 using testing::says;
 using testing::state_lab;
 namespace conflict = crdt::conflict;
@@ -120,15 +121,6 @@ constexpr auto entries = [](const log<std::string>& all) {
     };
 }
 
-[[nodiscard]] std::string error_of(const std::function<void()>& work) {
-    try {
-        work();
-    } catch (const std::exception& e) {
-        return e.what();
-    }
-    return "no error";
-}
-
 struct worker_lab : state_lab<worker> {
     worker_lab() { found(); }
 
@@ -209,6 +201,8 @@ BOOST_AUTO_TEST_CASE(configuration) {
 
 BOOST_AUTO_TEST_CASE(cache_data) {
     BOOST_TEST(to_text(policy::cache_data) == "local, factor 3, last_writer, memory, TTL 300000 ms");
+    apply(1, on(1).last_result.set("41"));
+    world.run_for(10s);
     apply(1, on(1).last_result.set("42"));
     world.run_for(299s);
     BOOST_TEST(finish(1, on(1).last_result.read()) == "42");
@@ -244,6 +238,8 @@ BOOST_AUTO_TEST_CASE(disk) {
 BOOST_AUTO_TEST_CASE(replicated) {
     world.isolate(machine(3));
     BOOST_TEST(says(outcome(3, on(3).payment.set("alone", 1s)), {"unconfirmed", "2 disks", "missing 1, 2"}));
+    world.stall_disk(machine(2), 2s);
+    BOOST_TEST(says(outcome(1, on(1).payment.set("early", 1s)), {"unconfirmed", "missing 2, 3"}));
     apply(1, on(1).payment.set("paid"));
     lose_all_power();
     world.start(machine(2));
@@ -412,11 +408,16 @@ BOOST_AUTO_TEST_CASE(manual) {
     BOOST_TEST(finish(1, node(1).conflicts()).empty());
     BOOST_TEST(says(outcome(1, node(1).resolve(listed[0], 1)), {"rejected", "no conflict"}));
 
+    race(&contested::owner, "bea", "cem");
+    apply(3, node(3).resolve(finish(3, node(3).conflicts()).at(0), 1));
+    BOOST_TEST(finish(3, on(3).owner.read()) == "cem");
+
     race(&contested::owner, "dan", "eve");
     BOOST_TEST(says(outcome(1, on(1).owner.resolve(listed[0], "ann")), {"rejected", "has changed"}));
     const auto found = finish(1, on(1).owner.conflict());
     BOOST_TEST(found.value().values == (texts{"dan", "eve"}));
     apply(1, on(1).owner.resolve(*found, "both"));
+    BOOST_TEST(finish(1, on(1).owner.read()) == "both");
     BOOST_TEST(race(&contested::owner, "same", "same") == "same");
     BOOST_TEST(!finish(1, on(1).owner.conflict()));
 }
@@ -718,6 +719,8 @@ struct first_release {
     field<int> size;
     field<counter> hits;
     field<std::string> name;
+    field<int> bid{policy::crdt, highest()};
+    field<counter> errors{policy::consensus.with_factor(2)};
 };
 
 struct second_release {
@@ -726,6 +729,8 @@ struct second_release {
     field<std::string> size;
     field<counter> hits;
     field<flag> is_new;
+    field<int> bid{policy::crdt, conflict::configuration<int>(check_workers)};
+    field<flag> errors{policy::consensus.with_factor(2)};
     field<int> private_note{policy::local};
 };
 
@@ -746,6 +751,7 @@ BOOST_AUTO_TEST_CASE(different_declarations_are_errors_on_both_sides_and_harm_no
     lab.found();
     lab.apply(1, lab[1].limit.set(5, level::all));
     lab.apply(1, lab[1].size.set(6, level::all));
+    lab.apply(1, lab[1].errors.update(increment));
     upgrade(lab, 3);
     auto& newer = lab.open<second_release>(3);
     BOOST_TEST(says(lab.outcome(1, lab[1].limit.set(1)), {"rejected", "node 3", "crdt", "consensus"}));
@@ -753,10 +759,13 @@ BOOST_AUTO_TEST_CASE(different_declarations_are_errors_on_both_sides_and_harm_no
     BOOST_TEST(says(lab.outcome(1, lab[1].size.set(1)), {"rejected", "int32", "string"}));
     BOOST_TEST(says(error_of([&] { lab.finish(3, newer.size.read()); }), {"worker.size/7", "another type"}));
     BOOST_TEST(
+        says(error_of([&] { lab.finish(3, newer.errors.read()); }), {"worker.errors/7", "another type"}));
+    BOOST_TEST(says(lab.outcome(1, lab[1].bid.set(1)), {"rejected", "strategy highest", "same declaration"}));
+    BOOST_TEST(
         says(lab.outcome(3, newer.is_new.update([](auto on) { on.enable(); })), {"rejected", "node 1"}));
     for (const std::uint64_t id : {1, 3}) {
         BOOST_TEST(lab.at(id).has_said("worker.is_new"));
-        BOOST_TEST(lab.node(id).disputes().size() == (id == 3 ? 6U : 3U));
+        BOOST_TEST(lab.node(id).disputes().size() == (id == 3 ? 10U : 5U));
     }
     lab.apply(3, newer.private_note.set(1));
     BOOST_TEST(
@@ -768,6 +777,8 @@ BOOST_AUTO_TEST_CASE(different_declarations_are_errors_on_both_sides_and_harm_no
     upgrade(lab, 1);
     upgrade(lab, 2);
     BOOST_TEST(lab.finish(3, newer.limit.read()) == 5);
+    BOOST_TEST(says(lab.outcome(3, newer.size.update([](std::string& text) { text += "!"; })),
+                    {"rejected", "set() replaces"}));
     lab.apply(3, newer.size.set("six"));
     lab.apply(3, newer.is_new.update([](auto on) { on.enable(); }));
 }

@@ -33,6 +33,16 @@ namespace phoenix::replication::testing {
     return found;
 }
 
+/// Returns the text of the exception that `work` throws, or "no error".
+[[nodiscard]] inline std::string error_of(const std::function<void()>& work) {
+    try {
+        work();
+    } catch (const std::exception& e) {
+        return e.what();
+    }
+    return "no error";
+}
+
 class agent_machine {
 public:
     /// The settings for the next start.
