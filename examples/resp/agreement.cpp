@@ -1,14 +1,13 @@
 #include "agreement.hpp"
 
-#include <phoenix/net/error.hpp>
 #include <phoenix/replication/core/error.hpp>
 
 #include "agreed_commands.hpp"
 #include "command.hpp"
+#include "failure_reply.hpp"
 #include "member_commands.hpp"
 
 #include <charconv>
-#include <stdexcept>
 #include <system_error>
 #include <utility>
 
@@ -107,7 +106,6 @@ agreed_request agreement::new_request(const reply_writer& reply) const {
 net::task<> agreement::answer(client_state& client, std::span<const std::string_view> request,
                               reply_writer& reply) {
     const std::size_t begin = reply.size();
-    std::string refused;
     try {
         const command& what = *find_command(request[0]);
         if (what.name == "phoenix.raft" && !is_revision_request(request)) {
@@ -131,22 +129,13 @@ net::task<> agreement::answer(client_state& client, std::span<const std::string_
         } else {
             co_await read(request, client.allows_stale_reads, reply);
         }
-    } catch (const command_error& e) {
-        refused = e.what();
-    } catch (const std::length_error& e) {
-        refused = "ERR " + std::string(e.what());
-    } catch (const std::system_error& e) {
-        if (net::is_canceled(e.code())) {
-            throw;
-        }
-        // CLUSTERDOWN promises that nothing was applied. A membership change may still complete, so reply with ERR.
-        const bool is_down =
-            e.code() == replication::errc::unavailable && !equals_nocase(request[0], "phoenix.raft");
-        refused = is_down ? unavailable(e.what()) : "ERR " + std::string(e.what());
-    }
-    if (!refused.empty()) {
-        reply.cut_back(begin);
-        reply.error(refused);
+    } catch (...) {
+        reply_failure(reply, begin, [&](const std::system_error& e) {
+            // CLUSTERDOWN promises that nothing was applied. A membership change may still complete, so reply with ERR.
+            const bool is_down =
+                e.code() == replication::errc::unavailable && !equals_nocase(request[0], "phoenix.raft");
+            return is_down ? unavailable(e.what()) : "ERR " + std::string(e.what());
+        });
     }
 }
 

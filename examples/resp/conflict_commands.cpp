@@ -6,10 +6,10 @@
 #include <phoenix/replication/session/close_reason.hpp>
 
 #include "command.hpp"
+#include "failure_reply.hpp"
 
 #include <charconv>
 #include <cstdint>
-#include <stdexcept>
 #include <system_error>
 
 namespace resp {
@@ -151,26 +151,16 @@ net::task<> answer_conflicts(const std::optional<agents_cluster>& agents,
         co_return;
     }
     const std::size_t begin = reply.size();
-    std::string refused;
     try {
         if (equals_nocase(request[1], "list")) {
             co_await list_conflicts(*agents, request[2], reply);
         } else {
             co_await resolve_conflict(*agents, request, reply);
         }
-    } catch (const command_error& e) {
-        refused = e.what();
-    } catch (const std::length_error& e) {
-        refused = "ERR " + std::string(e.what());
-    } catch (const std::system_error& e) {
-        if (net::is_canceled(e.code())) {
-            throw;
-        }
-        refused = "ERR visiting " + std::string(request[2]) + ": " + e.what();
-    }
-    if (!refused.empty()) {
-        reply.cut_back(begin);
-        reply.error(refused);
+    } catch (...) {
+        reply_failure(reply, begin, [&](const std::system_error& e) {
+            return "ERR visiting " + std::string(request[2]) + ": " + e.what();
+        });
     }
 }
 
