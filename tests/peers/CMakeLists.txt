@@ -16,5 +16,5 @@ if(TARGET example_phoenix_peer)
   target_compile_options(agent_node PRIVATE -O0 -g0)
   target_link_libraries(agent_node PRIVATE phoenix_warnings phoenix::replication)
   phoenix_command_test(peers/agent_kills "${Python3_EXECUTABLE}" -B "${CMAKE_CURRENT_SOURCE_DIR}/agent_kills.py"
-    "$<TARGET_FILE:agent_node>" --rounds 3)
+    "$<TARGET_FILE:agent_node>" "$<TARGET_FILE:example_phoenix_peer>" --rounds 3)
 endif()

@@ -5,6 +5,9 @@
 // Commands on standard input are lines: `show` prints "has FIELD ENTRY..." for both logs, as the whole cluster has
 // them. `write FIRST` appends FIRST, FIRST + 1, ... to both logs, and prints "done FIELD ENTRY" for each acknowledged
 // update. `write-alone FIRST` cuts the node's links first, so that only its own disk can save an entry.
+//
+// Before a write, four more commands can make a conflict. `cut` and `heal` change all links, `claim NAME` sets the field
+// `owner`, and `owner` reads it from the whole cluster. Each of them prints one line.
 #include <phoenix/net/sleep.hpp>
 #include <phoenix/net/when_all.hpp>
 #include <phoenix/net/when_any.hpp>
@@ -28,6 +31,7 @@ struct books {
     state::field<numbers> disk{state::policy::audit_log};
     state::field<numbers> replicated{
         state::policy::audit_log.with_durability(state::durability_level::replicated).with_factor(2)};
+    state::field<std::string> owner{state::policy::crdt.with_conflicts(state::conflict_strategy::manual)};
 };
 
 net::task<> show(std::string name, state::field<numbers>* entries) {
@@ -61,15 +65,42 @@ net::task<std::string> next_command() {
     co_return word;
 }
 
-net::task<> obey(replication::state_node* self, state::agent<books>* agent) {
-    std::string command = co_await next_command();
-    while (command == "show") {
+void change_links(replication::node& self, bool are_up) {
+    for (std::uint64_t peer = 1; peer <= 3; ++peer) {
+        if (are_up) {
+            self.heal(peer);
+        } else {
+            self.cut(peer);
+        }
+    }
+}
+
+net::task<> answer(std::string command, replication::state_node* self, state::agent<books>* agent) {
+    if (command == "show") {
         co_await show("disk", &agent->disk);
         co_await show("replicated", &agent->replicated);
+    } else if (command == "owner") {
+        const std::string name = co_await agent->owner.read(replication::level::all, 30s);
+        std::cout << name << std::endl;
+    } else if (command == "claim") {
+        std::string name;
+        std::cin >> name;
+        const state::update_result result = co_await agent->owner.set(name);
+        std::cout << to_text(result) << std::endl;
+    } else {
+        change_links(self->base(), command == "heal");
+        std::cout << "done" << std::endl;
+    }
+}
+
+net::task<> obey(replication::state_node* self, state::agent<books>* agent) {
+    std::string command = co_await next_command();
+    while (!command.empty() && !command.starts_with("write")) {
+        co_await answer(command, self, agent);
         command = co_await next_command();
     }
-    for (std::uint64_t peer = 1; command == "write-alone" && peer <= 3; ++peer) {
-        self->base().cut(peer);
+    if (command == "write-alone") {
+        change_links(self->base(), false);
     }
     if (std::uint64_t first = 0; std::cin >> first) {
         co_await net::when_all(write("disk", &agent->disk, first),

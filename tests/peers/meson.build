@@ -6,5 +6,6 @@ if is_variable('phoenix_peer')
       suite: 'peers', is_parallel: false)
   endforeach
   agent_node = executable('agent_node', 'agent_node.cpp', dependencies: phoenix_replication_dep)
-  test('peers/agent_kills', python, args: ['-B', files('agent_kills.py'), agent_node, '--rounds', '3'], suite: 'peers')
+  test('peers/agent_kills', python, args: ['-B', files('agent_kills.py'), agent_node, phoenix_peer, '--rounds', '3'],
+    timeout: 300, suite: 'peers')
 endif
