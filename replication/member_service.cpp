@@ -92,7 +92,7 @@ private:
     [[nodiscard]] net::task<> keep_list();
     [[nodiscard]] std::string diagnose() const;
     /// Waits until `founding_due_`. Returns the reason if this node must not found a list; otherwise, an empty string.
-    [[nodiscard]] net::task<std::string> delay_founding(net::monotonic_time deadline);
+    [[nodiscard]] net::task<std::string> delay_founding();
 
     [[nodiscard]] std::string path() const { return options.directory + "/members"; }
 
@@ -230,16 +230,11 @@ net::task<list_outcome> member_service::parts::wait(condition is_done, net::nano
     }
 }
 
-net::task<std::string> member_service::parts::delay_founding(net::monotonic_time deadline) {
+net::task<std::string> member_service::parts::delay_founding() {
     // Other obstacles are checked only once, since a link that is still opening would count as one.
     std::string obstacle = loop.now() < founding_due_ ? exchange.founding_obstacle() : std::string();
     while (obstacle.empty() && loop.now() < founding_due_ && exchange.latest().number == 0) {
-        if (loop.now() >= deadline) {
-            co_return "this node has just started, and the members of an existing list may not have dialled "
-                      "it "
-                      "yet: try again";
-        }
-        co_await progress_.wait_until(std::min(founding_due_, deadline));
+        co_await progress_.wait_until(founding_due_);
     }
     co_return obstacle;
 }
@@ -251,15 +246,14 @@ net::task<list_outcome> member_service::parts::establish(bool recovers, net::nan
     if (recovers && exchange.latest().number == 0) {
         co_return list_outcome::rejected("this node has no member list");
     }
-    const net::monotonic_time deadline = net::later(loop.now(), timeout);
     if (!recovers) {
-        std::string obstacle = co_await delay_founding(deadline);
+        std::string obstacle = co_await delay_founding();
         if (!obstacle.empty()) {
             co_return list_outcome::rejected(std::move(obstacle));
         }
     }
-    const net::nanoseconds left = deadline - loop.now();
-    net::task<list_outcome> work = recovers ? keeper->recover(left) : keeper->found(left);
+    const net::monotonic_time deadline = net::later(loop.now(), timeout);
+    net::task<list_outcome> work = recovers ? keeper->recover(timeout) : keeper->found(timeout);
     list_outcome made;
     try {
         made = co_await std::move(work);

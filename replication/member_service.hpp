@@ -52,7 +52,8 @@ struct member_options {
     /// The leader promotes members to voters until there are this many voters: 3 to 7. Use the same value on all nodes.
     std::size_t voters_max = 5;
     /// A node founds no list for this long after its start. If it is a member that has lost its disk, the other members
-    /// dial it meanwhile. The delay must exceed the time between their attempts (session_options::longest_pause).
+    /// dial it meanwhile. The delay must exceed the time between their attempts (session_options::longest_pause plus
+    /// connect_deadline). The timeout of found() begins after this delay.
     net::nanoseconds founding_delay = std::chrono::seconds(5);
 
     /// Throws errc::invalid_options with the name of the invalid field.

@@ -6,6 +6,7 @@ import os
 import re
 import subprocess
 import tempfile
+import time
 
 FLAGS = ("--headless", "--disable-gpu", "--disable-quic", "--no-first-run", "--disable-background-networking",
          "--disable-component-update", "--disable-sync", "--hide-scrollbars", "--remote-debugging-pipe")
@@ -29,8 +30,9 @@ class Chromium:
         os.close(writes)
         self.received, self.number, self.session = b"", 0, None
         self.complaints, self.loaded, self.page = [], False, "about:blank"
-        pages = []
-        while not pages:  # the browser may answer before it has opened its first page
+        pages, deadline = [], time.monotonic() + 30
+        while not pages and time.monotonic() < deadline:  # the browser may answer before it has opened its first page
+            time.sleep(0.01)
             pages = [each for each in self("Target.getTargets")["targetInfos"] if each["type"] == "page"]
         self.session = self("Target.attachToTarget", targetId=pages[0]["targetId"], flatten=True)["sessionId"]
         for domain in ("Page", "Runtime", "Log", "Network"):

@@ -291,6 +291,22 @@ BOOST_AUTO_TEST_CASE(newcomers_that_reach_only_each_other_keep_loading) {
     BOOST_TEST(fourth.holds("old"));
 }
 
+BOOST_AUTO_TEST_CASE(a_new_cluster_opens_once_one_node_stops_dialling_the_missing_peer) {
+    lab here;
+    const host& gone = here.add(memory);
+    here.all.kill(*gone.machine);
+    const host& first = here.add(memory, &gone);
+    const host& second = here.add(memory, &gone);
+    second.self->dial(first.address());
+    here.all.run_for(15s);
+    BOOST_TEST((first.self->is_loading() && second.self->is_loading()));
+    BOOST_TEST(second.has_logged("loading_blocked"));
+
+    second.self->stop_dialling(gone.address());
+    BOOST_TEST(
+        here.all.run_until([&] { return !first.self->is_loading() && !second.self->is_loading(); }, 5s));
+}
+
 BOOST_AUTO_TEST_CASE(without_a_list_nodes_that_have_earlier_data_open_although_a_peer_is_down) {
     lab here;
     const host& first = here.add(memory);
@@ -443,7 +459,6 @@ BOOST_AUTO_TEST_CASE(a_founder_with_an_emptied_disk_and_no_peers_waits_until_the
     here.all.run_for(10ms);
     BOOST_TEST_REQUIRE(first.links() == 0U);
 
-    BOOST_TEST(is_outcome(here.finish(first, first.members->found(10ms)), rejected, "has just started"));
     BOOST_TEST(is_outcome(here.finish(first, first.members->found()), rejected, "already has member list"));
     here.all.run_for(5s);
     BOOST_TEST(first.holds("old"));
