@@ -72,6 +72,7 @@ def until_all_vote(peers):
 def transfer(peers, asked, heir):
     """Makes `heir` the leader. If `heir` is paused for an election timeout, the transfer fails, or another peer takes over."""
     refusal = refusal_of(asked, "PHOENIX.RAFT", "TRANSFER", heir.number)
+    expect(refusal == "no error, but OK" or "did not take over" in refusal, f"expected a transfer, found {refusal}")
     expect_timely(refusal == "no error, but OK" and leader_of(peers) is heir and "raft_role:leader" in ask(heir, "INFO", "raft"),
                   f"expected {heir.name} to lead after a transfer ({refusal})")
 
@@ -91,7 +92,7 @@ def check_commands(peers, operator):
     learners = status_of(second)["learners"]
     expect(learners == [f"node=3 disk={status_of(third)['disk']} priority=7"], f"expected a learner, found {learners}")
     ask(second, "PHOENIX.RAFT", "ADD", 3)
-    best_of(5, transfer, peers, third, second)
+    best_of(3, transfer, peers, third, second)
     until_all_vote(peers)
     expect(status_of(third)["leader_reason"] and status_of(third)["events"], "expected the status to explain the change of the leader")
 
