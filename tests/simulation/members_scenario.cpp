@@ -76,7 +76,12 @@ struct member_process {
                      ? std::make_unique<replication::raft::raft_service>(here, own.id, raft_options())
                      : nullptr),
           // The founder never loses its disk, so it needs no delay.
-          members(here, {own.address(), own.has_disk() ? "/" : "", voters_max, 0s}, voting.get()),
+          members(here,
+                  {.address = own.address(),
+                   .directory = own.has_disk() ? "/" : "",
+                   .voters_max = voters_max,
+                   .founding_delay = 0s},
+                  voting.get()),
           watch(judge, members), peer(here, ledger::types(), how) {
         if (voting) {
             peer.add(*voting);

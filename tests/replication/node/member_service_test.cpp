@@ -100,8 +100,9 @@ net::task<> run_host(net::loop& here, host* own) {
     raft::service_options raft_how{.directory = own->directory};
     raft_how.log.journal.segment_bytes = 16UL * 1024;
     raft::raft_service voting(here, own->id, raft_how);
-    member_service members(here, {own->address(), has_disk ? own->directory : "", 3},
-                           has_disk ? &voting : nullptr);
+    const member_options how{
+        .address = own->address(), .directory = has_disk ? own->directory : "", .voters_max = 3};
+    member_service members(here, how, has_disk ? &voting : nullptr);
     type_registry types;
     types.add<names>("names");
     node self(here, std::move(types),
