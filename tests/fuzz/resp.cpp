@@ -48,6 +48,15 @@ tally counted;
 struct no_cluster final : cluster {
     [[nodiscard]] replication::node_status status() const override { return {}; }
 
+    [[nodiscard]] replication::cluster_lag lag() const override { return {}; }
+
+    [[nodiscard]] std::vector<replication::logged_update>
+    recent_updates(std::size_t /*count*/) const override {
+        return {};
+    }
+
+    [[nodiscard]] replication::update_log& updates() noexcept override { return no_updates; }
+
     void cut(std::uint64_t /*node*/) override {}
 
     void heal(std::uint64_t /*node*/) override {}
@@ -71,6 +80,8 @@ struct no_cluster final : cluster {
     [[nodiscard]] replication::causal_token token() override { return {}; }
 
     [[nodiscard]] net::nanoseconds uptime() const override { return net::nanoseconds(0); }
+
+    replication::update_log no_updates{0};
 };
 
 struct running_clock final : expiry_clock {
