@@ -21,6 +21,7 @@ cxx.has_header('asio.hpp', required: true)
 boost_headers = dependency('boost', version: '>=1.81')
 xxhash = dependency('libxxhash')
 libcrypto = dependency('libcrypto', version: '>=3.0')
+libssl = dependency('libssl', version: '>=3.0')
 cxx.has_header('flatbuffers/flatbuffers.h', required: true)
 flatc = find_program('flatc')
 has_uring = get_option('uring')
@@ -82,6 +83,7 @@ install_data('tests/house/coroutine_law.py', 'tests/house/tree.py', install_dir:
 pkgconfig = import('pkgconfig')
 pkgconfig.generate(phoenix_net, name: 'phoenix_net', description: 'Phoenix: coroutines over sockets and files',
   extra_cflags: asio_arguments)
+pkgconfig.generate(phoenix_tls, name: 'phoenix_tls', description: 'Phoenix: encrypted streams', extra_cflags: asio_arguments)
 if has_cli11
   pkgconfig.generate(phoenix_sim_runner, name: 'phoenix_sim_runner',
     description: 'Phoenix: programs that run a simulated service with many seeds', extra_cflags: asio_arguments)

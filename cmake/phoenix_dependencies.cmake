@@ -4,8 +4,8 @@ find_package(Asio REQUIRED)
 if(NOT PHOENIX_NET_ONLY)
   find_package(Xxhash REQUIRED)
   find_package(Flatbuffers REQUIRED)
-  # Nodes authenticate each other with SHA-256 and HMAC.
-  find_package(OpenSSL 3.0 REQUIRED COMPONENTS Crypto)
+  # For TLS, and for SHA-256 and HMAC, with which nodes authenticate each other.
+  find_package(OpenSSL 3.0 REQUIRED COMPONENTS Crypto SSL)
   # Phoenix's libraries need only Boost's headers.
   find_package(Boost 1.81 REQUIRED)
   find_package(ZLIB REQUIRED)

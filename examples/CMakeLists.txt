@@ -16,6 +16,7 @@ foreach(source IN LISTS sources)
   target_link_libraries(example_${name} PRIVATE phoenix_warnings phoenix::replication)
   target_precompile_headers(example_${name} REUSE_FROM example_resp)
 endforeach()
+target_link_libraries(example_tls-echo PRIVATE phoenix::tls)
 # These programs simulate machines, and also run as tests.
 set(run_seeds example_durable-log example_simulate-mine)
 foreach(target IN LISTS run_seeds)

@@ -9,3 +9,6 @@ endif()
 phoenix_embed_page(phoenix_net sim/page page.css page.html model.js drawing.js controls.js)
 
 add_subdirectory(sim/runner ${without_threads})
+if(NOT PHOENIX_NET_ONLY)
+  add_subdirectory(tls)
+endif()

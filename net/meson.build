@@ -18,6 +18,16 @@ phoenix_net = library('phoenix_net', net_sources,
   install: true)
 phoenix_net_dep = declare_dependency(link_with: phoenix_net, dependencies: [phoenix_options, asio, threads])
 
+tls_sources = []
+foreach source : fs.read('tls/sources.txt').strip().split('\n')
+  tls_sources += 'tls' / source
+endforeach
+phoenix_tls = library('phoenix_tls', tls_sources,
+  dependencies: [phoenix_net_dep, libssl, libcrypto],
+  version: meson.project_version(), soversion: soversion,
+  install: true)
+phoenix_tls_dep = declare_dependency(link_with: phoenix_tls, dependencies: phoenix_net_dep)
+
 # The runner of phoenix-sim, for programs that simulate their own services. These programs do not need CLI11 themselves.
 has_cli11 = cxx.has_header('CLI/CLI.hpp')
 if has_cli11

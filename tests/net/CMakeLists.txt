@@ -1,4 +1,4 @@
-phoenix_boost_tests(net phoenix::net)
+phoenix_boost_tests(net phoenix::net phoenix::tls OpenSSL::SSL)
 if(PHOENIX_SANITIZE STREQUAL "thread")
   # Keep only the tests that start threads, and the conformance suite, in which the I/O drivers start threads.
   get_target_property(sources phoenix_tests_net SOURCES)

@@ -12,6 +12,9 @@ if(TARGET example_phoenix_peer)
     "${CMAKE_CURRENT_SOURCE_DIR}/presence_example.py" "$<TARGET_FILE:example_presence>")
   phoenix_command_test(peers/agent_example "${Python3_EXECUTABLE}" -B "${CMAKE_CURRENT_SOURCE_DIR}/agent_example.py"
     "$<TARGET_FILE:example_agent>")
+  phoenix_command_test(peers/tls_example "${Python3_EXECUTABLE}" -B "${CMAKE_CURRENT_SOURCE_DIR}/tls_example.py"
+    "$<TARGET_FILE:example_tls-echo>")
+  set_tests_properties(peers/tls_example PROPERTIES SKIP_RETURN_CODE 77)
   add_executable(agent_node agent_node.cpp)
   target_compile_options(agent_node PRIVATE -O0 -g0)
   target_link_libraries(agent_node PRIVATE phoenix_warnings phoenix::replication)

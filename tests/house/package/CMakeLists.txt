@@ -1,9 +1,9 @@
 # A user's project, which finds an installed Phoenix and includes every installed header.
 cmake_minimum_required(VERSION 3.25)
 project(phoenix_user LANGUAGES C CXX)
-find_package(phoenix 0.1 REQUIRED COMPONENTS net codec crdt sim_runner)
+find_package(phoenix 0.1 REQUIRED COMPONENTS net tls codec crdt sim_runner)
 add_executable(user "${USER_FOLDER}/user.cpp")
-target_link_libraries(user PRIVATE phoenix::net phoenix::codec phoenix::crdt phoenix::sim_runner)
+target_link_libraries(user PRIVATE phoenix::net phoenix::tls phoenix::codec phoenix::crdt phoenix::sim_runner)
 phoenix_check_coroutines(user)
 
 # The build of this target must fail, because phoenix_check_coroutines() rejects a co_await in mistaken.cc.

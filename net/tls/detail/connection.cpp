@@ -1,0 +1,148 @@
+#include <phoenix/net/tls/detail/connection.hpp>
+
+#include <phoenix/config.hpp>
+#include <phoenix/net/error.hpp>
+#include <phoenix/net/loop.hpp>
+
+#include <algorithm>
+#include <utility>
+
+namespace phoenix::net::detail {
+
+namespace {
+
+/// Limits the alerts that a peer can provoke without reading them.
+constexpr std::size_t reply_bytes_max = 64UL * 1024;
+
+} // namespace
+
+tls_connection::tls_connection(stream connected, std::shared_ptr<tls_setup> setup,
+                               const std::optional<tls_engine::target>& server)
+    : runnable(&seal_at_end_of_turn), socket(std::move(connected)),
+      engine(std::move(setup), *this, socket.owner().wall_now(), server) {}
+
+// --- Reading.
+
+std::optional<std::span<const std::byte>> tls_connection::take() {
+    if (!unread_.empty()) {
+        return std::exchange(unread_, {});
+    }
+    if (!decrypted_ && !engine.needs_input()) {
+        decrypted_ = std::make_unique_for_overwrite<record_buffer>();
+    }
+    const std::optional<std::size_t> filled = decrypted_ ? take_into(*decrypted_) : std::nullopt;
+    if (!filled) {
+        decrypted_.reset();
+        return std::nullopt;
+    }
+    return std::span<const std::byte>(*decrypted_).first(*filled);
+}
+
+std::optional<std::size_t> tls_connection::take_into(std::span<std::byte> out) {
+    if (!unread_.empty()) {
+        const std::size_t count = std::min(out.size(), unread_.size());
+        std::ranges::copy(unread_.first(count), out.begin());
+        unread_ = unread_.subspan(count);
+        return count;
+    }
+    returned_ = std::vector<std::byte>();
+    const flag_guard decrypting(is_decrypting_);
+    const std::size_t filled = engine.read(out);
+    return filled > 0 || engine.has_peer_closed() ? std::optional(filled) : std::nullopt;
+}
+
+void tls_connection::put_back(std::span<const std::byte> data) {
+    PHOENIX_ASSERT(unread_.empty(), "data is put back only after a read has taken all", unread_.size());
+    returned_.assign(data.begin(), data.end());
+    unread_ = returned_;
+}
+
+// --- Writing.
+
+void tls_connection::check_writable() const {
+    if (!socket.is_open() || has_output_ended_) {
+        throw_error(errc::closed, "write");
+    }
+    engine.throw_if_failed();
+    if (const std::error_code error = socket.write_error()) {
+        throw_error(error, "write");
+    }
+}
+
+std::size_t tls_connection::room() const noexcept {
+    const std::size_t limit = std::max(socket.write_limit_bytes(), tls_engine::record_bytes_max);
+    return limit - std::min(limit, queued_bytes());
+}
+
+void tls_connection::append(std::span<const std::byte> data) {
+    constexpr std::size_t full = tls_engine::record_bytes_max;
+    // Allocates first, so that a write is queued completely or not at all.
+    if (!gathered_ && data.size() % full != 0) {
+        gathered_ = std::make_unique_for_overwrite<record_buffer>();
+    }
+    if (gathered_ && !scheduled_) {
+        scheduled_ = shared_from_this();
+        socket.owner().at_end_of_turn(*this);
+    }
+    while (!data.empty()) {
+        const std::span<const std::byte> part = data.first(std::min(data.size(), full - gathered_bytes_));
+        data = data.subspan(part.size());
+        if (part.size() == full) {
+            engine.write(part);
+            continue;
+        }
+        std::ranges::copy(part, gathered_->begin() + gathered_bytes_);
+        gathered_bytes_ += part.size();
+        if (gathered_bytes_ == full) {
+            seal();
+        }
+    }
+}
+
+void tls_connection::seal() {
+    if (gathered_bytes_ > 0) {
+        engine.write(std::span(*gathered_).first(std::exchange(gathered_bytes_, 0)));
+    }
+}
+
+void tls_connection::seal_quietly() noexcept {
+    try {
+        seal();
+    } catch (...) { // NOLINT(bugprone-empty-catch): the engine keeps its error for the next call
+    }
+}
+
+void tls_connection::seal_at_end_of_turn(runnable& self) noexcept {
+    const std::shared_ptr<tls_connection> here = std::move(static_cast<tls_connection&>(self).scheduled_);
+    here->seal_quietly();
+    here->gathered_.reset();
+}
+
+void tls_connection::send(std::span<const std::byte> bytes) {
+    if (!socket.is_open()) {
+        return;
+    }
+    reply_bytes_ = (socket.queued_bytes() > 0 ? reply_bytes_ : 0) + (is_decrypting_ ? bytes.size() : 0);
+    if (reply_bytes_ > reply_bytes_max) {
+        throw_error(tls_errc::protocol_violation, "the peer provokes alerts, and does not read them");
+    }
+    socket.enqueue(bytes);
+}
+
+void tls_connection::end_output() noexcept {
+    seal_quietly();
+    if (!is_within_write) {
+        engine.close();
+    }
+    has_output_ended_ = true;
+}
+
+// --- Closing.
+
+bool tls_connection::needs_linger() const noexcept {
+    const bool is_peer_done = engine.has_peer_closed() || engine.has_input_ended();
+    return socket.is_open() && !socket.write_error() && !is_peer_done && !has_waiting_reader &&
+           (engine.is_established() || engine.has_failed()) && engine.options().linger.count() > 0;
+}
+
+} // namespace phoenix::net::detail

@@ -1,0 +1,298 @@
+#include <phoenix/net/tls/detail/engine.hpp>
+
+#include <phoenix/config.hpp>
+#include <phoenix/net/error.hpp>
+#include <phoenix/net/tls/detail/failure.hpp>
+
+#include <algorithm>
+#include <cstring>
+#include <utility>
+
+#include <openssl/err.h>
+
+namespace phoenix::net::detail {
+
+namespace {
+
+/// SSL_get_error() would take an error that other code has left in this thread's queue for one of the last call.
+void forget_earlier_errors() noexcept {
+    if (ERR_peek_error() != 0) {
+        ERR_clear_error();
+    }
+}
+
+long control_channel(BIO* /*channel*/, int command, long /*number*/, void* /*pointer*/) noexcept {
+    return command == BIO_CTRL_FLUSH ? 1 : 0;
+}
+
+[[nodiscard]] int verification_mode(tls_client_certificates wanted) noexcept {
+    switch (wanted) {
+    case tls_client_certificates::ignored:
+        return SSL_VERIFY_NONE;
+    case tls_client_certificates::optional:
+        return SSL_VERIFY_PEER;
+    case tls_client_certificates::required:
+        break;
+    }
+    return SSL_VERIFY_PEER | SSL_VERIFY_FAIL_IF_NO_PEER_CERT;
+}
+
+} // namespace
+
+// --- The start.
+
+tls_engine::tls_engine(std::shared_ptr<tls_setup> setup, output& out, wall_time now,
+                       const std::optional<target>& server)
+    : setup_(std::move(setup)), out_(out),
+      began_(std::chrono::floor<std::chrono::seconds>(now).time_since_epoch().count()),
+      ssl_(server ? setup_->make_client() : setup_->make_server()) {
+    SSL* const ssl = ssl_.get();
+    BIO* const both_ways = allocated(BIO_new(channel())).release();
+    BIO_set_data(both_ways, this);
+    BIO_set_init(both_ways, 1);
+    SSL_set_bio(ssl, both_ways, both_ways);
+
+    X509_VERIFY_PARAM_set_time(SSL_get0_param(ssl), began_);
+    SSL_set_verify(ssl, server ? SSL_VERIFY_PEER : verification_mode(options().client_certificates),
+                   &check_certificate);
+    SSL_CTX_sess_set_new_cb(SSL_get_SSL_CTX(ssl), &keep_session);
+    SSL_CTX_set_session_ticket_cb(SSL_get_SSL_CTX(ssl), nullptr, &check_ticket, nullptr);
+    if (server) {
+        aim_at(*server);
+    }
+}
+
+void tls_engine::aim_at(const target& server) {
+    SSL* const ssl = ssl_.get();
+    X509_VERIFY_PARAM* const checks = SSL_get0_param(ssl);
+    X509_VERIFY_PARAM_set_hostflags(checks, X509_CHECK_FLAG_NO_PARTIAL_WILDCARDS |
+                                                X509_CHECK_FLAG_NEVER_CHECK_SUBJECT);
+    // Neither SNI nor a certificate has the final dot of an absolute name.
+    std::string name = server.name.substr(0, server.name.size() - (server.name.ends_with('.') ? 1 : 0));
+    // OpenSSL checks nothing if the name is empty, and accepts any subdomain if the name begins with a dot.
+    const bool is_plain = !name.empty() && name.front() != '.' && name.find('\0') == std::string::npos;
+    // An address must not be sent as a name (RFC 6066, section 3).
+    const bool is_set =
+        is_plain &&
+        (X509_VERIFY_PARAM_set1_ip_asc(checks, name.c_str()) == 1 ||
+         (X509_VERIFY_PARAM_set1_host(checks, name.data(), name.size()) == 1 &&
+          SSL_ctrl(ssl, SSL_CTRL_SET_TLSEXT_HOSTNAME, TLSEXT_NAMETYPE_host_name, name.data()) == 1));
+    ERR_clear_error();
+    if (!is_set) {
+        throw_error(errc::invalid_options,
+                    "expected a DNS name or an IP address as the name of a TLS server, found \"" +
+                        server.name + "\"");
+    }
+    server_ = name + " " + server.address;
+    if (const owned<SSL_SESSION> earlier = setup_->find_session(server_); earlier && can_resume(*earlier)) {
+        SSL_set_session(ssl, earlier.get());
+    }
+}
+
+bool tls_engine::can_resume(SSL_SESSION& session) const noexcept {
+    // A resumed handshake verifies no certificate, and issues a new ticket. So a peer could resume forever.
+    const X509* const peer = SSL_SESSION_get0_peer(&session);
+    return peer == nullptr || ASN1_TIME_cmp_time_t(X509_get0_notAfter(peer), began_) > 0;
+}
+
+// --- Callbacks.
+
+const BIO_METHOD* tls_engine::channel() {
+    static const owned<BIO_METHOD> method = [] {
+        owned<BIO_METHOD> made = allocated(BIO_meth_new(BIO_TYPE_SOURCE_SINK, "phoenix"));
+        BIO_meth_set_read_ex(made.get(), &pull);
+        BIO_meth_set_write_ex(made.get(), &push);
+        BIO_meth_set_ctrl(made.get(), &control_channel);
+        return made;
+    }();
+    return method.get();
+}
+
+tls_engine& tls_engine::engine_of(const SSL* ssl) noexcept {
+    return *static_cast<tls_engine*>(BIO_get_data(SSL_get_rbio(ssl)));
+}
+
+int tls_engine::pull(BIO* channel, char* out, std::size_t size, std::size_t* filled) noexcept {
+    std::span<const std::byte>& input = static_cast<tls_engine*>(BIO_get_data(channel))->input_;
+    BIO_clear_retry_flags(channel);
+    *filled = std::min(size, input.size());
+    if (input.empty()) {
+        BIO_set_retry_read(channel);
+        return 0;
+    }
+    std::memcpy(out, input.data(), *filled);
+    input = input.subspan(*filled);
+    return 1;
+}
+
+int tls_engine::push(BIO* channel, const char* bytes, std::size_t size, std::size_t* taken) noexcept {
+    tls_engine& self = *static_cast<tls_engine*>(BIO_get_data(channel));
+    BIO_clear_retry_flags(channel);
+    try {
+        self.out_.send(std::as_bytes(std::span(bytes, size)));
+    } catch (...) {
+        self.failure_ = std::current_exception();
+        return 0;
+    }
+    *taken = size;
+    return 1;
+}
+
+int tls_engine::check_certificate(int is_valid, X509_STORE_CTX* verification) noexcept {
+    if (is_valid != 0) {
+        return 1;
+    }
+    // Otherwise, one revocation list would make every other issuer need a list, too.
+    if (X509_STORE_CTX_get_error(verification) == X509_V_ERR_UNABLE_TO_GET_CRL) {
+        X509_STORE_CTX_set_error(verification, X509_V_OK);
+        return 1;
+    }
+    const auto* const ssl = static_cast<const SSL*>(
+        X509_STORE_CTX_get_ex_data(verification, SSL_get_ex_data_X509_STORE_CTX_idx()));
+    X509* const refused = X509_STORE_CTX_get_current_cert(verification);
+    if (refused != nullptr && X509_up_ref(refused) == 1) {
+        engine_of(ssl).refused_.reset(refused);
+    }
+    return 0;
+}
+
+int tls_engine::keep_session(SSL* ssl, SSL_SESSION* session) noexcept {
+    try {
+        engine_of(ssl).setup_->keep_session(engine_of(ssl).server_, *session);
+    } catch (const std::bad_alloc&) { // NOLINT(bugprone-empty-catch): the next handshake is a full one
+    }
+    // The session still belongs to OpenSSL.
+    return 0;
+}
+
+SSL_TICKET_RETURN tls_engine::check_ticket(SSL* ssl, SSL_SESSION* session, const unsigned char* /*key_name*/,
+                                           std::size_t /*key_name_size*/, SSL_TICKET_STATUS status,
+                                           void* /*user*/) noexcept {
+    const bool is_decrypted = status == SSL_TICKET_SUCCESS || status == SSL_TICKET_SUCCESS_RENEW;
+    return is_decrypted && engine_of(ssl).can_resume(*session) ? SSL_TICKET_RETURN_USE_RENEW
+                                                               : SSL_TICKET_RETURN_IGNORE_RENEW;
+}
+
+// --- Input and output.
+
+bool tls_engine::needs_input() const noexcept {
+    return input_.empty() && !has_input_ended_ && !has_peer_closed_ && !failure_ &&
+           SSL_pending(ssl_.get()) == 0;
+}
+
+void tls_engine::receive(std::span<const std::byte> bytes) noexcept {
+    PHOENIX_ASSERT(input_.empty(), "a TLS engine gets more input only after it has used the last",
+                   input_.size());
+    input_ = bytes;
+    has_input_ended_ = bytes.empty();
+}
+
+bool tls_engine::shake_hands() {
+    throw_if_failed();
+    forget_earlier_errors();
+    if (const int result = SSL_do_handshake(ssl_.get()); result != 1) {
+        note_obstacle(result);
+        throw_if_failed();
+        if (has_input_ended_ || has_peer_closed_) {
+            throw_error(errc::end_of_stream,
+                        "expected the rest of the handshake; the peer may not speak TLS");
+        }
+        return false;
+    }
+    is_established_ = true;
+    return true;
+}
+
+std::size_t tls_engine::read(std::span<std::byte> out) {
+    forget_earlier_errors();
+    std::size_t filled = 0;
+    while (filled < out.size() && !has_peer_closed_ && !failure_ &&
+           (!input_.empty() || SSL_pending(ssl_.get()) > 0)) {
+        std::size_t count = 0;
+        if (SSL_read_ex(ssl_.get(), out.data() + filled, out.size() - filled, &count) != 1) {
+            note_obstacle(0);
+        }
+        filled += count;
+    }
+    if (filled == 0 && !has_peer_closed_) {
+        throw_if_failed();
+        if (has_input_ended_) {
+            throw_error(tls_errc::truncated, "read");
+        }
+    }
+    return filled;
+}
+
+void tls_engine::write(std::span<const std::byte> data) {
+    PHOENIX_ASSERT(!data.empty() && data.size() <= record_bytes_max, "the data fills at most one record",
+                   data.size());
+    throw_if_failed();
+    forget_earlier_errors();
+    SSL* const ssl = ssl_.get();
+    if (++records_with_key_ > options().records_per_key && SSL_version(ssl) >= TLS1_3_VERSION &&
+        SSL_key_update(ssl, SSL_KEY_UPDATE_NOT_REQUESTED) == 1) {
+        records_with_key_ = 1;
+    }
+    std::size_t written = 0;
+    if (SSL_write_ex(ssl, data.data(), data.size(), &written) != 1) {
+        failure_ = explain_failure();
+        throw_if_failed();
+    }
+}
+
+void tls_engine::close() noexcept {
+    if (is_established_ && !failure_ && (SSL_get_shutdown(ssl_.get()) & SSL_SENT_SHUTDOWN) == 0) {
+        SSL_shutdown(ssl_.get());
+        forget_earlier_errors();
+    }
+}
+
+// --- Errors.
+
+void tls_engine::note_obstacle(int result) {
+    switch (SSL_get_error(ssl_.get(), result)) {
+    case SSL_ERROR_WANT_READ:
+        break;
+    case SSL_ERROR_ZERO_RETURN:
+        has_peer_closed_ = true;
+        break;
+    default:
+        failure_ = explain_failure();
+    }
+}
+
+std::exception_ptr tls_engine::explain_failure() {
+    if (failure_) {
+        ERR_clear_error();
+        return failure_;
+    }
+    return std::make_exception_ptr(refused_ ? certificate_failure(*ssl_, *refused_)
+                                            : protocol_failure(is_established_));
+}
+
+void tls_engine::throw_if_failed() const {
+    if (failure_) [[unlikely]] {
+        std::rethrow_exception(failure_);
+    }
+}
+
+tls_session tls_engine::session() const {
+    const SSL* const ssl = ssl_.get();
+    tls_session made;
+    made.version = SSL_version(ssl) >= TLS1_3_VERSION ? tls_version::v1_3 : tls_version::v1_2;
+    made.cipher = SSL_CIPHER_standard_name(SSL_get_current_cipher(ssl));
+    const unsigned char* protocol = nullptr;
+    unsigned size = 0;
+    SSL_get0_alpn_selected(ssl, &protocol, &size);
+    made.protocol.assign(protocol, protocol + size);
+    if (const char* const name = SSL_get_servername(ssl, TLSEXT_NAMETYPE_host_name)) {
+        made.server_name = name;
+    }
+    made.is_resumed = SSL_session_reused(ssl) == 1;
+    if (const X509* const peer = SSL_get0_peer_certificate(ssl)) {
+        made.peer = describe(*peer);
+    }
+    return made;
+}
+
+} // namespace phoenix::net::detail

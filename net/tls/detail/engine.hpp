@@ -1,0 +1,124 @@
+// One side of a TLS connection, as a state machine without I/O.
+//
+//   tls_engine engine(setup, out, now, server);
+//   while (!engine.shake_hands()) { engine.receive(next_bytes()); }
+//   engine.write(request);                        // calls out.send()
+//
+// Errors are thrown as std::system_error with a tls_errc. The first error is final: later calls throw it again.
+#pragma once
+
+#include <phoenix/net/time.hpp>
+#include <phoenix/net/tls/detail/setup.hpp>
+#include <phoenix/net/tls/error.hpp>
+#include <phoenix/net/tls/session.hpp>
+
+#include <cstddef>
+#include <cstdint>
+#include <ctime>
+#include <exception>
+#include <memory>
+#include <optional>
+#include <span>
+#include <string>
+
+namespace phoenix::net::detail {
+
+class tls_engine {
+public:
+    /// The most data in one record.
+    static constexpr std::size_t record_bytes_max = 16UL * 1024;
+
+    class output {
+    public:
+        /// Copies bytes for the peer. An exception makes the engine fail with that exception.
+        virtual void send(std::span<const std::byte> bytes) = 0;
+
+    protected:
+        ~output() = default;
+    };
+
+    /// The server of a client.
+    struct target {
+        std::string name;
+        /// Servers that share a name do not share their sessions.
+        std::string address;
+    };
+
+    /// Acts as a server if `server` is empty. Certificates must be valid at `now`.
+    tls_engine(std::shared_ptr<tls_setup> setup, output& out, wall_time now,
+               const std::optional<target>& server);
+
+    tls_engine(const tls_engine&) = delete;
+    tls_engine& operator=(const tls_engine&) = delete;
+
+    [[nodiscard]] const tls_options& options() const noexcept { return setup_->options(); }
+
+    /// True if the engine cannot continue without receive().
+    [[nodiscard]] bool needs_input() const noexcept;
+
+    /// Lends bytes from the peer, until needs_input() is true again. An empty span is the end of the connection.
+    void receive(std::span<const std::byte> bytes) noexcept;
+
+    /// Returns true once the handshake is complete, and false if it needs input.
+    [[nodiscard]] bool shake_hands();
+
+    /// Decrypts as much as fits. Returns the number of bytes: 0 if it needs input, or if has_peer_closed(). Data from
+    /// before an error is returned before the error is thrown.
+    [[nodiscard]] std::size_t read(std::span<std::byte> out);
+
+    /// Sends one record. Precondition: `data` has 1 to record_bytes_max bytes.
+    void write(std::span<const std::byte> data);
+
+    /// Sends close_notify, unless the handshake is incomplete or the engine has failed.
+    void close() noexcept;
+
+    [[nodiscard]] bool is_established() const noexcept { return is_established_; }
+
+    [[nodiscard]] bool has_peer_closed() const noexcept { return has_peer_closed_; }
+
+    [[nodiscard]] bool has_input_ended() const noexcept { return has_input_ended_; }
+
+    [[nodiscard]] bool has_failed() const noexcept { return failure_ != nullptr; }
+
+    /// Throws if has_failed(). A truncated input still allows writes, and does not count as a failure.
+    void throw_if_failed() const;
+
+    [[nodiscard]] tls_session session() const;
+
+private:
+    [[nodiscard]] static const BIO_METHOD* channel();
+    [[nodiscard]] static tls_engine& engine_of(const SSL* ssl) noexcept;
+
+    // OpenSSL's callbacks.
+    static int pull(BIO* channel, char* out, std::size_t size, std::size_t* filled) noexcept;
+    static int push(BIO* channel, const char* bytes, std::size_t size, std::size_t* taken) noexcept;
+    static int check_certificate(int is_valid, X509_STORE_CTX* verification) noexcept;
+    static int keep_session(SSL* ssl, SSL_SESSION* session) noexcept;
+    static SSL_TICKET_RETURN check_ticket(SSL* ssl, SSL_SESSION* session, const unsigned char* key_name,
+                                          std::size_t key_name_size, SSL_TICKET_STATUS status,
+                                          void* user) noexcept;
+
+    void aim_at(const target& server);
+    [[nodiscard]] bool can_resume(SSL_SESSION& session) const noexcept;
+
+    /// Handles the result of a call of OpenSSL that has not succeeded.
+    void note_obstacle(int result);
+    [[nodiscard]] std::exception_ptr explain_failure();
+
+    const std::shared_ptr<tls_setup> setup_;
+    output& out_;
+    const std::time_t began_;
+    /// The key of a client's session in the setup.
+    std::string server_;
+    owned<SSL> ssl_;
+    std::span<const std::byte> input_;
+    /// The certificate in the peer's chain that has failed the verification.
+    owned<X509> refused_;
+    std::exception_ptr failure_;
+    std::uint32_t records_with_key_ = 0;
+    bool is_established_ = false;
+    bool has_peer_closed_ = false;
+    bool has_input_ended_ = false;
+};
+
+} // namespace phoenix::net::detail

@@ -1,0 +1,70 @@
+// One generation of a tls_context: its parsed credentials, and the sessions that were made with them.
+//
+// A server's sessions are in tickets, which its clients hold. Each setup has a new key for tickets, so a client that
+// new credentials revoke cannot resume an earlier session.
+#pragma once
+
+#include <phoenix/net/tls/credentials.hpp>
+#include <phoenix/net/tls/detail/openssl.hpp>
+#include <phoenix/net/tls/options.hpp>
+
+#include <cstddef>
+#include <map>
+#include <string>
+#include <vector>
+
+namespace phoenix::net::detail {
+
+class tls_setup {
+public:
+    /// Throws like the constructor of tls_context.
+    tls_setup(const tls_credentials& credentials, tls_options options);
+
+    tls_setup(const tls_setup&) = delete;
+    tls_setup& operator=(const tls_setup&) = delete;
+
+    [[nodiscard]] const tls_options& options() const noexcept { return options_; }
+
+    [[nodiscard]] bool is_made_from(const tls_credentials& credentials) const {
+        return credentials == source_;
+    }
+
+    /// These throw errc::invalid_options if the credentials lack a part that the role needs.
+    [[nodiscard]] owned<SSL> make_client() const;
+    [[nodiscard]] owned<SSL> make_server() const;
+
+    // --- A client's sessions, by server. OpenSSL spoils the session of a connection that breaks, so these are copies.
+
+    void keep_session(const std::string& server, const SSL_SESSION& session);
+
+    /// Returns null if there is none.
+    [[nodiscard]] owned<SSL_SESSION> find_session(const std::string& server) const;
+
+private:
+    static constexpr std::size_t sessions_max = 1024;
+
+    struct identity {
+        owned<X509> certificate;
+        owned<STACK_OF(X509)> intermediates;
+        owned<EVP_PKEY> key;
+    };
+
+    [[nodiscard]] static identity parse(const tls_identity& texts);
+    [[nodiscard]] static bool present(SSL* ssl, const identity& chosen) noexcept;
+    static int select_identity(SSL* ssl, void* setup) noexcept;
+    static int select_protocol(SSL* ssl, const unsigned char** chosen, unsigned char* chosen_size,
+                               const unsigned char* offered, unsigned offered_size, void* setup) noexcept;
+
+    void apply_options();
+    void trust(const tls_credentials& credentials);
+
+    const tls_credentials source_;
+    const tls_options options_;
+    owned<SSL_CTX> context_;
+    std::vector<identity> identities_;
+    /// tls_options::protocols, each after a byte with its length.
+    std::vector<unsigned char> protocols_;
+    std::map<std::string, owned<SSL_SESSION>> sessions_;
+};
+
+} // namespace phoenix::net::detail

@@ -1,0 +1,24 @@
+#include <phoenix/net/tls/options.hpp>
+
+#include <phoenix/net/detail/require_option.hpp>
+
+namespace phoenix::net {
+
+void tls_options::validate() const {
+    using namespace std::chrono_literals;
+    constexpr std::string_view owner = "tls_options";
+    if (handshake_timeout < 1ms || handshake_timeout > 1h) {
+        detail::refuse_option(owner, "handshake_timeout", std::to_string(handshake_timeout.count()) + " ms",
+                              "1 ms to 1 h");
+    }
+    if (linger < 0ms || linger > 1h) {
+        detail::refuse_option(owner, "linger", std::to_string(linger.count()) + " ms", "0 to 1 h");
+    }
+    detail::require_option_in_range(owner, "records_per_key", records_per_key, 1, std::uint64_t{1} << 24);
+    detail::require_option_in_range(owner, "protocols.size()", protocols.size(), 0, 64);
+    for (const std::string& each : protocols) {
+        detail::require_option_in_range(owner, "protocols[].size()", each.size(), 1, 255);
+    }
+}
+
+} // namespace phoenix::net

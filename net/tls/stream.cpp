@@ -1,0 +1,306 @@
+#include <phoenix/net/tls/stream.hpp>
+
+#include <phoenix/config.hpp>
+#include <phoenix/net/deadline.hpp>
+#include <phoenix/net/error.hpp>
+#include <phoenix/net/loop.hpp>
+#include <phoenix/net/tls/detail/connection.hpp>
+
+#include <algorithm>
+#include <new>
+#include <system_error>
+
+namespace phoenix::net {
+
+namespace {
+
+using detail::tls_connection;
+using shared_connection = std::shared_ptr<tls_connection>;
+
+/// The largest rest of a cancelled write that is still queued, as in `stream`.
+constexpr std::size_t cancelled_bytes_max = std::size_t{16} << 20;
+
+tls_connection& opened(const shared_connection& connection) {
+    if (connection == nullptr || !connection->socket.is_open()) {
+        throw_error(errc::closed, "the stream was closed or moved from");
+    }
+    return *connection;
+}
+
+// --- Reading.
+
+[[nodiscard]] task<> await_input(tls_connection* from) {
+    const detail::flag_guard waiting(from->has_waiting_reader);
+    const std::span<const std::byte> bytes = co_await from->socket.read_some();
+    from->engine.receive(bytes);
+}
+
+[[nodiscard]] task<> complete_handshake(tls_connection* with) {
+    while (!with->engine.shake_hands()) {
+        co_await await_input(with);
+    }
+}
+
+[[nodiscard]] task<std::span<const std::byte>> read_next(shared_connection from) {
+    for (;;) {
+        if (const auto data = opened(from).take()) {
+            co_return *data;
+        }
+        co_await await_input(from.get());
+    }
+}
+
+[[nodiscard]] task<std::size_t> read_into(shared_connection from, std::span<std::byte> out) {
+    while (!out.empty()) {
+        if (const auto filled = opened(from).take_into(out)) {
+            co_return *filled;
+        }
+        co_await await_input(from.get());
+    }
+    co_return 0;
+}
+
+[[nodiscard]] task<> fill(shared_connection from, std::span<std::byte> out) {
+    std::size_t filled = 0;
+    try {
+        while (filled < out.size()) {
+            const std::size_t taken = co_await read_into(from, out.subspan(filled));
+            if (taken == 0) {
+                throw_error(errc::end_of_stream,
+                            "expected " + std::to_string(out.size() - filled) + " more bytes");
+            }
+            filled += taken;
+        }
+    } catch (...) {
+        if (filled > 0) {
+            from->put_back(out.first(filled));
+        }
+        throw;
+    }
+}
+
+// --- Writing.
+
+[[nodiscard]] bool append_if_room(tls_connection& to, std::span<const std::byte> data) {
+    to.check_writable();
+    if (to.writing.available() == 0 || data.size() > to.room()) {
+        return false;
+    }
+    to.append(data);
+    return true;
+}
+
+[[nodiscard]] task<> write_all(shared_connection to, std::span<const std::byte> data) {
+    if (append_if_room(opened(to), data)) {
+        co_return;
+    }
+    const semaphore::permit turn = co_await to->writing.acquire();
+    try {
+        for (;;) {
+            to->check_writable();
+            // Whole records need no copy.
+            const std::size_t room = to->room();
+            const std::size_t part =
+                data.size() <= room ? data.size() : room - room % detail::tls_engine::record_bytes_max;
+            to->append(data.first(part));
+            data = data.subspan(part);
+            to->is_within_write = !data.empty() && (to->is_within_write || part > 0);
+            if (data.empty()) {
+                co_return;
+            }
+            to->seal();
+            co_await to->socket.flush();
+        }
+    } catch (const std::system_error& e) {
+        if (!is_canceled(e.code()) || !to->is_within_write || !to->socket.is_open()) {
+            throw;
+        }
+        if (data.size() > cancelled_bytes_max) {
+            to->end_output();
+            throw;
+        }
+    }
+    to->append(data);
+    to->is_within_write = false;
+}
+
+/// Waits for the earlier writes. With `ends_output`, also sends close_notify.
+[[nodiscard]] task<> flush_all(shared_connection to, bool ends_output) {
+    {
+        const semaphore::permit turn = co_await opened(to).writing.acquire();
+        opened(to).seal();
+        to->engine.throw_if_failed();
+        if (ends_output) {
+            to->end_output();
+        }
+    }
+    co_await to->socket.flush();
+}
+
+// --- Closing.
+
+[[nodiscard]] task<> discard_input(stream* from) {
+    co_await from->shutdown_send();
+    for (;;) {
+        const std::span<const std::byte> bytes = co_await from->read_some();
+        if (bytes.empty()) {
+            co_return;
+        }
+    }
+}
+
+/// Keeps the socket open until the peer closes its side. Errors only end the wait.
+[[nodiscard]] task<> linger(stream socket, nanoseconds timeout) {
+    try {
+        co_await with_deadline(discard_input(&socket), timeout);
+    } catch (const std::system_error& e) {
+        if (is_canceled(e.code())) {
+            throw;
+        }
+    }
+}
+
+void close_in_background(const shared_connection& gone) noexcept {
+    if (gone == nullptr || !gone->socket.is_open()) {
+        return;
+    }
+    gone->end_output();
+    const bool lingers = gone->needs_linger();
+    stream socket = std::move(gone->socket);
+    try {
+        if (lingers) {
+            loop& owner = socket.owner();
+            owner.spawn(linger(std::move(socket), gone->engine.options().linger));
+        }
+    } catch (const std::bad_alloc&) { // NOLINT(bugprone-empty-catch): the socket is closed without lingering
+    }
+}
+
+[[nodiscard]] std::string address_of_peer(const stream& socket) {
+    try {
+        return socket.peer_endpoint().to_string();
+    } catch (const std::system_error&) {
+        // The kernel forgets the address once the peer has reset the connection.
+        return "an unknown address";
+    }
+}
+
+} // namespace
+
+task<tls_stream> tls_stream::connect(stream socket, const tls_context& context, std::string server_name) {
+    return shake_hands(std::move(socket), context.setup(), std::move(server_name));
+}
+
+task<tls_stream> tls_stream::accept(stream socket, const tls_context& context) {
+    return shake_hands(std::move(socket), context.setup(), std::nullopt);
+}
+
+task<tls_stream> tls_stream::shake_hands(stream socket, std::shared_ptr<detail::tls_setup> setup,
+                                         std::optional<std::string> server_name) {
+    if (!socket.is_open()) {
+        throw_error(errc::closed, "TLS handshake");
+    }
+    const std::string address = address_of_peer(socket);
+    std::optional<detail::tls_engine::target> server;
+    if (server_name) {
+        server = detail::tls_engine::target{*server_name, address};
+    }
+    tls_stream made(std::make_shared<tls_connection>(std::move(socket), setup, server));
+    try {
+        co_await with_deadline(complete_handshake(made.connection_.get()),
+                               setup->options().handshake_timeout);
+    } catch (const std::system_error& e) {
+        const std::string peer = server_name ? *server_name + " at " + address : address;
+        // The message of a std::system_error ends with the text of its code.
+        std::string cause = e.what();
+        cause.resize(cause.size() - std::min(cause.size(), e.code().message().size() + 2));
+        if (e.code() == errc::timed_out) {
+            throw_error(tls_errc::handshake_timed_out, "TLS handshake with " + peer);
+        }
+        throw_error(e.code(), "TLS handshake with " + peer + (cause.empty() ? "" : ": ") + cause);
+    }
+    co_return made;
+}
+
+tls_stream& tls_stream::operator=(tls_stream&& other) noexcept {
+    if (this != &other) {
+        close_in_background(std::exchange(connection_, std::move(other.connection_)));
+    }
+    return *this;
+}
+
+tls_stream::~tls_stream() {
+    close_in_background(connection_);
+}
+
+tls_session tls_stream::session() const {
+    return opened(connection_).engine.session();
+}
+
+task<std::span<const std::byte>> tls_stream::read_some() {
+    return read_next(connection_);
+}
+
+task<std::size_t> tls_stream::read(std::span<std::byte> out) {
+    return read_into(connection_, out);
+}
+
+task<> tls_stream::read_exactly(std::span<std::byte> out) {
+    return fill(connection_, out);
+}
+
+std::optional<std::span<const std::byte>> tls_stream::try_read_some() {
+    tls_connection& from = opened(connection_);
+    for (;;) {
+        if (const auto data = from.take()) {
+            return data;
+        }
+        stream::read_some_awaiter reading = from.socket.read_some();
+        if (!reading.await_ready()) {
+            return std::nullopt;
+        }
+        from.engine.receive(reading.await_resume());
+    }
+}
+
+task<> tls_stream::write(std::span<const std::byte> data) {
+    return write_all(connection_, data);
+}
+
+bool tls_stream::try_write(std::span<const std::byte> data) {
+    return append_if_room(opened(connection_), data);
+}
+
+task<> tls_stream::flush() {
+    return flush_all(connection_, false);
+}
+
+task<> tls_stream::shutdown_send() {
+    return flush_all(connection_, true);
+}
+
+task<> tls_stream::close() {
+    // Closes the connection in the background if this task fails.
+    const tls_stream closing = std::move(*this);
+    co_await flush_all(closing.connection_, true);
+    tls_connection& ended = opened(closing.connection_);
+    if (ended.needs_linger()) {
+        co_await linger(std::move(ended.socket), ended.engine.options().linger);
+    }
+}
+
+void tls_stream::reset() noexcept {
+    if (const shared_connection gone = std::move(connection_)) {
+        gone->socket.reset();
+    }
+}
+
+std::size_t tls_stream::queued_bytes() const noexcept {
+    return connection_ != nullptr ? connection_->queued_bytes() : 0;
+}
+
+const stream& tls_stream::socket() const {
+    return opened(connection_).socket;
+}
+
+} // namespace phoenix::net

@@ -1,0 +1,101 @@
+// An encrypted and authenticated byte stream: TLS on top of a stream, with any driver.
+//
+//   stream socket = co_await connect(address);
+//   tls_stream peer = co_await tls_stream::connect(std::move(socket), context, "db.example");
+//   co_await peer.write("hello");
+//   const auto answer = co_await peer.read_some();
+//   co_await peer.close();
+//
+// The functions behave like those of `stream` (net/stream.hpp), also when they are cancelled; only the differences are
+// documented here. All of them may throw the errors of error.hpp. After such an error, nothing more can be read.
+#pragma once
+
+#include <phoenix/net/endpoint.hpp>
+#include <phoenix/net/stream.hpp>
+#include <phoenix/net/task.hpp>
+#include <phoenix/net/tls/context.hpp>
+#include <phoenix/net/tls/error.hpp>
+#include <phoenix/net/tls/session.hpp>
+
+#include <cstddef>
+#include <memory>
+#include <optional>
+#include <span>
+#include <string>
+#include <string_view>
+#include <utility>
+
+namespace phoenix::net {
+
+namespace detail {
+class tls_connection;
+}
+
+class tls_stream {
+public:
+    /// Shakes hands as the client. The server's certificate must have `server_name`, a DNS name or an IP address, among
+    /// its alternative names. With TLS 1.3, a server checks the client's certificate only after this call has returned.
+    /// If it refuses, the first read throws tls_errc::refused_by_peer.
+    [[nodiscard]] static task<tls_stream> connect(stream socket, const tls_context& context,
+                                                  std::string server_name);
+
+    /// Shakes hands as the server. Call it in the connection's own task, so that a slow client delays no other.
+    [[nodiscard]] static task<tls_stream> accept(stream socket, const tls_context& context);
+
+    tls_stream(tls_stream&& other) noexcept = default;
+    tls_stream& operator=(tls_stream&& other) noexcept;
+
+    /// Does the work of close() in the background, but lingers only while the loop runs and is not stopped.
+    ~tls_stream();
+
+    [[nodiscard]] bool is_open() const noexcept { return connection_ != nullptr; }
+
+    /// Throws errc::closed if the stream is not open.
+    [[nodiscard]] tls_session session() const;
+
+    /// An empty span means that the peer has ended its side with close_notify, so all data has arrived. If the
+    /// connection ends without that, throws tls_errc::truncated after the last complete record.
+    [[nodiscard]] task<std::span<const std::byte>> read_some();
+    [[nodiscard]] task<std::size_t> read(std::span<std::byte> out);
+    [[nodiscard]] task<> read_exactly(std::span<std::byte> out);
+
+    /// Like read_some(), but returns nothing instead of waiting.
+    [[nodiscard]] std::optional<std::span<const std::byte>> try_read_some();
+
+    /// The small writes of one turn of the loop share a record. A write waits only while stream_options::write_limit_bytes
+    /// are queued.
+    [[nodiscard]] task<> write(std::span<const std::byte> data);
+
+    [[nodiscard]] task<> write(std::string_view text) { return write(std::as_bytes(std::span(text))); }
+
+    /// Like write(), but returns false, without any effect, instead of waiting.
+    [[nodiscard]] bool try_write(std::span<const std::byte> data);
+
+    [[nodiscard]] task<> flush();
+
+    /// Sends close_notify. Even a cancelled call may have ended the sending side.
+    [[nodiscard]] task<> shutdown_send();
+
+    /// Sends close_notify, and then discards the peer's data until the peer closes its side, or for tls_options::linger.
+    /// Otherwise, a message of TLS itself could arrive unread, and make the kernel drop data that it has not sent yet.
+    [[nodiscard]] task<> close();
+
+    void reset() noexcept;
+
+    [[nodiscard]] std::size_t queued_bytes() const noexcept;
+
+    /// The stream below, for its endpoints and its descriptor. Throws errc::closed if the stream is not open.
+    [[nodiscard]] const stream& socket() const;
+
+private:
+    explicit tls_stream(std::shared_ptr<detail::tls_connection> connection) noexcept
+        : connection_(std::move(connection)) {}
+
+    [[nodiscard]] static task<tls_stream> shake_hands(stream socket, std::shared_ptr<detail::tls_setup> setup,
+                                                      std::optional<std::string> server_name);
+
+    /// Shared with waiting tasks, so that they can outlive the stream.
+    std::shared_ptr<detail::tls_connection> connection_;
+};
+
+} // namespace phoenix::net

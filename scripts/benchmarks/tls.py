@@ -1,0 +1,22 @@
+"""The suite `tls`: throughput and round trips of tls_stream against a plain OpenSSL loop, and the memory of idle connections."""
+
+from benchmarks.programs import Programs, measure_lines
+from benchmarks.result import Measured, of_ratios, of_values
+
+PROGRAM = "phoenix_bench_tls"
+
+
+def measure(_, given, find_programs):
+    programs = Programs(find_programs().resolve(), 300)
+    measured = Measured(rounds=f"{given.repeat}, each of {given.seconds:g} s")
+    options = ("--seconds", str(given.seconds), *(["--only", given.only] if given.only else []))
+    found = measure_lines(programs, PROGRAM, given.repeat, measured,
+                          lambda number: (*options, "--first", "openssl" if number % 2 else "phoenix"))
+    values = {(*name.split(": "), unit): [line["value"] for line in lines] for (name, unit, _), lines in found.items()}
+    for (scene, label, unit), own in values.items():
+        if label == "phoenix":
+            measured.results.append(of_ratios(scene, own, unit, "OpenSSL", values[scene, "openssl", unit], scene=scene,
+                                              label="tls_stream", aim=">= 0.95"))
+        elif label != "openssl":
+            measured.results.append(of_values(f"{scene}: {label}", own, unit, scene=scene, label=label, aim="< 24"))
+    return measured

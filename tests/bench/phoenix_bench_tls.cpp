@@ -1,0 +1,270 @@
+// Compares tls_stream with a plain OpenSSL loop over blocking sockets. Prints a line of JSON for each result.
+//
+//   phoenix_bench_tls [--seconds S] [--only WORDS] [--first phoenix|openssl]
+//
+// The client and the server are threads, with a TCP connection over loopback. Both variants use TLS 1.3 with the same
+// cipher, and the handshake is not measured. The plain loop keeps its buffers, and reads ahead.
+#include <phoenix/net/connect.hpp>
+#include <phoenix/net/listener.hpp>
+#include <phoenix/net/loop.hpp>
+#include <phoenix/net/sleep.hpp>
+#include <phoenix/net/tls/stream.hpp>
+#include <phoenix/net/when_all.hpp>
+#include <phoenix/net/with_scope.hpp>
+
+#include "../net/heap_in_use.hpp"
+#include "../net/test_authority.hpp"
+
+#include <array>
+#include <cerrno>
+#include <chrono>
+#include <cstdio>
+#include <deque>
+#include <future>
+#include <span>
+#include <stdexcept>
+#include <string>
+#include <string_view>
+#include <system_error>
+#include <vector>
+
+#include <fcntl.h>
+#include <netinet/in.h>
+#include <netinet/tcp.h>
+#include <openssl/pem.h>
+#include <sys/resource.h>
+#include <sys/socket.h>
+#include <unistd.h>
+
+namespace {
+
+using namespace phoenix;
+using namespace std::chrono_literals;
+using steady = std::chrono::steady_clock;
+
+constexpr const char* server_name = "bench.test";
+
+struct scene {
+    std::string_view name;
+    std::size_t message_bytes;
+    bool is_echoed;
+    const char* unit;
+};
+
+constexpr std::array scenes{scene{"one way, 64 KiB", 65'536, false, "MB/s"},
+                            scene{"one way, 64 bytes", 64, false, "MB/s"},
+                            scene{"ping-pong, 64 bytes", 64, true, "round trips/s"}};
+
+struct trial {
+    const scene& what;
+    const net::tls_credentials& credentials;
+    std::chrono::duration<double> time;
+
+    /// The client looks at the clock once for this many messages.
+    [[nodiscard]] int burst() const noexcept {
+        return what.is_echoed || what.message_bytes > 1024 ? 16 : 1024;
+    }
+};
+
+int checked(int result, const char* call) {
+    if (result < 0) {
+        throw std::system_error(errno, std::generic_category(), call);
+    }
+    return result;
+}
+
+/// Returns the descriptors of a client and its server.
+[[nodiscard]] std::array<int, 2> connected_sockets() {
+    const int door = checked(::socket(AF_INET, SOCK_STREAM, 0), "socket");
+    const net::endpoint any_port = net::endpoint::loopback_v4(0);
+    checked(::bind(door, any_port.data(), any_port.size()), "bind");
+    checked(::listen(door, 1), "listen");
+    sockaddr address{};
+    socklen_t size = sizeof address;
+    checked(::getsockname(door, &address, &size), "getsockname");
+    const int client = checked(::socket(AF_INET, SOCK_STREAM, 0), "socket");
+    checked(::connect(client, &address, size), "connect");
+    const std::array ends{client, checked(::accept(door, nullptr, nullptr), "accept")};
+    ::close(door);
+    for (const int each : ends) {
+        const int on = 1;
+        checked(::setsockopt(each, IPPROTO_TCP, TCP_NODELAY, &on, sizeof on), "setsockopt");
+    }
+    return ends;
+}
+
+// --- Both variants. A client returns its messages per second, once the server has read them all.
+
+[[nodiscard]] double per_second(std::size_t messages, steady::time_point began) {
+    return static_cast<double>(messages) / std::chrono::duration<double>(steady::now() - began).count();
+}
+
+net::task<double> run_side(const trial* how, net::stream socket, bool is_client) {
+    const net::tls_context context(how->credentials);
+    if (!is_client) {
+        net::tls_stream peer = co_await net::tls_stream::accept(std::move(socket), context);
+        for (;;) {
+            const std::span<const std::byte> data = co_await peer.read_some();
+            if (data.empty()) {
+                co_return 0;
+            }
+            if (how->what.is_echoed) {
+                co_await peer.write(data);
+            }
+        }
+    }
+    net::tls_stream peer = co_await net::tls_stream::connect(std::move(socket), context, server_name);
+    const std::vector<std::byte> message(how->what.message_bytes);
+    const steady::time_point began = steady::now();
+    std::size_t sent = 0;
+    while (steady::now() - began < how->time) {
+        for (int left = how->burst(); left > 0; --left, ++sent) {
+            co_await peer.write(message);
+            if (how->what.is_echoed) {
+                co_await peer.read_some();
+            }
+        }
+    }
+    co_await peer.close();
+    co_return per_second(sent, began);
+}
+
+[[nodiscard]] double with_phoenix(const trial& how, int socket, bool is_client) {
+    checked(::fcntl(socket, F_SETFL, O_NONBLOCK), "fcntl");
+    net::loop loop;
+    return loop.run(run_side(&how, net::stream(loop, loop.backend().attach(socket), {}), is_client));
+}
+
+void require(bool holds) {
+    if (!holds) {
+        throw std::runtime_error("OpenSSL has failed: " + net::detail::take_openssl_error());
+    }
+}
+
+[[nodiscard]] double with_openssl(const trial& how, int socket, bool is_client) {
+    using net::detail::allocated;
+    const net::tls_identity& own = how.credentials.identities.front();
+    const std::string texts = own.certificates + own.key;
+    const auto in = allocated(BIO_new_mem_buf(texts.data(), static_cast<int>(texts.size())));
+    const auto owner = allocated(SSL_new(allocated(SSL_CTX_new(TLS_method())).get()));
+    SSL* const ssl = owner.get();
+    SSL_use_certificate(ssl, allocated(PEM_read_bio_X509(in.get(), nullptr, nullptr, nullptr)).get());
+    SSL_use_PrivateKey(ssl, allocated(PEM_read_bio_PrivateKey(in.get(), nullptr, nullptr, nullptr)).get());
+    SSL_set_read_ahead(ssl, 1);
+    BIO* const channel = BIO_new_socket(socket, BIO_CLOSE);
+    SSL_set_bio(ssl, channel, channel);
+    require((is_client ? SSL_connect(ssl) : SSL_accept(ssl)) == 1);
+    std::vector<char> buffer(65'536);
+    const auto read = [&] {
+        return SSL_read(ssl, buffer.data(), static_cast<int>(buffer.size()));
+    };
+    const steady::time_point began = steady::now();
+    std::size_t sent = 0;
+    while (is_client && steady::now() - began < how.time) {
+        for (int left = how.burst(); left > 0; --left, ++sent) {
+            require(SSL_write(ssl, buffer.data(), static_cast<int>(how.what.message_bytes)) > 0);
+            require(!how.what.is_echoed || read() > 0);
+        }
+    }
+    if (is_client) {
+        SSL_shutdown(ssl);
+    }
+    for (int count = read(); count > 0; count = read()) {
+        require(!how.what.is_echoed || SSL_write(ssl, buffer.data(), count) > 0);
+    }
+    SSL_shutdown(ssl);
+    return per_second(sent, began);
+}
+
+void print_line(std::string_view name, const char* label, const char* unit, double value) {
+    std::printf("{\"name\": \"%s: %s\", \"value\": %.5g, \"unit\": \"%s\"}\n", std::string(name).c_str(),
+                label, value, unit);
+}
+
+void measure(const trial& how, bool is_phoenix) {
+    const auto side = is_phoenix ? &with_phoenix : &with_openssl;
+    const std::array<int, 2> ends = connected_sockets();
+    std::future<double> server = std::async(std::launch::async, side, how, ends[1], false);
+    const double rate = side(how, ends[0], true);
+    server.get();
+    print_line(how.what.name, is_phoenix ? "phoenix" : "openssl", how.what.unit,
+               how.what.is_echoed ? rate : rate * static_cast<double>(how.what.message_bytes) / 1e6);
+}
+
+// --- Idle connections.
+
+net::task<> wait_for_more(net::tls_stream peer) {
+    co_await peer.write("hello");
+    for (;;) {
+        co_await peer.read_some();
+    }
+}
+
+/// Prints the heap for each end of a connection that has exchanged a message, and whose reader waits for the next one.
+net::task<> hold_connections(net::scope& children, const net::tls_credentials* credentials,
+                             std::size_t count) {
+    net::loop& loop = co_await net::this_loop();
+    net::listener door(loop, net::endpoint::loopback_v4(0));
+    // A resumed session would share its certificates with other connections.
+    const net::tls_context context(*credentials, {.resumes_sessions = false});
+    const std::size_t before = net::testing::heap_in_use_bytes();
+    for (std::size_t made = 0; made < count; ++made) {
+        net::stream near = co_await net::connect(door.local_endpoint());
+        net::stream far = co_await door.accept();
+        auto results = co_await net::when_all(net::tls_stream::connect(std::move(near), context, server_name),
+                                              net::tls_stream::accept(std::move(far), context));
+        auto& [client, server] = results;
+        children.spawn(wait_for_more(std::move(client)));
+        children.spawn(wait_for_more(std::move(server)));
+    }
+    co_await net::sleep_for(100ms);
+    const auto bytes = static_cast<double>(net::testing::heap_in_use_bytes() - before);
+    print_line("5,000 idle connections", "heap for each end", "KiB",
+               bytes / 1024 / static_cast<double>(2 * count));
+}
+
+void measure_idle(const net::tls_credentials& credentials) {
+    rlimit files{};
+    checked(::getrlimit(RLIMIT_NOFILE, &files), "getrlimit");
+    files.rlim_cur = files.rlim_max;
+    checked(::setrlimit(RLIMIT_NOFILE, &files), "setrlimit");
+    net::loop loop;
+    loop.run(net::with_scope(&hold_connections, &credentials, std::size_t{5'000}));
+}
+
+} // namespace
+
+int main(int count, char** words) try {
+    double seconds = 1;
+    std::string_view only;
+    bool is_phoenix_first = true;
+    for (int at = 1; at < count; at += 2) {
+        const std::string_view option = words[at];
+        if (at + 1 == count || (option != "--seconds" && option != "--only" && option != "--first")) {
+            std::fprintf(stderr,
+                         "usage: phoenix_bench_tls [--seconds S] [--only WORDS] [--first phoenix|openssl]\n");
+            return 2;
+        }
+        const std::string_view value = words[at + 1];
+        only = option == "--only" ? value : only;
+        is_phoenix_first = option == "--first" ? value == "phoenix" : is_phoenix_first;
+        seconds = option == "--seconds" ? std::stod(words[at + 1]) : seconds;
+    }
+    const net::testing::test_authority root("root", std::chrono::system_clock::now());
+    const net::tls_credentials credentials = root.credentials_for({std::string("DNS:") + server_name});
+    for (const scene& each : scenes) {
+        if (each.name.find(only) != std::string_view::npos) {
+            const trial how{each, credentials, std::chrono::duration<double>(seconds)};
+            measure(how, is_phoenix_first);
+            measure(how, !is_phoenix_first);
+        }
+    }
+    if (std::string_view("idle connections").find(only) != std::string_view::npos) {
+        measure_idle(credentials);
+    }
+    return 0;
+} catch (const std::exception& error) {
+
+    std::fprintf(stderr, "phoenix_bench_tls: %s\n", error.what());
+    return 1;
+}

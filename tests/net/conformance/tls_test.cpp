@@ -1,0 +1,215 @@
+// A tls_stream behaves like a stream, on every driver. ../tls_handshake_test.cpp tests certificates and options.
+#include <phoenix/net/deadline.hpp>
+#include <phoenix/net/when_any.hpp>
+
+#include "suite.hpp"
+#include "tls_pair.hpp"
+
+#include <boost/test/unit_test.hpp>
+
+#include <chrono>
+
+#include <sys/socket.h>
+
+namespace phoenix::net::conformance {
+
+namespace {
+
+using namespace std::chrono_literals;
+
+task<> send_and_end(tls_stream& to, const std::string& text) {
+    // Sizes around that of a record, so that gathered and whole records alternate.
+    constexpr std::size_t sizes[] = {1, 100, 16'383, 16'384, 16'385, 7, 32'768, 200'000};
+    for (std::size_t at = 0, count = 0; at < text.size(); ++count) {
+        const std::string_view part = std::string_view(text).substr(at, sizes[count % std::size(sizes)]);
+        co_await to.write(part);
+        at += part.size();
+    }
+    co_await to.shutdown_send();
+}
+
+task<> both_send_much() {
+    loop& here = co_await this_loop();
+    tls_options options;
+    options.records_per_key = 10;
+    listener_options sockets = narrow_listener();
+    sockets.accepted.write_limit_bytes = 50'000;
+    tls_lab lab(here, options, sockets);
+    co_await lab.connect();
+    const std::string up = text_of(pattern(600'000, 1));
+    const std::string down = text_of(pattern(300'000, 2));
+    std::string arrived_up;
+    std::string arrived_down;
+    co_await when_all(send_and_end(*lab.client, up), send_and_end(*lab.server, down),
+                      read_to_end(*lab.server, arrived_up), read_to_end(*lab.client, arrived_down));
+    BOOST_TEST((arrived_up == up));
+    BOOST_TEST((arrived_down == down));
+    const std::error_code late = co_await code_of(lab.client->write("late"));
+    check_code(late, errc::closed);
+}
+
+task<> small_writes_share_a_record() {
+    loop& here = co_await this_loop();
+    tls_lab lab(here);
+    co_await lab.greet();
+    for (int count = 0; count < 100; ++count) {
+        BOOST_TEST(lab.client->try_write(bytes_of("0123456789")));
+    }
+    BOOST_TEST(lab.client->socket().queued_bytes() == 0U);
+    const std::string text = co_await read_text(*lab.server, 1000);
+    BOOST_TEST(text.ends_with("890123456789"));
+    BOOST_TEST(!lab.server->try_read_some());
+}
+
+task<> destroyed_stream_delivers() {
+    loop& here = co_await this_loop();
+    tls_lab lab(here);
+    co_await lab.connect();
+    co_await lab.client->write("last words");
+    lab.client.peer.reset();
+    std::string arrived;
+    co_await read_to_end(*lab.server, arrived);
+    BOOST_TEST(arrived == "last words");
+}
+
+task<> upload_and_close(tls_stream& to, const std::string& text) {
+    co_await to.write(text);
+    co_await to.close();
+}
+
+task<> read_slowly_and_close(tls_stream& from, std::string& into) {
+    co_await sleep_for(20ms);
+    co_await read_to_end(from, into);
+    co_await from.close();
+}
+
+task<> unread_ticket_loses_nothing() {
+    loop& here = co_await this_loop();
+    listener_options sockets = narrow_listener();
+    tls_lab lab(here, tls_options(), sockets);
+    // The kernel takes the whole upload, but can send only a little of it before the client closes.
+    lab.client_socket = stream_options();
+    lab.client_socket.send_buffer_bytes = 200'000;
+    co_await lab.connect();
+    const std::string text = text_of(pattern(100'000, 3));
+    std::string arrived;
+    co_await when_all(upload_and_close(*lab.client, text), read_slowly_and_close(*lab.server, arrived));
+    BOOST_TEST((arrived == text));
+    BOOST_TEST(!lab.client->is_open());
+}
+
+task<> cut_connection_is_truncated() {
+    loop& here = co_await this_loop();
+    tls_lab lab(here);
+    co_await lab.greet();
+    co_await lab.client->write("half of");
+    co_await lab.client->flush();
+    ::shutdown(lab.client->socket().native_descriptor(), SHUT_WR);
+    std::string arrived;
+    const std::error_code code = co_await code_of(read_to_end(*lab.server, arrived));
+    check_code(code, tls_errc::truncated);
+    BOOST_TEST(arrived == "half of");
+    BOOST_TEST((retry_advice(code) == retry::later));
+}
+
+task<> read_within(tls_stream& from, std::size_t size, nanoseconds timeout) {
+    co_await with_deadline(read_text(from, size), timeout);
+}
+
+task<> cancelled_read_loses_nothing() {
+    loop& here = co_await this_loop();
+    tls_lab lab(here);
+    co_await lab.greet();
+    co_await lab.client->write("abcd");
+    const std::string first = co_await read_text(*lab.server, 1);
+    for (int attempt = 0; attempt < 2; ++attempt) {
+        const std::error_code code = co_await code_of(read_within(*lab.server, 6, 1ms));
+        check_code(code, errc::timed_out);
+    }
+    co_await lab.client->write("efg");
+    const std::string rest = co_await read_text(*lab.server, 6);
+    BOOST_TEST(first + rest == "abcdefg");
+}
+
+task<> write_within(tls_stream& to, std::string_view text, nanoseconds timeout) {
+    co_await with_deadline(to.write(text), timeout);
+}
+
+task<> cancelled_write_is_whole_or_absent() {
+    loop& here = co_await this_loop();
+    listener_options sockets = narrow_listener();
+    sockets.accepted.write_limit_bytes = 20'000;
+    tls_lab lab(here, tls_options(), sockets);
+    co_await lab.greet();
+    const std::string begun = text_of(pattern(400'000, 4));
+    // The first write is cancelled after its beginning was queued. The second one still waits for its turn.
+    const auto results = co_await when_all(code_of(write_within(*lab.client, begun, 20ms)),
+                                           code_of(write_within(*lab.client, "never", 1ms)));
+    const auto& [first, second] = results;
+    BOOST_TEST(!first);
+    check_code(second, errc::timed_out);
+    const std::string end = "end";
+    std::string arrived;
+    co_await when_all(send_and_end(*lab.client, end), read_to_end(*lab.server, arrived));
+    BOOST_TEST((arrived == begun + end));
+}
+
+task<> destroy_soon(tls_end& which) {
+    co_await turns(5);
+    which.peer.reset();
+}
+
+task<> interrupted_write_is_no_clean_end() {
+    loop& here = co_await this_loop();
+    listener_options sockets = narrow_listener();
+    sockets.accepted.write_limit_bytes = 20'000;
+    tls_lab lab(here, tls_options(), sockets);
+    co_await lab.greet();
+    const std::string text = text_of(pattern(4'000'000, 5));
+    std::string unused;
+    std::string arrived;
+    const auto results =
+        co_await when_all(code_of(lab.client->write(text)), code_of(read_to_end(*lab.client, unused)),
+                          destroy_soon(lab.client), code_of(read_to_end(*lab.server, arrived)));
+    const auto& [writing, reading, ending, other_end] = results;
+    check_code(writing, errc::closed);
+    check_code(reading, errc::closed);
+    check_code(other_end, tls_errc::truncated);
+    BOOST_TEST(text.starts_with(arrived));
+}
+
+} // namespace
+
+CONFORMANCE_CASE(tls_carries_data_in_both_directions_at_once_and_renews_its_keys, needs_nothing) {
+    row.open(loop_options())->run(both_send_much());
+}
+
+CONFORMANCE_CASE(small_tls_writes_are_encrypted_together_at_the_end_of_the_turn, needs_nothing) {
+    row.open(loop_options())->run(small_writes_share_a_record());
+}
+
+CONFORMANCE_CASE(a_destroyed_tls_stream_delivers_its_data_and_a_clean_end, needs_nothing) {
+    row.open(loop_options())->run(destroyed_stream_delivers());
+}
+
+CONFORMANCE_CASE(a_tls_client_that_never_reads_its_ticket_loses_no_data_on_close, needs_nothing) {
+    row.open(loop_options())->run(unread_ticket_loses_nothing());
+}
+
+CONFORMANCE_CASE(a_tls_connection_that_ends_without_close_notify_is_truncated, needs_kernel) {
+    row.open(loop_options())->run(cut_connection_is_truncated());
+}
+
+CONFORMANCE_CASE(a_cancelled_tls_read_loses_nothing, needs_nothing) {
+    row.open(loop_options())->run(cancelled_read_loses_nothing());
+}
+
+CONFORMANCE_CASE(a_cancelled_tls_write_is_sent_completely_or_not_at_all, needs_nothing) {
+    row.open(loop_options())->run(cancelled_write_is_whole_or_absent());
+}
+
+CONFORMANCE_CASE(a_tls_stream_that_is_destroyed_within_a_write_ends_as_truncated, needs_nothing) {
+    row.open(loop_options())->run(interrupted_write_is_no_clean_end());
+}
+
+} // namespace phoenix::net::conformance

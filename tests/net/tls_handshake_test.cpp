@@ -1,0 +1,602 @@
+// Certificates, names, versions, sessions and hostile peers of TLS, in a simulated world.
+#include <phoenix/net/file.hpp>
+#include <phoenix/net/sim/random.hpp>
+#include <phoenix/net/when_any.hpp>
+
+#include "conformance/driver_table.hpp"
+#include "conformance/tls_pair.hpp"
+#include "on_each_driver.hpp"
+#include "random_seed.hpp"
+
+#include <boost/test/unit_test.hpp>
+
+#include <algorithm>
+#include <array>
+#include <chrono>
+#include <cstdlib>
+#include <functional>
+#include <string_view>
+
+BOOST_AUTO_TEST_SUITE(tls_handshake_test)
+
+namespace {
+
+using namespace phoenix::net;
+using namespace phoenix::net::conformance;
+using namespace std::chrono_literals;
+using testing::certificate_order;
+using testing::test_authority;
+
+[[nodiscard]] std::unique_ptr<world> simulated(const loop_options& options = {}) {
+    return std::ranges::find(all_drivers(), false, &driver_row::uses_kernel)->open(options);
+}
+
+/// A lab whose steps each run the world until they have ended.
+class scene {
+public:
+    explicit scene(const tls_options& options = {}, const loop_options& logging = {})
+        : around(simulated(logging)), lab(around->here(), options) {}
+
+    void greet(const std::string& name = "server.test") { around->run(lab.greet(name)); }
+
+    void give_server(tls_identity identity) {
+        lab.server_credentials.identities = {std::move(identity)};
+        lab.server_context->replace(lab.server_credentials);
+    }
+
+    void give_client(tls_identity identity) {
+        lab.client_credentials.identities = {std::move(identity)};
+        lab.client_context->replace(lab.client_credentials);
+    }
+
+    [[nodiscard]] bool is_connected() const { return !lab.client.code && !lab.server.code; }
+
+    std::unique_ptr<world> around;
+    tls_lab lab;
+};
+
+void expect_error(const tls_end& own, std::error_code code, std::string_view words) {
+    BOOST_TEST((own.code == code), "expected \"" << code.message() << "\", found \"" << own.message << '"');
+    BOOST_TEST(own.message.find(words) != std::string::npos,
+               "expected \"" << words << "\" in: " << own.message);
+}
+
+/// Presents an identity on each side in turn. The other side must name the cause, and this side must learn of it.
+void expect_refusal(const std::function<tls_identity(scene&, const std::string& names)>& make, tls_errc cause,
+                    std::string_view words) {
+    scene as_server;
+    as_server.give_server(make(as_server, "DNS:server.test"));
+    as_server.greet();
+    expect_error(as_server.lab.client, cause, words);
+    expect_error(as_server.lab.server, tls_errc::refused_by_peer, "alert");
+
+    scene as_client;
+    as_client.give_client(make(as_client, "DNS:client.test"));
+    as_client.greet();
+    expect_error(as_client.lab.server, cause, words);
+    expect_error(as_client.lab.client, tls_errc::refused_by_peer, "alert");
+}
+
+void revoke_everywhere(scene& in, const std::string& list) {
+    in.lab.client_credentials.revocations = in.lab.server_credentials.revocations = list;
+    in.lab.client_context->replace(in.lab.client_credentials);
+    in.lab.server_context->replace(in.lab.server_credentials);
+}
+
+task<> sleep_task(nanoseconds time) {
+    co_await sleep_for(time);
+}
+
+task<> until_first(task<> one, task<> other) {
+    co_await when_any(std::move(one), std::move(other));
+}
+
+[[nodiscard]] std::string refusal_of(const tls_credentials& credentials, const tls_options& options = {}) {
+    try {
+        const tls_context made(credentials, options);
+    } catch (const std::system_error& e) {
+        return e.what();
+    }
+    return "accepted";
+}
+
+} // namespace
+
+// --- Certificates.
+
+BOOST_AUTO_TEST_CASE(each_side_learns_the_names_of_the_other) {
+    scene in;
+    in.give_client(in.lab.root.issue(
+        {.names = "URI:spiffe://shop/till,IP:2001:db8::1,DNS:till.test", .common_name = "till 7"}));
+    in.greet();
+    const tls_session session = in.lab.server->session();
+    BOOST_TEST((session.version == tls_version::v1_3));
+    BOOST_TEST(session.cipher.starts_with("TLS_"));
+    BOOST_TEST(session.server_name == "server.test");
+    BOOST_TEST(session.peer.value().subject == "CN=till 7");
+    BOOST_TEST(session.peer->names ==
+               (std::vector<std::string>{"spiffe://shop/till", "2001:db8::1", "till.test"}));
+    BOOST_TEST(std::chrono::round<std::chrono::hours>(session.peer->expires - in.around->here().wall_now())
+                   .count() == 24);
+    BOOST_TEST(in.lab.client->session().peer.value().has_name("127.0.0.1"));
+}
+
+BOOST_AUTO_TEST_CASE(a_certificate_of_another_authority_is_refused) {
+    expect_refusal(
+        [](scene& in, const std::string& names) {
+            return test_authority("stranger", in.around->here().wall_now()).issue({names});
+        },
+        tls_errc::certificate_untrusted, "unable to get local issuer");
+}
+
+BOOST_AUTO_TEST_CASE(a_self_signed_certificate_is_refused) {
+    expect_refusal([](scene& in, const std::string& names) { return in.lab.root.self_signed({names}); },
+                   tls_errc::certificate_self_signed, "CN=leaf");
+}
+
+BOOST_AUTO_TEST_CASE(a_certificate_is_valid_only_within_its_times_by_the_clock_of_the_loop) {
+    expect_refusal([](scene& in, const std::string& names) { return in.lab.root.issue({names, -2h, -1s}); },
+                   tls_errc::certificate_expired, "CN=leaf");
+    expect_refusal([](scene& in, const std::string& names) { return in.lab.root.issue({names, 1min, 2h}); },
+                   tls_errc::certificate_not_yet_valid, "CN=leaf");
+}
+
+BOOST_AUTO_TEST_CASE(a_certificate_for_another_purpose_is_refused) {
+    expect_refusal(
+        [](scene& in, const std::string& names) {
+            return in.lab.root.issue({.names = names, .purposes = "codeSigning"});
+        },
+        tls_errc::certificate_untrusted, "purpose");
+}
+
+BOOST_AUTO_TEST_CASE(a_revoked_certificate_is_refused_and_so_are_those_of_a_revoked_issuer) {
+    expect_refusal(
+        [](scene& in, const std::string& names) {
+            tls_identity made = in.lab.root.issue({names});
+            revoke_everywhere(in, in.lab.root.revoke({made.certificates}));
+            return made;
+        },
+        tls_errc::certificate_revoked, "CN=leaf");
+    expect_refusal(
+        [](scene& in, const std::string& names) {
+            const test_authority branch("branch", in.around->here().wall_now(), &in.lab.root);
+            revoke_everywhere(in, in.lab.root.revoke({branch.certificate()}));
+            return branch.issue({names});
+        },
+        tls_errc::certificate_revoked, "CN=branch");
+}
+
+BOOST_AUTO_TEST_CASE(an_issuer_needs_no_revocation_list_but_an_expired_list_is_an_error) {
+    scene in;
+    const test_authority branch("branch", in.around->here().wall_now(), &in.lab.root);
+    in.give_server(branch.issue({"DNS:server.test"}));
+    revoke_everywhere(in, in.lab.root.revoke({}, 1h));
+    in.greet();
+    BOOST_TEST(in.is_connected(), in.lab.client.message);
+    revoke_everywhere(in, in.lab.root.revoke({}, -1s));
+    in.greet();
+    expect_error(in.lab.client, tls_errc::revocations_outdated, "CRL has expired");
+}
+
+BOOST_AUTO_TEST_CASE(a_client_needs_a_certificate_unless_the_server_says_otherwise) {
+    scene in;
+    in.lab.client_context->replace({.authorities = in.lab.root.certificate()});
+    in.greet();
+    expect_error(in.lab.server, tls_errc::certificate_missing, "TLS handshake with ");
+
+    in.lab.server_context.emplace(in.lab.server_credentials,
+                                  tls_options{.client_certificates = tls_client_certificates::optional});
+    in.greet();
+    BOOST_TEST(!in.lab.server->session().peer);
+    in.give_client(in.lab.root.self_signed({"DNS:client.test"}));
+    in.greet();
+    expect_error(in.lab.server, tls_errc::certificate_self_signed, "");
+
+    in.lab.server_context.emplace(tls_credentials{in.lab.server_credentials.identities},
+                                  tls_options{.client_certificates = tls_client_certificates::ignored});
+    in.greet();
+    BOOST_TEST(!in.lab.server->session().peer);
+}
+
+BOOST_AUTO_TEST_CASE(unusable_credentials_and_options_are_refused_with_the_part_that_is_wrong) {
+    const test_authority root("root", wall_time(1'600'000'000s));
+    const tls_identity one = root.issue({"DNS:one.test"});
+    const tls_identity other = root.issue({"DNS:other.test"});
+    std::string damaged = root.certificate();
+    damaged.erase(40, 65);
+    const auto mentions = [](const std::string& text, std::string_view words) {
+        BOOST_TEST(text.find(words) != std::string::npos, text);
+    };
+    mentions(refusal_of({{{one.certificates, other.key}}}), "key that belongs to the certificate of CN=leaf");
+    mentions(refusal_of({{{one.key, one.certificates}}}), "this side's certificates in the PEM format");
+    mentions(refusal_of({{{one.certificates, ""}}}), "a private key in the PEM format");
+    mentions(refusal_of({.authorities = "/etc/authority.crt"}), "the authorities' certificates");
+    mentions(refusal_of({.authorities = root.certificate() + damaged}), "the authorities' certificates");
+    mentions(refusal_of({.revocations = root.certificate()}), "revocation lists");
+    mentions(refusal_of({}, {.protocols = {""}}), "tls_options.protocols");
+    mentions(refusal_of({}, {.handshake_timeout = 0s}), "tls_options.handshake_timeout");
+    BOOST_TEST(refusal_of({{{one.certificates + one.key, one.certificates + one.key}}}) == "accepted");
+}
+
+BOOST_AUTO_TEST_CASE(a_side_that_could_check_nothing_does_not_begin) {
+    scene in;
+    in.lab.client_context->replace({in.lab.client_credentials.identities});
+    in.lab.server_context->replace({in.lab.server_credentials.identities});
+    in.greet();
+    expect_error(in.lab.client, errc::invalid_options, "authorities to check its server");
+    expect_error(in.lab.server, errc::invalid_options, "authorities to check its clients");
+}
+
+// --- Names and protocols.
+
+BOOST_AUTO_TEST_CASE(the_server_must_have_the_name_among_its_alternative_names) {
+    scene in;
+    in.give_server(in.lab.root.issue({.names = "DNS:*.shop.test,IP:10.1.2.3", .common_name = "common.test"}));
+    for (const char* const name : {"till.shop.test", "TILL.shop.test.", "10.1.2.3"}) {
+        in.greet(name);
+        BOOST_TEST(in.is_connected(), name << ": " << in.lab.client.message);
+    }
+    BOOST_TEST(in.lab.server->session().server_name == "");
+    for (const char* const name : {"shop.test", "a.till.shop.test", "common.test", "10.1.2.4"}) {
+        in.greet(name);
+        expect_error(in.lab.client, tls_errc::wrong_name, "it has *.shop.test, 10.1.2.3");
+    }
+    for (const char* const name : {"", ".", ".shop.test"}) {
+        in.greet(name);
+        expect_error(in.lab.client, errc::invalid_options, "expected a DNS name or an IP address");
+    }
+}
+
+BOOST_AUTO_TEST_CASE(a_server_presents_the_identity_for_which_the_client_asks) {
+    scene in;
+    in.lab.server_credentials.identities.push_back(in.lab.root.issue({"DNS:second.test"}));
+    in.lab.server_context->replace(in.lab.server_credentials);
+    for (const char* const name : {"second.test", "server.test", "127.0.0.1"}) {
+        in.greet(name);
+        BOOST_TEST(in.lab.client->session().peer.value().has_name(name));
+    }
+}
+
+BOOST_AUTO_TEST_CASE(the_server_selects_the_protocol_and_refuses_a_client_without_a_common_one) {
+    scene in(tls_options{.protocols = {"chat/2", "chat/1"}});
+    const auto offer = [&](std::vector<std::string> protocols) {
+        in.lab.client_context.emplace(in.lab.client_credentials,
+                                      tls_options{.protocols = std::move(protocols)});
+        in.greet();
+    };
+    offer({"h2", "chat/1", "chat/2"});
+    BOOST_TEST(in.lab.client->session().protocol == "chat/2");
+    BOOST_TEST(in.lab.server->session().protocol == "chat/2");
+    offer({});
+    BOOST_TEST(in.lab.server->session().protocol == "");
+    offer({"h2"});
+    expect_error(in.lab.server, tls_errc::no_common_protocol, "");
+    expect_error(in.lab.client, tls_errc::refused_by_peer, "no application protocol");
+}
+
+// --- Sessions and new credentials.
+
+BOOST_AUTO_TEST_CASE(a_client_resumes_its_session_even_after_a_broken_connection) {
+    scene in;
+    in.greet();
+    BOOST_TEST(!in.lab.client->session().is_resumed);
+    for (int round = 0; round < 3; ++round) {
+        in.lab.client->reset();
+        in.greet();
+        BOOST_TEST(in.lab.client->session().is_resumed);
+        BOOST_TEST(in.lab.server->session().peer.value().has_name("client.test"));
+    }
+    in.greet("other.test");
+    expect_error(in.lab.client, tls_errc::wrong_name, "");
+
+    scene never(tls_options{.resumes_sessions = false});
+    never.greet();
+    never.greet();
+    BOOST_TEST(!never.lab.client->session().is_resumed);
+}
+
+BOOST_AUTO_TEST_CASE(a_session_is_not_resumed_once_its_certificate_has_expired) {
+    for (const bool is_client : {true, false}) {
+        scene in;
+        (in.*(is_client ? &scene::give_client : &scene::give_server))(
+            in.lab.root.issue({"DNS:server.test", -1h, 1min}));
+        in.greet();
+        in.around->run(sleep_task(61s));
+        in.greet();
+        expect_error(is_client ? in.lab.server : in.lab.client, tls_errc::certificate_expired, "");
+    }
+}
+
+BOOST_AUTO_TEST_CASE(a_revoked_client_cannot_resume_its_session) {
+    scene in;
+    in.greet();
+    in.lab.server_credentials.revocations =
+        in.lab.root.revoke({in.lab.client_credentials.identities[0].certificates});
+    in.lab.server_context->replace(in.lab.server_credentials);
+    in.greet();
+    expect_error(in.lab.server, tls_errc::certificate_revoked, "");
+}
+
+BOOST_AUTO_TEST_CASE(an_authority_is_replaced_in_three_steps_without_a_refusal) {
+    scene in;
+    const test_authority next("next root", in.around->here().wall_now());
+    const auto change = [&](bool is_client, const std::function<void(tls_credentials&)>& step) {
+        tls_credentials& own = is_client ? in.lab.client_credentials : in.lab.server_credentials;
+        step(own);
+        (is_client ? in.lab.client_context : in.lab.server_context)->replace(own);
+        in.greet();
+        BOOST_TEST(in.is_connected(), in.lab.client.message << in.lab.server.message);
+    };
+    const std::function<void(tls_credentials&)> steps[] = {
+        [&](tls_credentials& own) { own.authorities += next.certificate(); },
+        [&](tls_credentials& own) { own.identities = {next.issue({"DNS:server.test"})}; },
+        [&](tls_credentials& own) {
+            own.authorities = next.certificate();
+        }};
+    for (const auto& step : steps) {
+        change(true, step);
+        change(false, step);
+    }
+    in.give_client(in.lab.root.issue({"DNS:client.test"}));
+    in.greet();
+    expect_error(in.lab.server, tls_errc::certificate_untrusted, "");
+}
+
+namespace {
+
+task<> store_text(std::string path, std::string text) {
+    file_options how;
+    how.access = file_access::read_write;
+    how.creation = file_creation::if_missing;
+    how.truncate = true;
+    file out = co_await file::open(path, how);
+    co_await out.write_at(0, text);
+}
+
+task<> renew_step_by_step(tls_lab& lab, const testing::captured_log& log) {
+    const tls_identity renewed = lab.root.issue({"DNS:server.test,DNS:renewed.test"});
+    co_await sleep_for(5s);
+    co_await lab.greet();
+    tls_stream client = std::move(*lab.client);
+    tls_stream server = std::move(*lab.server);
+    BOOST_TEST(log.messages().empty());
+
+    co_await store_text("/node.crt", renewed.certificates);
+    co_await sleep_for(5s);
+    BOOST_TEST(log.count("the present TLS credentials stay in use: expected a strong key that belongs") ==
+               1U);
+    co_await lab.greet();
+    BOOST_TEST(!lab.client->session().peer.value().has_name("renewed.test"));
+
+    co_await store_text("/node.key", renewed.key);
+    co_await sleep_for(5s);
+    BOOST_TEST(log.count("new TLS credentials are in use") == 1U);
+    co_await lab.greet();
+    BOOST_TEST(lab.client->session().peer.value().has_name("renewed.test"));
+
+    co_await client.write("still here");
+    const std::string heard = co_await read_text(server, 10);
+    BOOST_TEST(heard == "still here");
+}
+
+} // namespace
+
+BOOST_AUTO_TEST_CASE(renewed_files_are_used_once_they_fit_together_and_open_streams_continue) {
+    testing::captured_log log;
+    loop_options logging;
+    logging.log = log.options();
+    scene in({}, logging);
+    in.around->run(store_text("/node.crt", in.lab.server_credentials.identities[0].certificates));
+    in.around->run(store_text("/node.key", in.lab.server_credentials.identities[0].key));
+    in.around->run(store_text("/root.crt", in.lab.root.certificate()));
+    const tls_files files{{{"/node.crt", "/node.key"}}, "/root.crt"};
+    in.around->run(until_first(in.lab.server_context->watch(files, 1s), renew_step_by_step(in.lab, log)));
+}
+
+// --- Other peers.
+
+namespace {
+
+/// A client that uses OpenSSL directly, with at most TLS 1.2. It has no certificate, and checks none.
+class old_client {
+public:
+    old_client(int version, const char* ciphers)
+        : ssl_(SSL_new(detail::allocated(SSL_CTX_new(TLS_method())).get())) {
+        SSL_set_security_level(ssl_.get(), 0);
+        SSL_set_min_proto_version(ssl_.get(), version);
+        SSL_set_max_proto_version(ssl_.get(), version);
+        SSL_set_cipher_list(ssl_.get(), ciphers);
+        SSL_set_bio(ssl_.get(), BIO_new(BIO_s_mem()), BIO_new(BIO_s_mem()));
+        SSL_set_connect_state(ssl_.get());
+    }
+
+    /// Sends "hi", and reads until the connection ends.
+    task<> talk(stream socket) {
+        for (bool has_written = false;;) {
+            has_written = has_written || SSL_write(ssl_.get(), "hi", 2) == 2;
+            std::array<char, 4096> buffer{};
+            const int count = SSL_read(ssl_.get(), buffer.data(), buffer.size());
+            heard.append(buffer.data(), static_cast<std::size_t>(std::max(count, 0)));
+            while (BIO_pending(SSL_get_wbio(ssl_.get())) > 0) {
+                const int size = BIO_read(SSL_get_wbio(ssl_.get()), buffer.data(), buffer.size());
+                co_await socket.write(std::string_view(buffer.data(), static_cast<std::size_t>(size)));
+            }
+            const std::span<const std::byte> bytes = co_await socket.read_some();
+            if (bytes.empty()) {
+                co_return;
+            }
+            BIO_write(SSL_get_rbio(ssl_.get()), bytes.data(), static_cast<int>(bytes.size()));
+        }
+    }
+
+    std::string heard;
+
+private:
+    detail::owned<SSL> ssl_;
+};
+
+task<> serve_one(tls_lab& lab, stream socket, std::optional<tls_session>& agreed) {
+    co_await settle(tls_stream::accept(std::move(socket), *lab.server_context), lab.server);
+    if (lab.server.peer) {
+        agreed = lab.server->session();
+        const std::string heard = co_await read_text(*lab.server, 2);
+        co_await lab.server->write(heard + " there");
+        co_await lab.server->close();
+    }
+}
+
+task<> meet(tls_lab& lab, std::function<task<>(stream)> client, std::optional<tls_session>& agreed) {
+    connection ends = co_await connect_pair(lab.door);
+    agreed.reset();
+    co_await when_all(client(std::move(ends.client)), serve_one(lab, std::move(ends.server), agreed));
+}
+
+task<> say_and_wait(stream socket, std::string text) {
+    co_await socket.write(text);
+    co_await read_to_end(socket);
+}
+
+} // namespace
+
+BOOST_AUTO_TEST_CASE(an_older_version_is_refused_unless_it_is_allowed_and_weak_ciphers_always_are) {
+    scene in;
+    std::optional<tls_session> agreed;
+    const auto try_client = [&](tls_version oldest, int version, const char* ciphers) {
+        in.lab.server_context.emplace(in.lab.server_credentials,
+                                      tls_options{oldest, tls_client_certificates::ignored});
+        old_client client(version, ciphers);
+        in.around->run(meet(in.lab, std::bind_front(&old_client::talk, &client), agreed));
+        return client.heard;
+    };
+    try_client(tls_version::v1_3, TLS1_2_VERSION, "DEFAULT");
+    expect_error(in.lab.server, tls_errc::unsupported_version, "");
+    try_client(tls_version::v1_2, TLS1_1_VERSION, "DEFAULT");
+    expect_error(in.lab.server, tls_errc::unsupported_version, "");
+    try_client(tls_version::v1_2, TLS1_2_VERSION, "ECDHE-ECDSA-AES128-SHA256");
+    expect_error(in.lab.server, tls_errc::no_common_cipher, "");
+    BOOST_TEST(try_client(tls_version::v1_2, TLS1_2_VERSION, "DEFAULT") == "hi there");
+    BOOST_TEST((agreed.value().version == tls_version::v1_2));
+}
+
+BOOST_AUTO_TEST_CASE(a_client_that_speaks_plain_text_or_stalls_is_refused) {
+    scene in(tls_options{.handshake_timeout = 3s});
+    std::optional<tls_session> agreed;
+    const auto say = [&](const std::string& text) {
+        const monotonic_time began = in.around->here().now();
+        in.around->run(
+            meet(in.lab, [&](stream socket) { return say_and_wait(std::move(socket), text); }, agreed));
+        return std::chrono::floor<std::chrono::seconds>(in.around->here().now() - began).count();
+    };
+    for (const char* const text : {"*1\r\n$4\r\nPING\r\n", "GET / HTTP/1.1\r\n\r\n"}) {
+        BOOST_TEST(say(text) == 0);
+        expect_error(in.lab.server, tls_errc::not_tls, "TLS handshake with ");
+    }
+    for (const char* const text : {"", "\x16\x03\x01\x02\x01half of a record"}) {
+        BOOST_TEST(say(text) == 3);
+        expect_error(in.lab.server, tls_errc::handshake_timed_out, "TLS handshake with ");
+    }
+}
+
+// --- A hostile relay.
+
+namespace {
+
+/// Passes bytes on, and tampers with them once.
+class tampering_relay {
+public:
+    explicit tampering_relay(std::uint64_t seed)
+        : random_(seed, "relay"), left_(random_.below(random_.below(2) == 0 ? 2'000 : 40'000)) {}
+
+    task<> forward(stream& from, stream& to) {
+        for (;;) {
+            const std::span<const std::byte> bytes = co_await from.read_some();
+            if (bytes.empty()) {
+                break;
+            }
+            const std::string text = tampered(text_of(bytes));
+            co_await to.write(text);
+        }
+        co_await to.shutdown_send();
+    }
+
+    bool has_tampered = false;
+
+private:
+    [[nodiscard]] std::string tampered(std::string text) {
+        if (has_tampered || left_ >= text.size()) {
+            left_ -= has_tampered ? 0 : text.size();
+            return text;
+        }
+        const std::string original = text;
+        const auto part = text.begin() + static_cast<std::ptrdiff_t>(left_);
+        const std::size_t size = random_.between(1, text.size() - left_);
+        switch (random_.below(4)) {
+        case 0:
+            *part = static_cast<char>(*part ^ 1 << random_.below(8));
+            break;
+        case 1:
+            text.erase(left_, size);
+            break;
+        case 2:
+            text.insert(left_, original.substr(left_, size));
+            break;
+        default:
+            std::rotate(part, part + static_cast<std::ptrdiff_t>(size / 2),
+                        part + static_cast<std::ptrdiff_t>(size));
+        }
+        has_tampered = text != original;
+        left_ = 0;
+        return text;
+    }
+
+    sim::random_source random_;
+    std::size_t left_;
+};
+
+/// Sends a text in records of many sizes, and reads the peer's text.
+task<> exchange_text(task<tls_stream> handshake, const std::string& text, std::string& arrived) {
+    tls_stream peer = co_await std::move(handshake);
+    for (std::size_t at = 0, size = 1; at < text.size(); at += size, size *= 3) {
+        co_await peer.write(std::string_view(text).substr(at, size));
+        co_await peer.flush();
+    }
+    co_await peer.shutdown_send();
+    co_await read_to_end(peer, arrived);
+}
+
+task<> relay_once(tls_lab& lab, std::uint64_t seed, int& ended) {
+    connection near = co_await connect_pair(lab.door);
+    connection far = co_await connect_pair(lab.door);
+    tampering_relay relay(seed);
+    const std::string text = text_of(pattern(20'000, seed));
+    std::array<std::string, 2> arrived;
+    const auto results = co_await when_all(
+        code_of(exchange_text(tls_stream::connect(std::move(near.client), *lab.client_context, "server.test"),
+                              text, arrived[0])),
+        code_of(
+            exchange_text(tls_stream::accept(std::move(far.server), *lab.server_context), text, arrived[1])),
+        code_of(relay.forward(near.server, far.client)), code_of(relay.forward(far.client, near.server)));
+    const auto& [at_client, at_server, upwards, downwards] = results;
+    BOOST_TEST_CONTEXT("seed " << seed) {
+        BOOST_TEST((at_client ? text.starts_with(arrived[0]) : arrived[0] == text));
+        BOOST_TEST((at_server ? text.starts_with(arrived[1]) : arrived[1] == text));
+        BOOST_TEST((relay.has_tampered || (!at_client && !at_server)));
+    }
+    ended += at_client || at_server ? 1 : 0;
+}
+
+} // namespace
+
+BOOST_AUTO_TEST_CASE(a_relay_that_flips_drops_repeats_or_reorders_bytes_can_only_end_the_connection) {
+    const char* const given = std::getenv("PHOENIX_TEST_ROUNDS");
+    const int rounds = given != nullptr ? std::stoi(given) : 100;
+    const std::uint64_t first = testing::random_seed();
+    scene in;
+    int ended = 0;
+    for (int round = 0; round < rounds; ++round) {
+        in.around->run(relay_once(in.lab, first + round, ended));
+    }
+    BOOST_TEST(ended > rounds / 2);
+}
+
+BOOST_AUTO_TEST_SUITE_END()
