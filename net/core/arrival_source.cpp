@@ -79,6 +79,10 @@ void arrival_source::wake_waiter() noexcept {
 
 void arrival_source::stop_waiter(std::error_code reason) noexcept {
     stopped_ = true;
+    dismiss_waiter(reason);
+}
+
+void arrival_source::dismiss_waiter(std::error_code reason) noexcept {
     if (waiter_ != nullptr) {
         // This source may be destroyed before the coroutine resumes, so the waiter stores the reason.
         waiter_->error_ = reason;

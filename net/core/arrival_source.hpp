@@ -33,6 +33,9 @@ public:
     /// Ends the wait with errc::canceled. Arrivals stay in the queue, even those that have woken the coroutine.
     void cancel_wait() noexcept;
 
+    /// Ends the wait with `reason`, if a coroutine waits. Another coroutine may wait at once.
+    void dismiss_waiter(std::error_code reason) noexcept;
+
     void waiter_resumed() noexcept {
         PHOENIX_ASSERT(waiter_ != nullptr && waiter_is_woken_,
                        "a waiting coroutine resumes only after it was woken");
