@@ -22,8 +22,8 @@ namespace {
         return "the peer's certificate is not valid yet: check the clocks here and at its issuer";
     case tls_errc::certificate_revoked:
         return "the peer's certificate was revoked: give the peer a new one";
-    case tls_errc::revocations_outdated:
-        return "a revocation list is not valid at this time: renew it, or correct this machine's clock";
+    case tls_errc::revocations_unusable:
+        return "the issuer's revocation list cannot be used: get a current and complete one";
     case tls_errc::wrong_name:
         return "the server's certificate is for other names: check the address and the name";
     case tls_errc::unsupported_version:

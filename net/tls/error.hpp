@@ -22,17 +22,17 @@ enum class tls_errc : int {
     certificate_expired,       ///< by this loop's wall clock
     certificate_not_yet_valid, ///< by this loop's wall clock
     certificate_revoked,       ///< a revocation list names the peer's certificate, or that of its issuer
-    revocations_outdated,      ///< a revocation list has expired, or is not valid yet
-    wrong_name,                ///< the server's certificate is for other names
-    unsupported_version,       ///< the peer offers only versions below tls_options::oldest_version
-    no_common_cipher,          ///< there is no cipher, group or signature that both sides accept
-    no_common_protocol,        ///< the client offers none of tls_options::protocols
-    not_tls,                   ///< the peer's first bytes are not TLS
-    refused_by_peer,           ///< the peer has sent a fatal alert, which the message names
-    handshake_timed_out,       ///< equals std::errc::timed_out
-    corrupt_record,            ///< bytes were changed, dropped, repeated or reordered on their way
-    truncated,                 ///< the connection has ended without close_notify, so data may be missing
-    protocol_violation,        ///< any other fault of the peer
+    revocations_unusable, ///< the issuer's revocation list has expired, is partial, or has another key's signature
+    wrong_name,           ///< the server's certificate is for other names
+    unsupported_version, ///< the peer offers only versions below tls_options::oldest_version
+    no_common_cipher,    ///< there is no cipher, group or signature that both sides accept
+    no_common_protocol,  ///< the client offers none of tls_options::protocols
+    not_tls,             ///< the peer's first bytes are not TLS
+    refused_by_peer,     ///< the peer has sent a fatal alert, which the message names
+    handshake_timed_out, ///< equals std::errc::timed_out
+    corrupt_record,      ///< bytes were changed, dropped, repeated or reordered on their way
+    truncated,           ///< the connection has ended without close_notify, so data may be missing
+    protocol_violation,  ///< any other fault of the peer
 };
 
 [[nodiscard]] const std::error_category& tls_category() noexcept;

@@ -14,7 +14,7 @@ void tls_options::validate() const {
     if (linger < 0ms || linger > 1h) {
         detail::refuse_option(owner, "linger", std::to_string(linger.count()) + " ms", "0 to 1 h");
     }
-    detail::require_option_in_range(owner, "records_per_key", records_per_key, 1, std::uint64_t{1} << 24);
+    detail::require_option_in_range(owner, "records_per_key", records_per_key, 32, std::uint64_t{1} << 24);
     detail::require_option_in_range(owner, "protocols.size()", protocols.size(), 0, 64);
     for (const std::string& each : protocols) {
         detail::require_option_in_range(owner, "protocols[].size()", each.size(), 1, 255);

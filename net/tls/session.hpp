@@ -1,7 +1,7 @@
 // The outcome of a TLS handshake.
 //
 //   const tls_session agreed = peer.session();
-//   if (agreed.peer && agreed.peer->has_name("billing.example")) { ... }
+//   if (agreed.peer && agreed.peer->has_dns_name("billing.example")) { ... }
 #pragma once
 
 #include <phoenix/net/tls/options.hpp>
@@ -15,17 +15,20 @@
 
 namespace phoenix::net {
 
-/// A certificate that was verified.
+/// A certificate that was verified. Authorize a peer by one kind of name only: an authority may be restricted in the DNS
+/// names that it certifies, and yet be free to certify any URI.
 struct tls_certificate {
     /// In the form of RFC 4514, such as "CN=node 1,O=Example".
     std::string subject;
-    /// The subject's alternative names as they were issued: DNS names, URIs and IP addresses.
-    std::vector<std::string> names;
-    std::chrono::sys_seconds expires;
+    /// The subject's alternative names. DNS names are in lower case, and may be wildcards.
+    std::vector<std::string> dns_names = {};
+    std::vector<std::string> uris = {};
+    std::vector<std::string> addresses = {};
+    std::chrono::sys_seconds expires = {};
 
-    /// Compares bytes, so a wildcard matches only itself.
-    [[nodiscard]] bool has_name(std::string_view name) const noexcept {
-        return std::ranges::find(names, name) != names.end();
+    /// `name` must be in lower case. A wildcard matches only itself.
+    [[nodiscard]] bool has_dns_name(std::string_view name) const noexcept {
+        return std::ranges::find(dns_names, name) != dns_names.end();
     }
 };
 

@@ -4,6 +4,7 @@
 #include <phoenix/net/deadline.hpp>
 #include <phoenix/net/error.hpp>
 #include <phoenix/net/loop.hpp>
+#include <phoenix/net/sleep.hpp>
 #include <phoenix/net/tls/detail/connection.hpp>
 
 #include <algorithm>
@@ -17,8 +18,12 @@ namespace {
 using detail::tls_connection;
 using shared_connection = std::shared_ptr<tls_connection>;
 
-/// The largest rest of a cancelled write that is still queued, as in `stream`.
+/// The largest remainder of a cancelled write that is still queued, as in `stream`.
 constexpr std::size_t cancelled_bytes_max = std::size_t{16} << 20;
+
+/// Limits on the sockets of one context that linger in the background. Refused peers cannot use up the higher limit.
+constexpr std::size_t lingering_max = 256;
+constexpr std::size_t lingering_refused_max = 32;
 
 tls_connection& opened(const shared_connection& connection) {
     if (connection == nullptr || !connection->socket.is_open()) {
@@ -30,9 +35,16 @@ tls_connection& opened(const shared_connection& connection) {
 // --- Reading.
 
 [[nodiscard]] task<> await_input(tls_connection* from) {
-    const detail::flag_guard waiting(from->has_waiting_reader);
+
     const std::span<const std::byte> bytes = co_await from->socket.read_some();
     from->engine.receive(bytes);
+}
+
+/// Keeps a task that goes on reading after the end of the stream from blocking the loop.
+[[nodiscard]] task<> share_turn(tls_connection* from) {
+    if (!from->socket.owner().take_inline_budget()) {
+        co_await yield();
+    }
 }
 
 [[nodiscard]] task<> complete_handshake(tls_connection* with) {
@@ -44,6 +56,9 @@ tls_connection& opened(const shared_connection& connection) {
 [[nodiscard]] task<std::span<const std::byte>> read_next(shared_connection from) {
     for (;;) {
         if (const auto data = opened(from).take()) {
+            if (data->empty()) {
+                co_await share_turn(from.get());
+            }
             co_return *data;
         }
         co_await await_input(from.get());
@@ -53,6 +68,9 @@ tls_connection& opened(const shared_connection& connection) {
 [[nodiscard]] task<std::size_t> read_into(shared_connection from, std::span<std::byte> out) {
     while (!out.empty()) {
         if (const auto filled = opened(from).take_into(out)) {
+            if (*filled == 0) {
+                co_await share_turn(from.get());
+            }
             co_return *filled;
         }
         co_await await_input(from.get());
@@ -90,49 +108,61 @@ tls_connection& opened(const shared_connection& connection) {
     return true;
 }
 
+/// Queues `data` as room becomes free, and removes the queued part from it.
+[[nodiscard]] task<> append_in_parts(tls_connection* to, std::span<const std::byte>* data) {
+    for (;;) {
+        to->check_writable();
+        // Whole records need no copy.
+        const std::size_t room = to->room();
+        const std::size_t part =
+            data->size() <= room ? data->size() : room - room % detail::tls_engine::record_bytes_max;
+        to->append(data->first(part));
+        *data = data->subspan(part);
+        to->is_within_write = !data->empty() && (to->is_within_write || part > 0);
+        if (data->empty()) {
+            co_return;
+        }
+        to->seal();
+        co_await to->socket.flush();
+    }
+}
+
 [[nodiscard]] task<> write_all(shared_connection to, std::span<const std::byte> data) {
     if (append_if_room(opened(to), data)) {
         co_return;
     }
     const semaphore::permit turn = co_await to->writing.acquire();
     try {
-        for (;;) {
-            to->check_writable();
-            // Whole records need no copy.
-            const std::size_t room = to->room();
-            const std::size_t part =
-                data.size() <= room ? data.size() : room - room % detail::tls_engine::record_bytes_max;
-            to->append(data.first(part));
-            data = data.subspan(part);
-            to->is_within_write = !data.empty() && (to->is_within_write || part > 0);
-            if (data.empty()) {
-                co_return;
+        try {
+            co_await append_in_parts(to.get(), &data);
+        } catch (const std::system_error& e) {
+            if (!is_canceled(e.code()) || !to->is_within_write || data.size() > cancelled_bytes_max) {
+                throw;
             }
-            to->seal();
-            co_await to->socket.flush();
+            opened(to).append(data);
+            to->is_within_write = false;
         }
-    } catch (const std::system_error& e) {
-        if (!is_canceled(e.code()) || !to->is_within_write || !to->socket.is_open()) {
-            throw;
-        }
-        if (data.size() > cancelled_bytes_max) {
+    } catch (...) {
+        // No later data may follow the fragment.
+        if (to->is_within_write) {
             to->end_output();
-            throw;
         }
+        throw;
     }
-    to->append(data);
-    to->is_within_write = false;
 }
 
 /// Waits for the earlier writes. With `ends_output`, also sends close_notify.
 [[nodiscard]] task<> flush_all(shared_connection to, bool ends_output) {
     {
         const semaphore::permit turn = co_await opened(to).writing.acquire();
-        opened(to).seal();
-        to->engine.throw_if_failed();
+        if (opened(to).is_within_write) {
+            throw_error(errc::closed, "flush: an earlier write has failed halfway");
+        }
+        to->seal();
         if (ends_output) {
             to->end_output();
         }
+        to->engine.throw_if_failed();
     }
     co_await to->socket.flush();
 }
@@ -160,17 +190,50 @@ tls_connection& opened(const shared_connection& connection) {
     }
 }
 
+/// Counts a socket in tls_setup::lingering.
+class lingering_socket {
+public:
+    explicit lingering_socket(std::shared_ptr<detail::tls_setup> setup) noexcept : setup_(std::move(setup)) {
+        ++setup_->lingering;
+    }
+
+    lingering_socket(lingering_socket&&) noexcept = default;
+
+    ~lingering_socket() {
+        if (setup_) {
+            --setup_->lingering;
+        }
+    }
+
+private:
+    std::shared_ptr<detail::tls_setup> setup_;
+};
+
+[[nodiscard]] task<> linger_in_background(stream socket, nanoseconds timeout,
+                                          [[maybe_unused]] lingering_socket counted) {
+    co_await linger(std::move(socket), timeout);
+}
+
 void close_in_background(const shared_connection& gone) noexcept {
     if (gone == nullptr || !gone->socket.is_open()) {
         return;
     }
+    loop& owner = gone->socket.owner();
+    if (!owner.backend().is_usable()) {
+        // In a forked child, the connection belongs to the parent.
+        const stream released = std::move(gone->socket);
+        return;
+    }
     gone->end_output();
-    const bool lingers = gone->needs_linger();
-    stream socket = std::move(gone->socket);
+    const std::shared_ptr<detail::tls_setup>& setup = gone->engine.setup();
+    const bool lingers =
+        gone->needs_linger() &&
+        setup->lingering < (gone->engine.has_failed() ? lingering_refused_max : lingering_max);
+    stream socket = gone->take_socket();
     try {
         if (lingers) {
-            loop& owner = socket.owner();
-            owner.spawn(linger(std::move(socket), gone->engine.options().linger));
+            owner.spawn(
+                linger_in_background(std::move(socket), setup->options().linger, lingering_socket(setup)));
         }
     } catch (const std::bad_alloc&) { // NOLINT(bugprone-empty-catch): the socket is closed without lingering
     }
@@ -280,13 +343,23 @@ task<> tls_stream::shutdown_send() {
 }
 
 task<> tls_stream::close() {
-    // Closes the connection in the background if this task fails.
-    const tls_stream closing = std::move(*this);
-    co_await flush_all(closing.connection_, true);
-    tls_connection& ended = opened(closing.connection_);
-    if (ended.needs_linger()) {
-        co_await linger(std::move(ended.socket), ended.engine.options().linger);
+    // The stream stays open during the flush, since the peer may not read before this side does.
+    const shared_connection closing = connection_;
+    try {
+        co_await flush_all(closing, true);
+    } catch (...) {
+        close_in_background(closing);
+        throw;
     }
+    const bool lingers = opened(closing).needs_linger();
+    stream socket = closing->take_socket();
+    if (lingers) {
+        co_await linger(std::move(socket), closing->engine.options().linger);
+    }
+}
+
+bool tls_stream::is_open() const noexcept {
+    return connection_ != nullptr && connection_->socket.is_open();
 }
 
 void tls_stream::reset() noexcept {

@@ -33,22 +33,22 @@ class tls_connection;
 
 class tls_stream {
 public:
-    /// Shakes hands as the client. The server's certificate must have `server_name`, a DNS name or an IP address, among
+    /// Performs the handshake as the client. The server's certificate must have `server_name`, a DNS name or an IP address, among
     /// its alternative names. With TLS 1.3, a server checks the client's certificate only after this call has returned.
     /// If it refuses, the first read throws tls_errc::refused_by_peer.
     [[nodiscard]] static task<tls_stream> connect(stream socket, const tls_context& context,
                                                   std::string server_name);
 
-    /// Shakes hands as the server. Call it in the connection's own task, so that a slow client delays no other.
+    /// Performs the handshake as the server. Call it in the connection's own task, so that a slow client delays no other.
     [[nodiscard]] static task<tls_stream> accept(stream socket, const tls_context& context);
 
     tls_stream(tls_stream&& other) noexcept = default;
     tls_stream& operator=(tls_stream&& other) noexcept;
 
-    /// Does the work of close() in the background, but lingers only while the loop runs and is not stopped.
+    /// Does the work of close() in the background, but lingers only while the loop runs, and for at most 256 streams of a context. The peer sees a clean end, so call reset() first if the data is incomplete.
     ~tls_stream();
 
-    [[nodiscard]] bool is_open() const noexcept { return connection_ != nullptr; }
+    [[nodiscard]] bool is_open() const noexcept;
 
     /// Throws errc::closed if the stream is not open.
     [[nodiscard]] tls_session session() const;
@@ -59,11 +59,11 @@ public:
     [[nodiscard]] task<std::size_t> read(std::span<std::byte> out);
     [[nodiscard]] task<> read_exactly(std::span<std::byte> out);
 
-    /// Like read_some(), but returns nothing instead of waiting.
+    /// Like read_some(), but returns std::nullopt instead of waiting. It does not start to receive, so await read_some() then.
     [[nodiscard]] std::optional<std::span<const std::byte>> try_read_some();
 
-    /// The small writes of one turn of the loop share a record. A write waits only while stream_options::write_limit_bytes
-    /// are queued.
+    /// The small writes of one turn of the loop share a record. A write that would exceed
+    /// stream_options::write_limit_bytes waits until the queue is empty, and again after each part of that size.
     [[nodiscard]] task<> write(std::span<const std::byte> data);
 
     [[nodiscard]] task<> write(std::string_view text) { return write(std::as_bytes(std::span(text))); }
@@ -77,7 +77,7 @@ public:
     [[nodiscard]] task<> shutdown_send();
 
     /// Sends close_notify, and then discards the peer's data until the peer closes its side, or for tls_options::linger.
-    /// Otherwise, a message of TLS itself could arrive unread, and make the kernel drop data that it has not sent yet.
+    /// Otherwise, a session ticket could arrive unread, and make the kernel drop data that it has not sent yet.
     [[nodiscard]] task<> close();
 
     void reset() noexcept;

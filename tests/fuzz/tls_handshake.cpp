@@ -36,7 +36,7 @@ extern "C" int LLVMFuzzerTestOneInput(const std::uint8_t* data, std::size_t size
             }
             to.receive(std::move(bytes));
             if (to.engine.shake_hands()) {
-                PHOENIX_ASSERT(to.engine.session().peer.value().has_name("fuzz.test"),
+                PHOENIX_ASSERT(to.engine.session().peer.value().has_dns_name("fuzz.test"),
                                "the peer is the right one");
                 PHOENIX_ASSERT(flight != altered_flight || !replaces,
                                "a forged flight completes no handshake");

@@ -1,6 +1,7 @@
 // Certificates, names, versions, sessions and hostile peers of TLS, in a simulated world.
 #include <phoenix/net/file.hpp>
 #include <phoenix/net/sim/random.hpp>
+#include <phoenix/net/tls/detail/setup.hpp>
 #include <phoenix/net/when_any.hpp>
 
 #include "conformance/driver_table.hpp"
@@ -107,18 +108,19 @@ task<> until_first(task<> one, task<> other) {
 BOOST_AUTO_TEST_CASE(each_side_learns_the_names_of_the_other) {
     scene in;
     in.give_client(in.lab.root.issue(
-        {.names = "URI:spiffe://shop/till,IP:2001:db8::1,DNS:till.test", .common_name = "till 7"}));
+        {.names = "URI:spiffe://shop/till,IP:2001:db8::1,DNS:Till.test", .common_name = "till 7"}));
     in.greet();
     const tls_session session = in.lab.server->session();
     BOOST_TEST((session.version == tls_version::v1_3));
     BOOST_TEST(session.cipher.starts_with("TLS_"));
     BOOST_TEST(session.server_name == "server.test");
     BOOST_TEST(session.peer.value().subject == "CN=till 7");
-    BOOST_TEST(session.peer->names ==
-               (std::vector<std::string>{"spiffe://shop/till", "2001:db8::1", "till.test"}));
+    BOOST_TEST(session.peer->uris == std::vector<std::string>{"spiffe://shop/till"});
+    BOOST_TEST(session.peer->addresses == std::vector<std::string>{"2001:db8::1"});
+    BOOST_TEST(session.peer->dns_names == std::vector<std::string>{"till.test"});
     BOOST_TEST(std::chrono::round<std::chrono::hours>(session.peer->expires - in.around->here().wall_now())
                    .count() == 24);
-    BOOST_TEST(in.lab.client->session().peer.value().has_name("127.0.0.1"));
+    BOOST_TEST(in.lab.client->session().peer.value().has_dns_name("server.test"));
 }
 
 BOOST_AUTO_TEST_CASE(a_certificate_of_another_authority_is_refused) {
@@ -166,7 +168,7 @@ BOOST_AUTO_TEST_CASE(a_revoked_certificate_is_refused_and_so_are_those_of_a_revo
         tls_errc::certificate_revoked, "CN=branch");
 }
 
-BOOST_AUTO_TEST_CASE(an_issuer_needs_no_revocation_list_but_an_expired_list_is_an_error) {
+BOOST_AUTO_TEST_CASE(an_issuer_needs_no_revocation_list_but_a_list_that_cannot_be_used_is_an_error) {
     scene in;
     const test_authority branch("branch", in.around->here().wall_now(), &in.lab.root);
     in.give_server(branch.issue({"DNS:server.test"}));
@@ -175,7 +177,13 @@ BOOST_AUTO_TEST_CASE(an_issuer_needs_no_revocation_list_but_an_expired_list_is_a
     BOOST_TEST(in.is_connected(), in.lab.client.message);
     revoke_everywhere(in, in.lab.root.revoke({}, -1s));
     in.greet();
-    expect_error(in.lab.client, tls_errc::revocations_outdated, "CRL has expired");
+    expect_error(in.lab.client, tls_errc::revocations_unusable, "CRL has expired");
+
+    // The authority has a new key under its old name, and the list has the new key's signature.
+    const test_authority renewed("root", in.around->here().wall_now());
+    revoke_everywhere(in, renewed.revoke({}));
+    in.greet();
+    expect_error(in.lab.client, tls_errc::revocations_unusable, "");
 }
 
 BOOST_AUTO_TEST_CASE(a_client_needs_a_certificate_unless_the_server_says_otherwise) {
@@ -245,6 +253,9 @@ BOOST_AUTO_TEST_CASE(the_server_must_have_the_name_among_its_alternative_names) 
         in.greet(name);
         expect_error(in.lab.client, errc::invalid_options, "expected a DNS name or an IP address");
     }
+    in.give_server(in.lab.root.issue({.names = "URI:urn:server.test", .common_name = "server.test"}));
+    in.greet();
+    expect_error(in.lab.client, tls_errc::wrong_name, "it has no DNS name and no address");
 }
 
 BOOST_AUTO_TEST_CASE(a_server_presents_the_identity_for_which_the_client_asks) {
@@ -253,7 +264,7 @@ BOOST_AUTO_TEST_CASE(a_server_presents_the_identity_for_which_the_client_asks) {
     in.lab.server_context->replace(in.lab.server_credentials);
     for (const char* const name : {"second.test", "server.test", "127.0.0.1"}) {
         in.greet(name);
-        BOOST_TEST(in.lab.client->session().peer.value().has_name(name));
+        BOOST_TEST(in.is_connected(), name << ": " << in.lab.client.message);
     }
 }
 
@@ -284,7 +295,7 @@ BOOST_AUTO_TEST_CASE(a_client_resumes_its_session_even_after_a_broken_connection
         in.lab.client->reset();
         in.greet();
         BOOST_TEST(in.lab.client->session().is_resumed);
-        BOOST_TEST(in.lab.server->session().peer.value().has_name("client.test"));
+        BOOST_TEST(in.lab.server->session().peer.value().has_dns_name("client.test"));
     }
     in.greet("other.test");
     expect_error(in.lab.client, tls_errc::wrong_name, "");
@@ -304,6 +315,15 @@ BOOST_AUTO_TEST_CASE(a_session_is_not_resumed_once_its_certificate_has_expired) 
         in.around->run(sleep_task(61s));
         in.greet();
         expect_error(is_client ? in.lab.server : in.lab.client, tls_errc::certificate_expired, "");
+    }
+}
+
+BOOST_AUTO_TEST_CASE(resuming_does_not_extend_the_life_of_a_session) {
+    scene in;
+    for (const bool is_resumed : {false, true, true, false, true}) {
+        in.greet();
+        BOOST_TEST(in.lab.client->session().is_resumed == is_resumed);
+        in.around->run(sleep_task(50min));
     }
 }
 
@@ -366,13 +386,13 @@ task<> renew_step_by_step(tls_lab& lab, const testing::captured_log& log) {
     BOOST_TEST(log.count("the present TLS credentials stay in use: expected a strong key that belongs") ==
                1U);
     co_await lab.greet();
-    BOOST_TEST(!lab.client->session().peer.value().has_name("renewed.test"));
+    BOOST_TEST(!lab.client->session().peer.value().has_dns_name("renewed.test"));
 
     co_await store_text("/node.key", renewed.key);
     co_await sleep_for(5s);
     BOOST_TEST(log.count("new TLS credentials are in use") == 1U);
     co_await lab.greet();
-    BOOST_TEST(lab.client->session().peer.value().has_name("renewed.test"));
+    BOOST_TEST(lab.client->session().peer.value().has_dns_name("renewed.test"));
 
     co_await client.write("still here");
     const std::string heard = co_await read_text(server, 10);
@@ -397,10 +417,10 @@ BOOST_AUTO_TEST_CASE(renewed_files_are_used_once_they_fit_together_and_open_stre
 
 namespace {
 
-/// A client that uses OpenSSL directly, with at most TLS 1.2. It has no certificate, and checks none.
-class old_client {
+/// A client that uses OpenSSL directly, with one version of TLS. It has no certificate, and checks none.
+class foreign_client {
 public:
-    old_client(int version, const char* ciphers)
+    foreign_client(int version, const char* ciphers)
         : ssl_(SSL_new(detail::allocated(SSL_CTX_new(TLS_method())).get())) {
         SSL_set_security_level(ssl_.get(), 0);
         SSL_set_min_proto_version(ssl_.get(), version);
@@ -413,7 +433,11 @@ public:
     /// Sends "hi", and reads until the connection ends.
     task<> talk(stream socket) {
         for (bool has_written = false;;) {
-            has_written = has_written || SSL_write(ssl_.get(), "hi", 2) == 2;
+            if (!has_written && SSL_do_handshake(ssl_.get()) == 1) {
+                has_written = true;
+                after_handshake(ssl_.get());
+                SSL_write(ssl_.get(), "hi", 2);
+            }
             std::array<char, 4096> buffer{};
             const int count = SSL_read(ssl_.get(), buffer.data(), buffer.size());
             heard.append(buffer.data(), static_cast<std::size_t>(std::max(count, 0)));
@@ -429,19 +453,25 @@ public:
         }
     }
 
+    std::function<void(SSL*)> after_handshake = [](SSL*) {
+    };
     std::string heard;
 
 private:
     detail::owned<SSL> ssl_;
 };
 
+task<> answer(tls_stream& peer) {
+    const std::string heard = co_await read_text(peer, 2);
+    co_await peer.write(heard + " there");
+}
+
 task<> serve_one(tls_lab& lab, stream socket, std::optional<tls_session>& agreed) {
     co_await settle(tls_stream::accept(std::move(socket), *lab.server_context), lab.server);
     if (lab.server.peer) {
         agreed = lab.server->session();
-        const std::string heard = co_await read_text(*lab.server, 2);
-        co_await lab.server->write(heard + " there");
-        co_await lab.server->close();
+        lab.server.code = co_await code_of(answer(*lab.server));
+        lab.server.peer.reset();
     }
 }
 
@@ -449,6 +479,23 @@ task<> meet(tls_lab& lab, std::function<task<>(stream)> client, std::optional<tl
     connection ends = co_await connect_pair(lab.door);
     agreed.reset();
     co_await when_all(client(std::move(ends.client)), serve_one(lab, std::move(ends.server), agreed));
+}
+
+task<> skip_text(tls_stream& from, std::size_t size) {
+    co_await read_text(from, size);
+}
+
+task<> refuse_many(tls_lab& lab) {
+    std::vector<stream> strangers;
+    for (int count = 0; count < 40; ++count) {
+        connection ends = co_await connect_pair(lab.door);
+        co_await ends.client.write("hello");
+        co_await settle(tls_stream::accept(std::move(ends.server), *lab.server_context), lab.server);
+        strangers.push_back(std::move(ends.client));
+    }
+    BOOST_TEST(lab.server_context->setup()->lingering == 32U);
+    co_await sleep_for(6s);
+    BOOST_TEST(lab.server_context->setup()->lingering == 0U);
 }
 
 task<> say_and_wait(stream socket, std::string text) {
@@ -464,8 +511,8 @@ BOOST_AUTO_TEST_CASE(an_older_version_is_refused_unless_it_is_allowed_and_weak_c
     const auto try_client = [&](tls_version oldest, int version, const char* ciphers) {
         in.lab.server_context.emplace(in.lab.server_credentials,
                                       tls_options{oldest, tls_client_certificates::ignored});
-        old_client client(version, ciphers);
-        in.around->run(meet(in.lab, std::bind_front(&old_client::talk, &client), agreed));
+        foreign_client client(version, ciphers);
+        in.around->run(meet(in.lab, std::bind_front(&foreign_client::talk, &client), agreed));
         return client.heard;
     };
     try_client(tls_version::v1_3, TLS1_2_VERSION, "DEFAULT");
@@ -476,6 +523,49 @@ BOOST_AUTO_TEST_CASE(an_older_version_is_refused_unless_it_is_allowed_and_weak_c
     expect_error(in.lab.server, tls_errc::no_common_cipher, "");
     BOOST_TEST(try_client(tls_version::v1_2, TLS1_2_VERSION, "DEFAULT") == "hi there");
     BOOST_TEST((agreed.value().version == tls_version::v1_2));
+}
+
+BOOST_AUTO_TEST_CASE(a_few_key_updates_are_accepted_but_neither_many_nor_a_renegotiation) {
+    scene in(tls_options{tls_version::v1_2, tls_client_certificates::ignored});
+    std::optional<tls_session> agreed;
+    const auto try_client = [&](int version, int messages) {
+        foreign_client client(version, "DEFAULT");
+        client.after_handshake = [=](SSL* ssl) {
+            for (int count = 0; count < messages; ++count) {
+                BOOST_TEST((version == TLS1_3_VERSION ? SSL_key_update(ssl, SSL_KEY_UPDATE_REQUESTED)
+                                                      : SSL_renegotiate(ssl)) == 1);
+                SSL_do_handshake(ssl);
+            }
+        };
+        in.around->run(meet(in.lab, std::bind_front(&foreign_client::talk, &client), agreed));
+        return client.heard;
+    };
+    BOOST_TEST(try_client(TLS1_3_VERSION, 32) == "hi there");
+    try_client(TLS1_3_VERSION, 33);
+    expect_error(in.lab.server, tls_errc::protocol_violation, "");
+    try_client(TLS1_2_VERSION, 1);
+    expect_error(in.lab.server, tls_errc::protocol_violation, "");
+}
+
+BOOST_AUTO_TEST_CASE(only_a_few_refused_clients_can_keep_their_sockets_open) {
+    scene in;
+    in.around->run(refuse_many(in.lab));
+}
+
+BOOST_AUTO_TEST_CASE(the_key_is_replaced_after_its_number_of_records) {
+    scene in(tls_options{.records_per_key = 32});
+    in.greet();
+    const std::string record(16'384, 'x');
+    std::vector<std::size_t> with_update;
+    for (std::size_t number = 2; number <= 24 + 2 * 32; ++number) {
+        const std::size_t before = in.lab.client->queued_bytes();
+        BOOST_TEST_REQUIRE(in.lab.client->try_write(bytes_of(record)));
+        if (in.lab.client->queued_bytes() - before > record.size() + 22) {
+            with_update.push_back(number);
+        }
+        in.around->run(skip_text(*in.lab.server, record.size()));
+    }
+    BOOST_TEST(with_update == (std::vector<std::size_t>{33, 65}));
 }
 
 BOOST_AUTO_TEST_CASE(a_client_that_speaks_plain_text_or_stalls_is_refused) {

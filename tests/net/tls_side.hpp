@@ -39,7 +39,7 @@ private:
         const auto make = [](tls_version version) {
             return std::make_shared<detail::tls_setup>(
                 credentials,
-                tls_options{.oldest_version = version, .protocols = {"fuzz"}, .records_per_key = 5});
+                tls_options{.oldest_version = version, .protocols = {"fuzz"}, .records_per_key = 32});
         };
         static const auto strict = make(tls_version::v1_3);
         static const auto lenient = make(tls_version::v1_2);

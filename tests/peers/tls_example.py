@@ -78,7 +78,7 @@ def check(folder):
         judge.expect(greet_with_s_client(server, folder) == b"hello, CN=bob\n", "expected a greeting for s_client")
         ann = context_of(folder, "ann")
         _, session, _ = greet(server, ann)
-        greeting, session, is_resumed = greet(server, ann, session)
+        greeting, _, is_resumed = greet(server, ann, session)
         judge.expect(is_resumed and greeting == b"hello, CN=ann\n", f"expected a resumed session, found {greeting}")
         expect_refusal(server, context_of(folder, None), "CERTIFICATE_REQUIRED", "has sent no certificate")
         expect_refusal(server, context_of(folder, "ann", ssl.TLSVersion.TLSv1_2), "PROTOCOL_VERSION", "older version")

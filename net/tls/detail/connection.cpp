@@ -5,16 +5,10 @@
 #include <phoenix/net/loop.hpp>
 
 #include <algorithm>
+#include <new>
 #include <utility>
 
 namespace phoenix::net::detail {
-
-namespace {
-
-/// Limits the alerts that a peer can provoke without reading them.
-constexpr std::size_t reply_bytes_max = 64UL * 1024;
-
-} // namespace
 
 tls_connection::tls_connection(stream connected, std::shared_ptr<tls_setup> setup,
                                const std::optional<tls_engine::target>& server)
@@ -46,15 +40,19 @@ std::optional<std::size_t> tls_connection::take_into(std::span<std::byte> out) {
         return count;
     }
     returned_ = std::vector<std::byte>();
-    const flag_guard decrypting(is_decrypting_);
+
     const std::size_t filled = engine.read(out);
     return filled > 0 || engine.has_peer_closed() ? std::optional(filled) : std::nullopt;
 }
 
-void tls_connection::put_back(std::span<const std::byte> data) {
+void tls_connection::put_back(std::span<const std::byte> data) noexcept {
     PHOENIX_ASSERT(unread_.empty(), "data is put back only after a read has taken all", unread_.size());
-    returned_.assign(data.begin(), data.end());
-    unread_ = returned_;
+    try {
+        returned_.assign(data.begin(), data.end());
+        unread_ = returned_;
+    } catch (const std::bad_alloc&) {
+        socket.reset();
+    }
 }
 
 // --- Writing.
@@ -105,44 +103,43 @@ void tls_connection::seal() {
     }
 }
 
-void tls_connection::seal_quietly() noexcept {
-    try {
-        seal();
-    } catch (...) { // NOLINT(bugprone-empty-catch): the engine keeps its error for the next call
-    }
-}
-
 void tls_connection::seal_at_end_of_turn(runnable& self) noexcept {
     const std::shared_ptr<tls_connection> here = std::move(static_cast<tls_connection&>(self).scheduled_);
-    here->seal_quietly();
+    try {
+        here->seal();
+    } catch (...) { // NOLINT(bugprone-empty-catch): the engine keeps its error for the next call
+    }
     here->gathered_.reset();
 }
 
 void tls_connection::send(std::span<const std::byte> bytes) {
-    if (!socket.is_open()) {
-        return;
+    if (socket.is_open()) {
+        socket.enqueue(bytes);
     }
-    reply_bytes_ = (socket.queued_bytes() > 0 ? reply_bytes_ : 0) + (is_decrypting_ ? bytes.size() : 0);
-    if (reply_bytes_ > reply_bytes_max) {
-        throw_error(tls_errc::protocol_violation, "the peer provokes alerts, and does not read them");
-    }
-    socket.enqueue(bytes);
 }
 
 void tls_connection::end_output() noexcept {
-    seal_quietly();
-    if (!is_within_write) {
-        engine.close();
-    }
     has_output_ended_ = true;
+    try {
+        seal();
+        if (!is_within_write) {
+            engine.close();
+        }
+    } catch (...) { // NOLINT(bugprone-empty-catch): the engine keeps its error for the next call
+    }
 }
 
 // --- Closing.
 
 bool tls_connection::needs_linger() const noexcept {
     const bool is_peer_done = engine.has_peer_closed() || engine.has_input_ended();
-    return socket.is_open() && !socket.write_error() && !is_peer_done && !has_waiting_reader &&
+    return socket.is_open() && !socket.write_error() && !is_peer_done &&
            (engine.is_established() || engine.has_failed()) && engine.options().linger.count() > 0;
+}
+
+stream tls_connection::take_socket() noexcept {
+    socket.dismiss_reader();
+    return std::move(socket);
 }
 
 } // namespace phoenix::net::detail

@@ -1,7 +1,7 @@
 // The state of a tls_stream: the engine, the socket, and the data on its way between them. No function here waits.
 //
 // A record that was encrypted must be sent, or the peer could decrypt no later one. So records go into the socket's
-// queue at once, whatever its limit, and writers wait before their data is encrypted. A read thus never waits to send.
+// queue at once, whatever its limit, and writers wait before their data is encrypted.
 #pragma once
 
 #include <phoenix/net/op.hpp>
@@ -18,20 +18,6 @@
 
 namespace phoenix::net::detail {
 
-/// Sets a flag for its own lifetime.
-class flag_guard {
-public:
-    explicit flag_guard(bool& flag) noexcept : flag_(flag) { flag_ = true; }
-
-    flag_guard(const flag_guard&) = delete;
-    flag_guard& operator=(const flag_guard&) = delete;
-
-    ~flag_guard() { flag_ = false; }
-
-private:
-    bool& flag_;
-};
-
 class tls_connection final : public std::enable_shared_from_this<tls_connection>,
                              private runnable,
                              private tls_engine::output {
@@ -39,13 +25,14 @@ public:
     tls_connection(stream connected, std::shared_ptr<tls_setup> setup,
                    const std::optional<tls_engine::target>& server);
 
-    // --- Reading. Results are valid until the next call. An empty result is the end; nothing means "needs input".
+    // --- Reading. Results are valid until the next call. An empty result is the end; std::nullopt means "needs input".
 
     [[nodiscard]] std::optional<std::span<const std::byte>> take();
     [[nodiscard]] std::optional<std::size_t> take_into(std::span<std::byte> out);
 
-    /// Makes the next read begin with `data`. Precondition: no data that was put back is left.
-    void put_back(std::span<const std::byte> data);
+    /// Makes the next read begin with `data`. Resets the socket if no memory is left.
+    /// Precondition: no data that was put back is left.
+    void put_back(std::span<const std::byte> data) noexcept;
 
     // --- Writing.
 
@@ -59,10 +46,10 @@ public:
     /// The number of bytes that a writer may append now. At least one record fits into an empty queue.
     [[nodiscard]] std::size_t room() const noexcept;
 
-    /// Queues data, even beyond room(). A rest that does not fill a record is encrypted at the end of the loop's turn.
+    /// Queues data, even beyond room(). A remainder that does not fill a record is encrypted at the end of the loop's turn.
     void append(std::span<const std::byte> data);
 
-    /// Encrypts that rest now.
+    /// Encrypts that remainder now.
     void seal();
 
     /// Refuses later writes. Sends close_notify, unless a write was left incomplete.
@@ -70,15 +57,18 @@ public:
 
     // --- Closing.
 
-    /// True if bytes from the peer may still arrive, nobody waits for them, and the peer has a reason to close.
+    /// True if bytes from the peer may still arrive, and the handshake has completed or failed.
     [[nodiscard]] bool needs_linger() const noexcept;
+
+    /// Ends a waiting read, and gives up the socket.
+    [[nodiscard]] stream take_socket() noexcept;
 
     /// Not open after the tls_stream was closed.
     stream socket;
     tls_engine engine;
     /// Held by the writer that waits for room, and by shutdown_send(). Later writers queue here.
     semaphore writing{1};
-    bool has_waiting_reader = false;
+
     /// True while only a part of a write is queued.
     bool is_within_write = false;
 
@@ -86,7 +76,7 @@ private:
     using record_buffer = std::array<std::byte, tls_engine::record_bytes_max>;
 
     static void seal_at_end_of_turn(runnable& self) noexcept;
-    void seal_quietly() noexcept;
+
     void send(std::span<const std::byte> bytes) override;
 
     // An idle connection has neither buffer.
@@ -98,10 +88,8 @@ private:
     std::span<const std::byte> unread_;
     /// This object, while the loop refers to it.
     std::shared_ptr<tls_connection> scheduled_;
-    bool is_decrypting_ = false;
+
     bool has_output_ended_ = false;
-    /// The bytes that reads have queued since the socket's queue was last empty.
-    std::size_t reply_bytes_ = 0;
 };
 
 } // namespace phoenix::net::detail

@@ -14,6 +14,9 @@ namespace phoenix::net::detail {
 
 namespace {
 
+/// The lifetime of a session, which is also the default of OpenSSL for tickets.
+constexpr std::time_t session_seconds = 7200;
+
 /// SSL_get_error() would take an error that other code has left in this thread's queue for one of the last call.
 void forget_earlier_errors() noexcept {
     if (ERR_peek_error() != 0) {
@@ -23,6 +26,12 @@ void forget_earlier_errors() noexcept {
 
 long control_channel(BIO* /*channel*/, int command, long /*number*/, void* /*pointer*/) noexcept {
     return command == BIO_CTRL_FLUSH ? 1 : 0;
+}
+
+[[nodiscard]] bool has_list_for(const X509_STORE_CTX& verification, const X509& certificate) noexcept {
+    const owned<STACK_OF(X509_CRL)> lists(
+        X509_STORE_CTX_get1_crls(&verification, X509_get_issuer_name(&certificate)));
+    return sk_X509_CRL_num(lists.get()) > 0;
 }
 
 [[nodiscard]] int verification_mode(tls_client_certificates wanted) noexcept {
@@ -55,18 +64,18 @@ tls_engine::tls_engine(std::shared_ptr<tls_setup> setup, output& out, wall_time 
     X509_VERIFY_PARAM_set_time(SSL_get0_param(ssl), began_);
     SSL_set_verify(ssl, server ? SSL_VERIFY_PEER : verification_mode(options().client_certificates),
                    &check_certificate);
+    SSL_set_msg_callback(ssl, &check_message);
     SSL_CTX_sess_set_new_cb(SSL_get_SSL_CTX(ssl), &keep_session);
     SSL_CTX_set_session_ticket_cb(SSL_get_SSL_CTX(ssl), nullptr, &check_ticket, nullptr);
     if (server) {
-        aim_at(*server);
+        set_server(*server);
     }
 }
 
-void tls_engine::aim_at(const target& server) {
+void tls_engine::set_server(const target& server) {
     SSL* const ssl = ssl_.get();
     X509_VERIFY_PARAM* const checks = SSL_get0_param(ssl);
-    X509_VERIFY_PARAM_set_hostflags(checks, X509_CHECK_FLAG_NO_PARTIAL_WILDCARDS |
-                                                X509_CHECK_FLAG_NEVER_CHECK_SUBJECT);
+    X509_VERIFY_PARAM_set_hostflags(checks, host_name_rules);
     // Neither SNI nor a certificate has the final dot of an absolute name.
     std::string name = server.name.substr(0, server.name.size() - (server.name.ends_with('.') ? 1 : 0));
     // OpenSSL checks nothing if the name is empty, and accepts any subdomain if the name begins with a dot.
@@ -84,13 +93,15 @@ void tls_engine::aim_at(const target& server) {
                         server.name + "\"");
     }
     server_ = name + " " + server.address;
-    if (const owned<SSL_SESSION> earlier = setup_->find_session(server_); earlier && can_resume(*earlier)) {
-        SSL_set_session(ssl, earlier.get());
+    const tls_setup::kept_session earlier = setup_->find_session(server_);
+    if (earlier.session && began_ < earlier.verified_at + session_seconds && can_resume(*earlier.session)) {
+        SSL_set_session(ssl, earlier.session.get());
+        resumable_since_ = earlier.verified_at;
     }
 }
 
 bool tls_engine::can_resume(SSL_SESSION& session) const noexcept {
-    // A resumed handshake verifies no certificate, and issues a new ticket. So a peer could resume forever.
+    // A resumed handshake verifies no certificate.
     const X509* const peer = SSL_SESSION_get0_peer(&session);
     return peer == nullptr || ASN1_TIME_cmp_time_t(X509_get0_notAfter(peer), began_) > 0;
 }
@@ -113,8 +124,12 @@ tls_engine& tls_engine::engine_of(const SSL* ssl) noexcept {
 }
 
 int tls_engine::pull(BIO* channel, char* out, std::size_t size, std::size_t* filled) noexcept {
-    std::span<const std::byte>& input = static_cast<tls_engine*>(BIO_get_data(channel))->input_;
+    tls_engine& self = *static_cast<tls_engine*>(BIO_get_data(channel));
+    std::span<const std::byte>& input = self.input_;
     BIO_clear_retry_flags(channel);
+    if (self.has_unwanted_message_) {
+        return 0;
+    }
     *filled = std::min(size, input.size());
     if (input.empty()) {
         BIO_set_retry_read(channel);
@@ -142,14 +157,16 @@ int tls_engine::check_certificate(int is_valid, X509_STORE_CTX* verification) no
     if (is_valid != 0) {
         return 1;
     }
-    // Otherwise, one revocation list would make every other issuer need a list, too.
-    if (X509_STORE_CTX_get_error(verification) == X509_V_ERR_UNABLE_TO_GET_CRL) {
+    X509* const refused = X509_STORE_CTX_get_current_cert(verification);
+    // Otherwise, one revocation list would make every other issuer need a list, too. OpenSSL reports the same error for a
+    // list that it cannot use, and that must not be forgiven.
+    if (X509_STORE_CTX_get_error(verification) == X509_V_ERR_UNABLE_TO_GET_CRL &&
+        !has_list_for(*verification, *refused)) {
         X509_STORE_CTX_set_error(verification, X509_V_OK);
         return 1;
     }
     const auto* const ssl = static_cast<const SSL*>(
         X509_STORE_CTX_get_ex_data(verification, SSL_get_ex_data_X509_STORE_CTX_idx()));
-    X509* const refused = X509_STORE_CTX_get_current_cert(verification);
     if (refused != nullptr && X509_up_ref(refused) == 1) {
         engine_of(ssl).refused_.reset(refused);
     }
@@ -158,7 +175,9 @@ int tls_engine::check_certificate(int is_valid, X509_STORE_CTX* verification) no
 
 int tls_engine::keep_session(SSL* ssl, SSL_SESSION* session) noexcept {
     try {
-        engine_of(ssl).setup_->keep_session(engine_of(ssl).server_, *session);
+        const tls_engine& self = engine_of(ssl);
+        self.setup_->keep_session(self.server_, *session,
+                                  SSL_session_reused(ssl) == 1 ? self.resumable_since_ : self.began_);
     } catch (const std::bad_alloc&) { // NOLINT(bugprone-empty-catch): the next handshake is a full one
     }
     // The session still belongs to OpenSSL.
@@ -169,8 +188,21 @@ SSL_TICKET_RETURN tls_engine::check_ticket(SSL* ssl, SSL_SESSION* session, const
                                            std::size_t /*key_name_size*/, SSL_TICKET_STATUS status,
                                            void* /*user*/) noexcept {
     const bool is_decrypted = status == SSL_TICKET_SUCCESS || status == SSL_TICKET_SUCCESS_RENEW;
-    return is_decrypted && engine_of(ssl).can_resume(*session) ? SSL_TICKET_RETURN_USE_RENEW
+    // A resumed session gets no new ticket, which would extend its life.
+    return is_decrypted && engine_of(ssl).can_resume(*session) ? SSL_TICKET_RETURN_USE
                                                                : SSL_TICKET_RETURN_IGNORE_RENEW;
+}
+
+void tls_engine::check_message(int is_sent, int /*version*/, int content, const void* /*bytes*/,
+                               std::size_t /*size*/, SSL* ssl, void* /*user*/) noexcept {
+    tls_engine& self = engine_of(ssl);
+    if (is_sent != 0 || content != SSL3_RT_HANDSHAKE || !self.is_established_) {
+        return;
+    }
+    // With TLS 1.2, such a message asks for a renegotiation.
+    const bool is_allowed = SSL_version(ssl) >= TLS1_3_VERSION && self.message_credit_ >= records_per_message;
+    self.message_credit_ -= is_allowed ? records_per_message : 0;
+    self.has_unwanted_message_ = self.has_unwanted_message_ || !is_allowed;
 }
 
 // --- Input and output.
@@ -191,7 +223,7 @@ bool tls_engine::shake_hands() {
     throw_if_failed();
     forget_earlier_errors();
     if (const int result = SSL_do_handshake(ssl_.get()); result != 1) {
-        note_obstacle(result);
+        handle_error(result);
         throw_if_failed();
         if (has_input_ended_ || has_peer_closed_) {
             throw_error(errc::end_of_stream,
@@ -210,9 +242,10 @@ std::size_t tls_engine::read(std::span<std::byte> out) {
            (!input_.empty() || SSL_pending(ssl_.get()) > 0)) {
         std::size_t count = 0;
         if (SSL_read_ex(ssl_.get(), out.data() + filled, out.size() - filled, &count) != 1) {
-            note_obstacle(0);
+            handle_error(0);
         }
         filled += count;
+        message_credit_ = std::min(message_credit_ + (count > 0 ? 1U : 0U), message_credit_max);
     }
     if (filled == 0 && !has_peer_closed_) {
         throw_if_failed();
@@ -240,16 +273,18 @@ void tls_engine::write(std::span<const std::byte> data) {
     }
 }
 
-void tls_engine::close() noexcept {
+void tls_engine::close() {
     if (is_established_ && !failure_ && (SSL_get_shutdown(ssl_.get()) & SSL_SENT_SHUTDOWN) == 0) {
-        SSL_shutdown(ssl_.get());
         forget_earlier_errors();
+        if (SSL_shutdown(ssl_.get()) < 0) {
+            failure_ = explain_failure();
+        }
     }
 }
 
 // --- Errors.
 
-void tls_engine::note_obstacle(int result) {
+void tls_engine::handle_error(int result) {
     switch (SSL_get_error(ssl_.get(), result)) {
     case SSL_ERROR_WANT_READ:
         break;
@@ -265,6 +300,11 @@ std::exception_ptr tls_engine::explain_failure() {
     if (failure_) {
         ERR_clear_error();
         return failure_;
+    }
+    if (has_unwanted_message_) {
+        ERR_clear_error();
+        return std::make_exception_ptr(std::system_error(
+            tls_errc::protocol_violation, "a renegotiation, or too many key updates or tickets"));
     }
     return std::make_exception_ptr(refused_ ? certificate_failure(*ssl_, *refused_)
                                             : protocol_failure(is_established_));

@@ -51,6 +51,8 @@ public:
     tls_engine(const tls_engine&) = delete;
     tls_engine& operator=(const tls_engine&) = delete;
 
+    [[nodiscard]] const std::shared_ptr<tls_setup>& setup() const noexcept { return setup_; }
+
     [[nodiscard]] const tls_options& options() const noexcept { return setup_->options(); }
 
     /// True if the engine cannot continue without receive().
@@ -69,8 +71,8 @@ public:
     /// Sends one record. Precondition: `data` has 1 to record_bytes_max bytes.
     void write(std::span<const std::byte> data);
 
-    /// Sends close_notify, unless the handshake is incomplete or the engine has failed.
-    void close() noexcept;
+    /// Sends close_notify, unless the handshake is incomplete or the engine has failed. The engine may fail here.
+    void close();
 
     [[nodiscard]] bool is_established() const noexcept { return is_established_; }
 
@@ -86,6 +88,10 @@ public:
     [[nodiscard]] tls_session session() const;
 
 private:
+    // Key updates and tickets are small, but expensive. So a peer may send 32 at once, and then one for every 16 records.
+    static constexpr unsigned records_per_message = 16;
+    static constexpr unsigned message_credit_max = 32 * records_per_message;
+
     [[nodiscard]] static const BIO_METHOD* channel();
     [[nodiscard]] static tls_engine& engine_of(const SSL* ssl) noexcept;
 
@@ -98,11 +104,14 @@ private:
                                           std::size_t key_name_size, SSL_TICKET_STATUS status,
                                           void* user) noexcept;
 
-    void aim_at(const target& server);
+    static void check_message(int is_sent, int version, int content, const void* bytes, std::size_t size,
+                              SSL* ssl, void* user) noexcept;
+
+    void set_server(const target& server);
     [[nodiscard]] bool can_resume(SSL_SESSION& session) const noexcept;
 
     /// Handles the result of a call of OpenSSL that has not succeeded.
-    void note_obstacle(int result);
+    void handle_error(int result);
     [[nodiscard]] std::exception_ptr explain_failure();
 
     const std::shared_ptr<tls_setup> setup_;
@@ -110,12 +119,16 @@ private:
     const std::time_t began_;
     /// The key of a client's session in the setup.
     std::string server_;
+    /// The time of the full handshake behind the session that a client has offered.
+    std::time_t resumable_since_ = 0;
     owned<SSL> ssl_;
     std::span<const std::byte> input_;
     /// The certificate in the peer's chain that has failed the verification.
     owned<X509> refused_;
     std::exception_ptr failure_;
     std::uint32_t records_with_key_ = 0;
+    unsigned message_credit_ = message_credit_max;
+    bool has_unwanted_message_ = false;
     bool is_established_ = false;
     bool has_peer_closed_ = false;
     bool has_input_ended_ = false;

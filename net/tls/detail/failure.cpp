@@ -2,6 +2,7 @@
 
 #include <phoenix/net/tls/error.hpp>
 
+#include <algorithm>
 #include <string>
 
 #include <openssl/err.h>
@@ -20,7 +21,9 @@ namespace {
         return tls_errc::certificate_revoked;
     case X509_V_ERR_CRL_HAS_EXPIRED:
     case X509_V_ERR_CRL_NOT_YET_VALID:
-        return tls_errc::revocations_outdated;
+    case X509_V_ERR_CRL_SIGNATURE_FAILURE:
+    case X509_V_ERR_UNABLE_TO_GET_CRL:
+        return tls_errc::revocations_unusable;
     case X509_V_ERR_DEPTH_ZERO_SELF_SIGNED_CERT:
         return tls_errc::certificate_self_signed;
     case X509_V_ERR_HOSTNAME_MISMATCH:
@@ -62,13 +65,17 @@ namespace {
     }
 }
 
-[[nodiscard]] std::string list_of(const std::vector<std::string>& names) {
-    constexpr std::size_t shown_max = 8;
+/// The certificate may be forged, so the result is short and printable.
+[[nodiscard]] std::string host_names_of(const tls_certificate& found) {
+    constexpr std::size_t bytes_max = 300;
     std::string text;
-    for (std::size_t at = 0; at < names.size() && at < shown_max; ++at) {
-        text += (at > 0 ? ", " : "") + names[at];
+    for (const auto* const names : {&found.dns_names, &found.addresses}) {
+        for (const std::string& each : *names) {
+            text += (text.empty() ? "" : ", ") + each;
+        }
     }
-    return names.empty() ? "no alternative name" : names.size() > shown_max ? text + ", ..." : text;
+    std::ranges::replace_if(text, [](char each) { return each < ' ' || each > '~'; }, '?');
+    return text.empty() ? "no DNS name and no address" : text.substr(0, bytes_max);
 }
 
 } // namespace
@@ -78,7 +85,7 @@ std::system_error certificate_failure(SSL& ssl, const X509& refused) {
     const long result = SSL_get_verify_result(&ssl);
     const tls_errc code = code_of_verification(result);
     const tls_certificate found = describe(refused);
-    const std::string cause = code == tls_errc::wrong_name ? "it has " + list_of(found.names)
+    const std::string cause = code == tls_errc::wrong_name ? "it has " + host_names_of(found)
                                                            : X509_verify_cert_error_string(result);
     return {code, "the certificate \"" + found.subject + "\" (" + cause + ")"};
 }

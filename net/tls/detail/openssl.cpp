@@ -19,19 +19,27 @@ namespace {
     return size > 0 ? std::string(text, static_cast<std::size_t>(size)) : std::string();
 }
 
-/// Returns an empty text for other kinds of names.
-[[nodiscard]] std::string name_text(const GENERAL_NAME& name) {
-    if (name.type == GEN_DNS || name.type == GEN_URI) {
-        return {reinterpret_cast<const char*>(ASN1_STRING_get0_data(name.d.ia5)),
-                static_cast<std::size_t>(ASN1_STRING_length(name.d.ia5))};
+[[nodiscard]] std::string bytes_in(const ASN1_STRING* text) {
+    return {reinterpret_cast<const char*>(ASN1_STRING_get0_data(text)),
+            static_cast<std::size_t>(ASN1_STRING_length(text))};
+}
+
+void add_name(tls_certificate& to, const GENERAL_NAME& name) {
+    if (name.type == GEN_DNS) {
+        for (char& each : to.dns_names.emplace_back(bytes_in(name.d.dNSName))) {
+            each = each >= 'A' && each <= 'Z' ? static_cast<char>(each - 'A' + 'a') : each;
+        }
+    } else if (name.type == GEN_URI) {
+        to.uris.push_back(bytes_in(name.d.uniformResourceIdentifier));
+    } else if (name.type == GEN_IPADD) {
+        const std::string bytes = bytes_in(name.d.iPAddress);
+        std::array<char, INET6_ADDRSTRLEN> text{};
+        if (bytes.size() == sizeof(in_addr) || bytes.size() == sizeof(in6_addr)) {
+            inet_ntop(bytes.size() == sizeof(in_addr) ? AF_INET : AF_INET6, bytes.data(), text.data(),
+                      text.size());
+            to.addresses.emplace_back(text.data());
+        }
     }
-    std::array<char, INET6_ADDRSTRLEN> text{};
-    const int size = name.type == GEN_IPADD ? ASN1_STRING_length(name.d.ip) : 0;
-    if (size == sizeof(in_addr) || size == sizeof(in6_addr)) {
-        inet_ntop(size == sizeof(in_addr) ? AF_INET : AF_INET6, ASN1_STRING_get0_data(name.d.ip), text.data(),
-                  text.size());
-    }
-    return text.data();
 }
 
 } // namespace
@@ -45,14 +53,12 @@ std::string take_openssl_error() {
 tls_certificate describe(const X509& certificate) {
     std::tm end{};
     ASN1_TIME_to_tm(X509_get0_notAfter(&certificate), &end);
-    tls_certificate made{
-        subject_text(certificate), {}, std::chrono::sys_seconds(std::chrono::seconds(timegm(&end)))};
+    tls_certificate made{subject_text(certificate)};
+    made.expires = std::chrono::sys_seconds(std::chrono::seconds(timegm(&end)));
     const owned<GENERAL_NAMES> names(
         static_cast<GENERAL_NAMES*>(X509_get_ext_d2i(&certificate, NID_subject_alt_name, nullptr, nullptr)));
     for (int at = 0; at < sk_GENERAL_NAME_num(names.get()); ++at) {
-        if (std::string text = name_text(*sk_GENERAL_NAME_value(names.get(), at)); !text.empty()) {
-            made.names.push_back(std::move(text));
-        }
+        add_name(made, *sk_GENERAL_NAME_value(names.get(), at));
     }
     return made;
 }

@@ -12,6 +12,10 @@
 
 namespace phoenix::net::detail {
 
+/// A host name must be among the alternative names, and a wildcard must be a whole label (RFC 9525).
+inline constexpr unsigned host_name_rules =
+    X509_CHECK_FLAG_NO_PARTIAL_WILDCARDS | X509_CHECK_FLAG_NEVER_CHECK_SUBJECT;
+
 struct openssl_deleter {
     void operator()(BIO* gone) const noexcept { BIO_free(gone); }
 
@@ -20,6 +24,8 @@ struct openssl_deleter {
     void operator()(EVP_PKEY* gone) const noexcept { EVP_PKEY_free(gone); }
 
     void operator()(GENERAL_NAMES* gone) const noexcept { GENERAL_NAMES_free(gone); }
+
+    void operator()(ISSUING_DIST_POINT* gone) const noexcept { ISSUING_DIST_POINT_free(gone); }
 
     void operator()(SSL* gone) const noexcept { SSL_free(gone); }
 
@@ -32,6 +38,8 @@ struct openssl_deleter {
     void operator()(X509_CRL* gone) const noexcept { X509_CRL_free(gone); }
 
     void operator()(STACK_OF(X509) * gone) const noexcept { sk_X509_pop_free(gone, X509_free); }
+
+    void operator()(STACK_OF(X509_CRL) * gone) const noexcept { sk_X509_CRL_pop_free(gone, X509_CRL_free); }
 };
 
 template <class T>

@@ -45,6 +45,13 @@ read_all(const std::string& text, T* (*read)(BIO*, T**, pem_password_cb*, void*)
     return found;
 }
 
+/// An indirect list revokes certificates of other issuers. OpenSSL would ignore it.
+[[nodiscard]] bool is_indirect(const X509_CRL& list) noexcept {
+    const owned<ISSUING_DIST_POINT> scope(static_cast<ISSUING_DIST_POINT*>(
+        X509_CRL_get_ext_d2i(&list, NID_issuing_distribution_point, nullptr, nullptr)));
+    return scope && scope->indirectCRL > 0;
+}
+
 /// Makes a server confirm that it has understood the name (SNI).
 int accept_any_name(SSL* /*ssl*/, int* /*alert*/, void* /*user*/) noexcept {
     return SSL_TLSEXT_ERR_OK;
@@ -118,8 +125,8 @@ void tls_setup::trust(const tls_credentials& credentials) {
     if (!credentials.revocations.empty()) {
         for (const auto& each :
              read_all(credentials.revocations, &PEM_read_bio_X509_CRL, "revocation lists")) {
-            if (X509_STORE_add_crl(store, each.get()) != 1) {
-                refuse_credentials("a usable revocation list");
+            if (is_indirect(*each) || X509_STORE_add_crl(store, each.get()) != 1) {
+                refuse_credentials("revocation lists that are signed by the issuers of their certificates");
             }
         }
         X509_STORE_set_flags(store, X509_V_FLAG_CRL_CHECK | X509_V_FLAG_CRL_CHECK_ALL);
@@ -181,7 +188,8 @@ int tls_setup::select_identity(SSL* ssl, void* setup) noexcept {
     const char* const name =
         SSL_is_server(ssl) != 0 ? SSL_get_servername(ssl, TLSEXT_NAMETYPE_host_name) : nullptr;
     const auto found = std::ranges::find_if(all, [name](const identity& each) {
-        return name == nullptr || X509_check_host(each.certificate.get(), name, 0, 0, nullptr) == 1;
+        return name == nullptr ||
+               X509_check_host(each.certificate.get(), name, 0, host_name_rules, nullptr) == 1;
     });
     SSL_certs_clear(ssl);
     return present(ssl, found != all.end() ? *found : all.front()) ? 1 : 0;
@@ -199,16 +207,19 @@ int tls_setup::select_protocol(SSL* /*ssl*/, const unsigned char** chosen, unsig
 
 // --- Sessions.
 
-void tls_setup::keep_session(const std::string& server, const SSL_SESSION& session) {
+void tls_setup::keep_session(const std::string& server, const SSL_SESSION& session, std::time_t verified_at) {
     if (sessions_.size() >= sessions_max && !sessions_.contains(server)) {
         sessions_.erase(sessions_.begin());
     }
-    sessions_.insert_or_assign(server, allocated(SSL_SESSION_dup(&session)));
+    sessions_.insert_or_assign(server, kept_session{allocated(SSL_SESSION_dup(&session)), verified_at});
 }
 
-owned<SSL_SESSION> tls_setup::find_session(const std::string& server) const {
+tls_setup::kept_session tls_setup::find_session(const std::string& server) const {
     const auto found = sessions_.find(server);
-    return found != sessions_.end() ? allocated(SSL_SESSION_dup(found->second.get())) : nullptr;
+    if (found == sessions_.end()) {
+        return {};
+    }
+    return {allocated(SSL_SESSION_dup(found->second.session.get())), found->second.verified_at};
 }
 
 } // namespace phoenix::net::detail

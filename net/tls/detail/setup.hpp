@@ -9,6 +9,7 @@
 #include <phoenix/net/tls/options.hpp>
 
 #include <cstddef>
+#include <ctime>
 #include <map>
 #include <string>
 #include <vector>
@@ -33,12 +34,21 @@ public:
     [[nodiscard]] owned<SSL> make_client() const;
     [[nodiscard]] owned<SSL> make_server() const;
 
-    // --- A client's sessions, by server. OpenSSL spoils the session of a connection that breaks, so these are copies.
+    // --- A client's sessions, by server. OpenSSL invalidates the session of a broken connection, so these are copies.
 
-    void keep_session(const std::string& server, const SSL_SESSION& session);
+    struct kept_session {
+        owned<SSL_SESSION> session;
+        /// The time of the full handshake from which the session descends.
+        std::time_t verified_at = 0;
+    };
 
-    /// Returns null if there is none.
-    [[nodiscard]] owned<SSL_SESSION> find_session(const std::string& server) const;
+    void keep_session(const std::string& server, const SSL_SESSION& session, std::time_t verified_at);
+
+    /// The result's session is null if there is none.
+    [[nodiscard]] kept_session find_session(const std::string& server) const;
+
+    /// The number of sockets that linger in the background.
+    std::size_t lingering = 0;
 
 private:
     static constexpr std::size_t sessions_max = 1024;
@@ -64,7 +74,7 @@ private:
     std::vector<identity> identities_;
     /// tls_options::protocols, each after a byte with its length.
     std::vector<unsigned char> protocols_;
-    std::map<std::string, owned<SSL_SESSION>> sessions_;
+    std::map<std::string, kept_session> sessions_;
 };
 
 } // namespace phoenix::net::detail

@@ -31,7 +31,7 @@ task<> send_and_end(tls_stream& to, const std::string& text) {
 task<> both_send_much() {
     loop& here = co_await this_loop();
     tls_options options;
-    options.records_per_key = 10;
+    options.records_per_key = 32;
     listener_options sockets = narrow_listener();
     sockets.accepted.write_limit_bytes = 50'000;
     tls_lab lab(here, options, sockets);
@@ -77,25 +77,61 @@ task<> upload_and_close(tls_stream& to, const std::string& text) {
     co_await to.close();
 }
 
-task<> read_slowly_and_close(tls_stream& from, std::string& into) {
-    co_await sleep_for(20ms);
+/// Sends a message that the peer does not expect, and reads only afterwards.
+task<> interject_and_read(tls_stream& from, std::string& into) {
+    co_await sleep_for(10ms);
+    co_await from.write("unexpected");
+    co_await sleep_for(10ms);
     co_await read_to_end(from, into);
     co_await from.close();
 }
 
-task<> unread_ticket_loses_nothing() {
+task<> maybe_read(tls_stream& from, bool reads) {
+    std::string unused;
+    if (reads) {
+        co_await code_of(read_to_end(from, unused));
+    }
+}
+
+task<> unread_input_loses_no_output(bool has_reader) {
     loop& here = co_await this_loop();
-    listener_options sockets = narrow_listener();
-    tls_lab lab(here, tls_options(), sockets);
+    tls_lab lab(here, tls_options(), narrow_listener());
     // The kernel takes the whole upload, but can send only a little of it before the client closes.
     lab.client_socket = stream_options();
     lab.client_socket.send_buffer_bytes = 200'000;
     co_await lab.connect();
-    const std::string text = text_of(pattern(100'000, 3));
+    const std::string text = text_of(pattern(60'000, 3));
     std::string arrived;
-    co_await when_all(upload_and_close(*lab.client, text), read_slowly_and_close(*lab.server, arrived));
+    co_await when_all(maybe_read(*lab.client, has_reader), upload_and_close(*lab.client, text),
+                      interject_and_read(*lab.server, arrived));
     BOOST_TEST((arrived == text));
     BOOST_TEST(!lab.client->is_open());
+}
+
+task<> echo_until_end(tls_stream& peer, std::size_t& echoed) {
+    for (;;) {
+        const std::span<const std::byte> data = co_await peer.read_some();
+        if (data.empty()) {
+            break;
+        }
+        echoed += data.size();
+        co_await peer.write(data);
+    }
+    co_await peer.close();
+}
+
+task<> reads_continue_while_close_flushes() {
+    loop& here = co_await this_loop();
+    listener_options sockets = narrow_listener();
+    sockets.accepted.write_limit_bytes = 1;
+    tls_lab lab(here, tls_options(), sockets);
+    lab.client_socket = narrow();
+    co_await lab.greet();
+    const std::string text(500'000, 'x');
+    std::size_t echoed = 0;
+    co_await when_all(maybe_read(*lab.client, true), upload_and_close(*lab.client, text),
+                      echo_until_end(*lab.server, echoed));
+    BOOST_TEST(echoed == text.size());
 }
 
 task<> cut_connection_is_truncated() {
@@ -154,6 +190,19 @@ task<> cancelled_write_is_whole_or_absent() {
     BOOST_TEST((arrived == begun + end));
 }
 
+task<> abandoned_write_fails_the_stream() {
+    loop& here = co_await this_loop();
+    tls_lab lab(here, tls_options(), narrow_listener());
+    co_await lab.greet();
+    const std::string text(20'000'000, 'x');
+    const std::error_code writing = co_await code_of(write_within(*lab.client, text, 1ms));
+    check_code(writing, errc::timed_out);
+    const std::error_code next = co_await code_of(lab.client->write("more"));
+    check_code(next, errc::closed);
+    const std::error_code closing = co_await code_of(lab.client->close());
+    check_code(closing, errc::closed);
+}
+
 task<> destroy_soon(tls_end& which) {
     co_await turns(5);
     which.peer.reset();
@@ -192,8 +241,17 @@ CONFORMANCE_CASE(a_destroyed_tls_stream_delivers_its_data_and_a_clean_end, needs
     row.open(loop_options())->run(destroyed_stream_delivers());
 }
 
-CONFORMANCE_CASE(a_tls_client_that_never_reads_its_ticket_loses_no_data_on_close, needs_nothing) {
-    row.open(loop_options())->run(unread_ticket_loses_nothing());
+CONFORMANCE_CASE(input_that_arrives_after_a_tls_stream_was_closed_does_not_cost_its_output, needs_nothing) {
+    row.open(loop_options())->run(unread_input_loses_no_output(false));
+    row.open(loop_options())->run(unread_input_loses_no_output(true));
+}
+
+CONFORMANCE_CASE(a_tls_stream_can_be_read_while_its_close_flushes, needs_nothing) {
+    row.open(loop_options())->run(reads_continue_while_close_flushes());
+}
+
+CONFORMANCE_CASE(after_a_tls_write_was_abandoned_halfway_nothing_reports_success, needs_nothing) {
+    row.open(loop_options())->run(abandoned_write_fails_the_stream());
 }
 
 CONFORMANCE_CASE(a_tls_connection_that_ends_without_close_notify_is_truncated, needs_kernel) {
