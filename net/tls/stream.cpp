@@ -35,7 +35,6 @@ tls_connection& opened(const shared_connection& connection) {
 // --- Reading.
 
 [[nodiscard]] task<> await_input(tls_connection* from) {
-
     const std::span<const std::byte> bytes = co_await from->socket.read_some();
     from->engine.receive(bytes);
 }

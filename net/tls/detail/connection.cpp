@@ -5,6 +5,7 @@
 #include <phoenix/net/loop.hpp>
 
 #include <algorithm>
+#include <cstring>
 #include <new>
 #include <utility>
 
@@ -21,21 +22,24 @@ std::optional<std::span<const std::byte>> tls_connection::take() {
     if (!unread_.empty()) {
         return std::exchange(unread_, {});
     }
-    if (!decrypted_ && !engine.needs_input()) {
-        decrypted_ = std::make_unique_for_overwrite<record_buffer>();
+    record_pool& pool = engine.setup()->buffers;
+    if (!engine.needs_input()) {
+        if (!decrypted_) {
+            decrypted_ = pool.take();
+        }
+        if (const std::optional<std::size_t> filled = take_into(*decrypted_)) {
+            return std::span<const std::byte>(*decrypted_).first(*filled);
+        }
     }
-    const std::optional<std::size_t> filled = decrypted_ ? take_into(*decrypted_) : std::nullopt;
-    if (!filled) {
-        decrypted_.reset();
-        return std::nullopt;
-    }
-    return std::span<const std::byte>(*decrypted_).first(*filled);
+    returned_ = std::vector<std::byte>();
+    pool.give_back(std::move(decrypted_));
+    return std::nullopt;
 }
 
 std::optional<std::size_t> tls_connection::take_into(std::span<std::byte> out) {
     if (!unread_.empty()) {
         const std::size_t count = std::min(out.size(), unread_.size());
-        std::ranges::copy(unread_.first(count), out.begin());
+        std::memcpy(out.data(), unread_.data(), count);
         unread_ = unread_.subspan(count);
         return count;
     }
@@ -76,7 +80,7 @@ void tls_connection::append(std::span<const std::byte> data) {
     constexpr std::size_t full = tls_engine::record_bytes_max;
     // Allocates first, so that a write is queued completely or not at all.
     if (!gathered_ && data.size() % full != 0) {
-        gathered_ = std::make_unique_for_overwrite<record_buffer>();
+        gathered_ = engine.setup()->buffers.take();
     }
     if (gathered_ && !scheduled_) {
         scheduled_ = shared_from_this();
@@ -89,7 +93,7 @@ void tls_connection::append(std::span<const std::byte> data) {
             engine.write(part);
             continue;
         }
-        std::ranges::copy(part, gathered_->begin() + gathered_bytes_);
+        copy_message(gathered_->data() + gathered_bytes_, part.data(), part.size());
         gathered_bytes_ += part.size();
         if (gathered_bytes_ == full) {
             seal();
@@ -109,7 +113,7 @@ void tls_connection::seal_at_end_of_turn(runnable& self) noexcept {
         here->seal();
     } catch (...) { // NOLINT(bugprone-empty-catch): the engine keeps its error for the next call
     }
-    here->gathered_.reset();
+    here->engine.setup()->buffers.give_back(std::move(here->gathered_));
 }
 
 void tls_connection::send(std::span<const std::byte> bytes) {

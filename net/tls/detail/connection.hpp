@@ -9,7 +9,6 @@
 #include <phoenix/net/stream.hpp>
 #include <phoenix/net/tls/detail/engine.hpp>
 
-#include <array>
 #include <cstddef>
 #include <memory>
 #include <optional>
@@ -73,15 +72,13 @@ public:
     bool is_within_write = false;
 
 private:
-    using record_buffer = std::array<std::byte, tls_engine::record_bytes_max>;
-
     static void seal_at_end_of_turn(runnable& self) noexcept;
 
     void send(std::span<const std::byte> bytes) override;
 
     // An idle connection has neither buffer.
-    std::unique_ptr<record_buffer> decrypted_;
-    std::unique_ptr<record_buffer> gathered_;
+    std::unique_ptr<record_pool::buffer> decrypted_;
+    std::unique_ptr<record_pool::buffer> gathered_;
     std::size_t gathered_bytes_ = 0;
     /// Data from put_back(), and its part that was not read again.
     std::vector<std::byte> returned_;

@@ -26,7 +26,7 @@ namespace phoenix::net::detail {
 class tls_engine {
 public:
     /// The most data in one record.
-    static constexpr std::size_t record_bytes_max = 16UL * 1024;
+    static constexpr std::size_t record_bytes_max = sizeof(record_pool::buffer);
 
     class output {
     public:

@@ -6,6 +6,7 @@
 
 #include <phoenix/net/tls/credentials.hpp>
 #include <phoenix/net/tls/detail/openssl.hpp>
+#include <phoenix/net/tls/detail/record_pool.hpp>
 #include <phoenix/net/tls/options.hpp>
 
 #include <cstddef>
@@ -49,6 +50,8 @@ public:
 
     /// The number of sockets that linger in the background.
     std::size_t lingering = 0;
+
+    record_pool buffers;
 
 private:
     static constexpr std::size_t sessions_max = 1024;
