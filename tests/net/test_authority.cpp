@@ -34,10 +34,18 @@ template <class Write>
     return pem_by([&](BIO* out) { return PEM_write_bio_X509(out, &certificate); });
 }
 
+/// Key identifiers are derived from `owner`.
+[[nodiscard]] auto extension_of(X509& owner, int kind, const std::string& value) {
+    X509V3_CTX context{};
+    X509V3_set_ctx(&context, &owner, &owner, nullptr, nullptr, 0);
+    std::unique_ptr<X509_EXTENSION, decltype(&X509_EXTENSION_free)> made(
+        X509V3_EXT_conf_nid(nullptr, &context, kind, value.c_str()), &X509_EXTENSION_free);
+    require_success(made ? 1 : 0);
+    return made;
+}
+
 void add_extension(X509& to, int kind, const std::string& value) {
-    const std::unique_ptr<X509_EXTENSION, decltype(&X509_EXTENSION_free)> made(
-        X509V3_EXT_conf_nid(nullptr, nullptr, kind, value.c_str()), &X509_EXTENSION_free);
-    require_success(made ? X509_add_ext(&to, made.get(), -1) : 0);
+    require_success(X509_add_ext(&to, extension_of(to, kind, value).get(), -1));
 }
 
 [[nodiscard]] std::unique_ptr<ASN1_TIME, decltype(&ASN1_TIME_free)> asn1_time(std::time_t at) {
@@ -67,6 +75,7 @@ owned<X509> test_authority::certify(EVP_PKEY& key, const certificate_order& orde
     X509_set_pubkey(raw, &key);
     if (order.names.empty()) {
         add_extension(*raw, NID_basic_constraints, "critical,CA:TRUE");
+        add_extension(*raw, NID_subject_key_identifier, "hash");
     } else {
         add_extension(*raw, NID_subject_alt_name, order.names);
         add_extension(*raw, NID_ext_key_usage, order.purposes);
@@ -100,6 +109,8 @@ std::string test_authority::revoke(const std::vector<std::string>& certificates,
     X509_CRL_set_issuer_name(list.get(), X509_get_subject_name(certificate_.get()));
     X509_CRL_set1_lastUpdate(list.get(), issued.get());
     X509_CRL_set1_nextUpdate(list.get(), asn1_time(now_ + until.count()).get());
+    require_success(X509_CRL_add_ext(
+        list.get(), extension_of(*certificate_, NID_authority_key_identifier, "keyid:always").get(), -1));
     for (const std::string& text : certificates) {
         const owned<BIO> in = allocated(BIO_new_mem_buf(text.data(), static_cast<int>(text.size())));
         const owned<X509> revoked = allocated(PEM_read_bio_X509(in.get(), nullptr, nullptr, nullptr));

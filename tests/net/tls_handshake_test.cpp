@@ -1,4 +1,5 @@
 // Certificates, names, versions, sessions and hostile peers of TLS, in a simulated world.
+#include <phoenix/net/deadline.hpp>
 #include <phoenix/net/file.hpp>
 #include <phoenix/net/sim/random.hpp>
 #include <phoenix/net/tls/detail/setup.hpp>
@@ -17,6 +18,8 @@
 #include <cstdlib>
 #include <functional>
 #include <string_view>
+
+#include <openssl/err.h>
 
 BOOST_AUTO_TEST_SUITE(tls_handshake_test)
 
@@ -183,7 +186,7 @@ BOOST_AUTO_TEST_CASE(an_issuer_needs_no_revocation_list_but_a_list_that_cannot_b
     const test_authority renewed("root", in.around->here().wall_now());
     revoke_everywhere(in, renewed.revoke({}));
     in.greet();
-    expect_error(in.lab.client, tls_errc::revocations_unusable, "");
+    expect_error(in.lab.client, tls_errc::revocations_unusable, "unable to get certificate CRL");
 }
 
 BOOST_AUTO_TEST_CASE(a_client_needs_a_certificate_unless_the_server_says_otherwise) {
@@ -256,6 +259,22 @@ BOOST_AUTO_TEST_CASE(the_server_must_have_the_name_among_its_alternative_names) 
     in.give_server(in.lab.root.issue({.names = "URI:urn:server.test", .common_name = "server.test"}));
     in.greet();
     expect_error(in.lab.client, tls_errc::wrong_name, "it has no DNS name and no address");
+}
+
+BOOST_AUTO_TEST_CASE(an_ipv6_address_may_have_any_spelling_and_a_zone_but_no_brackets) {
+    scene in;
+    in.give_server(in.lab.root.issue({"IP:fe80::1"}));
+    for (const char* const name : {"fe80::1", "FE80:0:0:0:0:0:0:0001", "fe80::1%eth0"}) {
+        in.greet(name);
+        BOOST_TEST_REQUIRE(in.is_connected(), name << ": " << in.lab.client.message);
+        BOOST_TEST(in.lab.server->session().server_name == "");
+    }
+    in.greet("fe80::2%eth0");
+    expect_error(in.lab.client, tls_errc::wrong_name, "it has fe80::1");
+    for (const char* const name : {"[fe80::1]", "server.test:443", "127.0.0.1:443"}) {
+        in.greet(name);
+        expect_error(in.lab.client, errc::invalid_options, "without brackets or a port");
+    }
 }
 
 BOOST_AUTO_TEST_CASE(a_server_presents_the_identity_for_which_the_client_asks) {
@@ -585,6 +604,101 @@ BOOST_AUTO_TEST_CASE(a_client_that_speaks_plain_text_or_stalls_is_refused) {
         BOOST_TEST(say(text) == 3);
         expect_error(in.lab.server, tls_errc::handshake_timed_out, "TLS handshake with ");
     }
+}
+
+// --- Closing, waiting, and other users of OpenSSL.
+
+namespace {
+
+/// Reads at the end of the stream until another task has had its turn.
+task<> read_until_set(tls_stream& from, const bool& flag) {
+    for (int count = 0; !flag && count < 10'000; ++count) {
+        co_await from.read_some();
+    }
+    BOOST_TEST(flag);
+}
+
+task<> set_after_yield(bool& flag) {
+    co_await yield();
+    flag = true;
+}
+
+task<> read_beyond_end(tls_lab& lab) {
+    co_await lab.client->shutdown_send();
+    co_await lab.server->read_some();
+    bool has_run = false;
+    co_await when_all(read_until_set(*lab.server, has_run), set_after_yield(has_run));
+}
+
+/// Passes on seven bytes every 3 ms, so that nearly all pauses fall within a record.
+task<> dribble(stream& from, stream& to) {
+    std::array<std::byte, 7> piece{};
+    for (;;) {
+        const std::size_t size = co_await from.read(piece);
+        co_await to.write(std::span(piece).first(size));
+        co_await sleep_for(3ms);
+    }
+}
+
+task<> read_one_byte(tls_stream& from, std::string& into) {
+    const std::string one = co_await with_deadline(read_text(from, 1), 1ms);
+    into += one;
+}
+
+task<> read_impatiently(tls_lab& lab, stream client, stream server, void (*before_read)()) {
+    co_await when_all(
+        settle(tls_stream::connect(std::move(client), *lab.client_context, "server.test"), lab.client),
+        settle(tls_stream::accept(std::move(server), *lab.server_context), lab.server));
+    const std::string text = text_of(pattern(200, 1));
+    co_await lab.client->write(text);
+    std::string arrived;
+    int timeouts = 0;
+    while (arrived.size() < text.size() && timeouts < 1000) {
+        before_read();
+        const std::error_code code = co_await code_of(read_one_byte(*lab.server, arrived));
+        timeouts += code ? 1 : 0;
+    }
+    BOOST_TEST((arrived == text));
+    BOOST_TEST(timeouts > 50);
+}
+
+task<> read_through_slow_relay(tls_lab& lab, void (*before_read)()) {
+    connection near = co_await connect_pair(lab.door);
+    connection far = co_await connect_pair(lab.door);
+    co_await when_any(read_impatiently(lab, std::move(near.client), std::move(far.server), before_read),
+                      dribble(near.server, far.client), dribble(far.client, near.server));
+}
+
+} // namespace
+
+BOOST_AUTO_TEST_CASE(close_waits_for_a_silent_peer_only_as_long_as_it_may_linger) {
+    scene in(tls_options{.linger = 2s});
+    in.greet();
+    const monotonic_time began = in.around->here().now();
+    in.around->run(in.lab.client->close());
+    BOOST_TEST(std::chrono::floor<std::chrono::seconds>(in.around->here().now() - began).count() == 2);
+}
+
+BOOST_AUTO_TEST_CASE(a_task_that_reads_on_after_the_end_does_not_block_the_loop) {
+    scene in;
+    in.greet();
+    in.around->run(read_beyond_end(in.lab));
+}
+
+BOOST_AUTO_TEST_CASE(a_read_that_is_cancelled_within_a_record_loses_nothing) {
+    scene in;
+    in.around->run(read_through_slow_relay(in.lab, [] {}));
+}
+
+BOOST_AUTO_TEST_CASE(errors_in_the_queue_of_openssl_pass_neither_into_a_stream_nor_out_of_it) {
+    scene in;
+    // A read that finds only a part of a record asks OpenSSL why it has got no data.
+    in.around->run(read_through_slow_relay(in.lab, [] { ERR_raise(ERR_LIB_SSL, SSL_R_BAD_LENGTH); }));
+
+    in.give_server(in.lab.root.self_signed({"DNS:server.test"}));
+    in.greet();
+    expect_error(in.lab.server, tls_errc::refused_by_peer, "");
+    BOOST_TEST(ERR_peek_error() == 0U);
 }
 
 // --- A hostile relay.

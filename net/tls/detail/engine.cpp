@@ -34,6 +34,14 @@ long control_channel(BIO* /*channel*/, int command, long /*number*/, void* /*poi
     return sk_X509_CRL_num(lists.get()) > 0;
 }
 
+/// Removes the parts that a certificate never has: the zone of an IPv6 address, and the final dot of an absolute name.
+[[nodiscard]] std::string certified_form(const std::string& name) {
+    if (name.find(':') != std::string::npos) {
+        return name.substr(0, name.find('%'));
+    }
+    return name.substr(0, name.size() - (name.ends_with('.') ? 1 : 0));
+}
+
 [[nodiscard]] int verification_mode(tls_client_certificates wanted) noexcept {
     switch (wanted) {
     case tls_client_certificates::ignored:
@@ -76,21 +84,21 @@ void tls_engine::set_server(const target& server) {
     SSL* const ssl = ssl_.get();
     X509_VERIFY_PARAM* const checks = SSL_get0_param(ssl);
     X509_VERIFY_PARAM_set_hostflags(checks, host_name_rules);
-    // Neither SNI nor a certificate has the final dot of an absolute name.
-    std::string name = server.name.substr(0, server.name.size() - (server.name.ends_with('.') ? 1 : 0));
+    std::string name = certified_form(server.name);
     // OpenSSL checks nothing if the name is empty, and accepts any subdomain if the name begins with a dot.
     const bool is_plain = !name.empty() && name.front() != '.' && name.find('\0') == std::string::npos;
     // An address must not be sent as a name (RFC 6066, section 3).
     const bool is_set =
         is_plain &&
         (X509_VERIFY_PARAM_set1_ip_asc(checks, name.c_str()) == 1 ||
-         (X509_VERIFY_PARAM_set1_host(checks, name.data(), name.size()) == 1 &&
+         (name.find(':') == std::string::npos &&
+          X509_VERIFY_PARAM_set1_host(checks, name.data(), name.size()) == 1 &&
           SSL_ctrl(ssl, SSL_CTRL_SET_TLSEXT_HOSTNAME, TLSEXT_NAMETYPE_host_name, name.data()) == 1));
     ERR_clear_error();
     if (!is_set) {
-        throw_error(errc::invalid_options,
-                    "expected a DNS name or an IP address as the name of a TLS server, found \"" +
-                        server.name + "\"");
+        throw_error(errc::invalid_options, "expected a DNS name or an IP address, without brackets or a "
+                                           "port, as the name of a TLS server, found \"" +
+                                               server.name + "\"");
     }
     server_ = name + " " + server.address;
     const tls_setup::kept_session earlier = setup_->find_session(server_);
@@ -195,10 +203,10 @@ SSL_TICKET_RETURN tls_engine::check_ticket(SSL* ssl, SSL_SESSION* session, const
 
 void tls_engine::check_message(int is_sent, int /*version*/, int content, const void* /*bytes*/,
                                std::size_t /*size*/, SSL* ssl, void* /*user*/) noexcept {
-    tls_engine& self = engine_of(ssl);
-    if (is_sent != 0 || content != SSL3_RT_HANDSHAKE || !self.is_established_) {
+    if (is_sent != 0 || content != SSL3_RT_HANDSHAKE || !engine_of(ssl).is_established_) {
         return;
     }
+    tls_engine& self = engine_of(ssl);
     // With TLS 1.2, such a message asks for a renegotiation.
     const bool is_allowed = SSL_version(ssl) >= TLS1_3_VERSION && self.message_credit_ >= records_per_message;
     self.message_credit_ -= is_allowed ? records_per_message : 0;
@@ -236,10 +244,10 @@ bool tls_engine::shake_hands() {
 }
 
 std::size_t tls_engine::read(std::span<std::byte> out) {
-    forget_earlier_errors();
     std::size_t filled = 0;
     while (filled < out.size() && !has_peer_closed_ && !failure_ &&
            (!input_.empty() || SSL_pending(ssl_.get()) > 0)) {
+        forget_earlier_errors();
         std::size_t count = 0;
         if (SSL_read_ex(ssl_.get(), out.data() + filled, out.size() - filled, &count) != 1) {
             handle_error(0);

@@ -19,7 +19,7 @@ using namespace std::chrono_literals;
 
 task<> send_and_end(tls_stream& to, const std::string& text) {
     // Sizes around that of a record, so that gathered and whole records alternate.
-    constexpr std::size_t sizes[] = {1, 100, 16'383, 16'384, 16'385, 7, 32'768, 200'000};
+    constexpr std::size_t sizes[] = {1, 0, 100, 16'383, 16'384, 16'385, 7, 32'768, 200'000};
     for (std::size_t at = 0, count = 0; at < text.size(); ++count) {
         const std::string_view part = std::string_view(text).substr(at, sizes[count % std::size(sizes)]);
         co_await to.write(part);
@@ -67,6 +67,27 @@ task<> destroyed_stream_delivers() {
     co_await lab.connect();
     co_await lab.client->write("last words");
     lab.client.peer.reset();
+    std::string arrived;
+    co_await read_to_end(*lab.server, arrived);
+    BOOST_TEST(arrived == "last words");
+}
+
+task<> send_and_vanish(task<tls_stream> handshake) {
+    tls_stream peer = co_await std::move(handshake);
+    co_await peer.write("last words");
+}
+
+/// The data arrives together with the end of the handshake, and the server's ticket meets a closed socket.
+task<> client_leaves_before_its_ticket() {
+    loop& here = co_await this_loop();
+    tls_options options;
+    options.linger = 0ms;
+    tls_lab lab(here, options);
+    connection ends = co_await connect_pair(lab.door);
+    co_await when_all(
+        send_and_vanish(tls_stream::connect(std::move(ends.client), *lab.client_context, "server.test")),
+        settle(tls_stream::accept(std::move(ends.server), *lab.server_context), lab.server));
+    co_await turns(5);
     std::string arrived;
     co_await read_to_end(*lab.server, arrived);
     BOOST_TEST(arrived == "last words");
@@ -239,6 +260,10 @@ CONFORMANCE_CASE(small_tls_writes_are_encrypted_together_at_the_end_of_the_turn,
 
 CONFORMANCE_CASE(a_destroyed_tls_stream_delivers_its_data_and_a_clean_end, needs_nothing) {
     row.open(loop_options())->run(destroyed_stream_delivers());
+}
+
+CONFORMANCE_CASE(a_tls_server_gets_the_data_of_a_client_that_has_not_waited_for_its_ticket, needs_nothing) {
+    row.open(loop_options())->run(client_leaves_before_its_ticket());
 }
 
 CONFORMANCE_CASE(input_that_arrives_after_a_tls_stream_was_closed_does_not_cost_its_output, needs_nothing) {
