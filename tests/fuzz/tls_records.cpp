@@ -7,8 +7,11 @@
 #include <algorithm>
 #include <cstddef>
 #include <cstdint>
+#include <span>
+#include <string_view>
 #include <system_error>
 #include <utility>
+#include <vector>
 
 namespace {
 
@@ -43,8 +46,10 @@ public:
             is_closed_ = true;
             return writer_.engine.close();
         case 4:
-            return std::for_each(at, std::min(at + 1, end),
-                                 [&](std::byte& each) { each ^= std::byte{value}; });
+            if (at != wire.end()) {
+                *at ^= std::byte{value};
+            }
+            return;
         case 5:
             return void(wire.erase(at, end));
         case 6:
@@ -109,7 +114,7 @@ extern "C" int LLVMFuzzerTestOneInput(const std::uint8_t* data, std::size_t size
                        "without tampering, all data arrives");
     } catch (const std::system_error& e) {
         PHOENIX_ASSERT(connection.has_tampered && e.code().category() == tls_category(),
-                       "only tampering causes an error", e.what());
+                       "only tampering causes an error", std::string_view(e.what()));
     }
     return 0;
 }

@@ -16,8 +16,9 @@ namespace phoenix::net::testing {
 
 class tls_side final : private detail::tls_engine::output {
 public:
-    tls_side(bool is_client, tls_version oldest)
-        : engine(setup_for(oldest), *this, now,
+    /// Speaks only `version`.
+    tls_side(bool is_client, tls_version version)
+        : engine(setup_for(version), *this, now,
                  is_client ? std::optional(detail::tls_engine::target{"fuzz.test", ""}) : std::nullopt) {}
 
     /// Precondition: the engine needs input.
@@ -33,17 +34,23 @@ public:
 private:
     static constexpr wall_time now{std::chrono::seconds(1'600'000'000)};
 
-    [[nodiscard]] static std::shared_ptr<detail::tls_setup> setup_for(tls_version oldest) {
-        static const tls_credentials credentials =
-            test_authority("root", now).credentials_for({"DNS:fuzz.test"});
-        const auto make = [](tls_version version) {
-            return std::make_shared<detail::tls_setup>(
-                credentials,
-                tls_options{.oldest_version = version, .protocols = {"fuzz"}, .records_per_key = 32});
-        };
-        static const auto strict = make(tls_version::v1_3);
-        static const auto lenient = make(tls_version::v1_2);
-        return oldest == tls_version::v1_3 ? strict : lenient;
+    [[nodiscard]] static std::shared_ptr<detail::tls_setup> make_setup(tls_version version) {
+        // With TLS 1.2, the handshake itself delivers the ticket, so one input would affect the next.
+        const tls_options options{.oldest_version = version,
+                                  .protocols = {"fuzz"},
+                                  .resumes_sessions = version == tls_version::v1_3,
+                                  .records_per_key = 32};
+        auto made = std::make_shared<detail::tls_setup>(
+            test_authority("root", now).credentials_for({"DNS:fuzz.test"}), options);
+        SSL_CTX* const context = SSL_get_SSL_CTX(made->make_client().get());
+        SSL_CTX_set_max_proto_version(context, SSL_CTX_get_min_proto_version(context));
+        return made;
+    }
+
+    [[nodiscard]] static std::shared_ptr<detail::tls_setup> setup_for(tls_version version) {
+        static const auto newer = make_setup(tls_version::v1_3);
+        static const auto older = make_setup(tls_version::v1_2);
+        return version == tls_version::v1_3 ? newer : older;
     }
 
     void send(std::span<const std::byte> bytes) override {
