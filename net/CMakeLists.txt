@@ -10,5 +10,5 @@ phoenix_embed_page(phoenix_net sim/page page.css page.html model.js drawing.js c
 
 add_subdirectory(sim/runner ${without_threads})
 if(NOT PHOENIX_NET_ONLY)
-  add_subdirectory(tls)
+  add_subdirectory(tls ${without_threads})
 endif()

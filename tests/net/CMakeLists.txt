@@ -1,4 +1,4 @@
-phoenix_boost_tests(net phoenix::net phoenix::tls OpenSSL::SSL)
+phoenix_boost_tests(net phoenix::net)
 if(PHOENIX_SANITIZE STREQUAL "thread")
   # Keep only the tests that start threads, and the conformance suite, in which the I/O drivers start threads.
   get_target_property(sources phoenix_tests_net SOURCES)
@@ -8,5 +8,9 @@ if(PHOENIX_SANITIZE STREQUAL "thread")
       list(REMOVE_ITEM sources "${source}")
     endif()
   endforeach()
+  # TLS adds no threads.
+  list(FILTER sources EXCLUDE REGEX "tls_|test_authority")
   set_target_properties(phoenix_tests_net PROPERTIES SOURCES "${sources}")
+else()
+  target_link_libraries(phoenix_tests_net PRIVATE phoenix::tls OpenSSL::SSL)
 endif()

@@ -4,6 +4,7 @@
   tls_example.py TLS_ECHO
 """
 
+import shutil
 import signal
 import socket
 import ssl
@@ -94,7 +95,8 @@ def check(folder):
 
 if __name__ == "__main__":
     signal.alarm(120)
-    judge.tool("openssl")
+    if not shutil.which("openssl"):
+        judge.skip("openssl is not installed (Debian: openssl)")
     with tempfile.TemporaryDirectory(prefix="phoenix-tls-") as scratch:
         try:
             check(Path(scratch))

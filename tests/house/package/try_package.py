@@ -41,6 +41,7 @@ def main():
                       + """
 int main(int count, char** arguments) {
     PHOENIX_ASSERT(PHOENIX_VERSION_STRING[0] != 0, "a version");
+    const phoenix::net::tls_context needs_openssl(phoenix::net::tls_credentials{});
     const auto run = [](const phoenix::net::sim::run_options&) { return phoenix::net::sim::outcome(); };
     return phoenix::net::sim::run_scenarios(count, arguments, {{"none", "does nothing", run}});
 }
