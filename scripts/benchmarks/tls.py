@@ -10,8 +10,9 @@ def measure(_, given, find_programs):
     programs = Programs(find_programs().resolve(), 300)
     measured = Measured(rounds=f"{given.repeat}, each of {given.seconds:g} s")
     options = ("--seconds", str(given.seconds), *(["--only", given.only] if given.only else []))
-    found = measure_lines(programs, PROGRAM, given.repeat, measured,
-                          lambda number: (*options, "--first", "openssl" if number % 2 else "phoenix"))
+    # The handshakes of the idle connections take long, and their memory is the same in every round.
+    found = measure_lines(programs, PROGRAM, given.repeat, measured, lambda number: (
+        *options, "--first", "openssl" if number % 2 else "phoenix", "--idle", "no" if number else "yes"))
     values = {(*name.split(": "), unit): [line["value"] for line in lines] for (name, unit, _), lines in found.items()}
     for (scene, label, unit), own in values.items():
         if label == "phoenix":

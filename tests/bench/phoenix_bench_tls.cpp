@@ -1,9 +1,10 @@
 // Compares tls_stream with a plain OpenSSL loop over blocking sockets. Prints a line of JSON for each result.
 //
-//   phoenix_bench_tls [--seconds S] [--only WORDS] [--first phoenix|openssl]
+//   phoenix_bench_tls [--cpu N] [--seconds S] [--only WORDS] [--first phoenix|openssl] [--idle yes|no]
 //
-// The client and the server are threads, with a TCP connection over loopback. Both variants use TLS 1.3 with the same
-// cipher, and the handshake is not measured. The plain loop keeps its buffers, and reads ahead.
+// The client and the server are pinned threads, with a TCP connection over loopback. Both variants use TLS 1.3 with the
+// same cipher, and the handshake is not measured. The plain loop keeps its buffers, reads ahead, and gathers the small
+// messages of a one-way stream into full records.
 #include <phoenix/net/connect.hpp>
 #include <phoenix/net/listener.hpp>
 #include <phoenix/net/loop.hpp>
@@ -19,8 +20,9 @@
 #include <cerrno>
 #include <chrono>
 #include <cstdio>
-#include <deque>
+#include <cstring>
 #include <future>
+#include <map>
 #include <span>
 #include <stdexcept>
 #include <string>
@@ -32,6 +34,7 @@
 #include <netinet/in.h>
 #include <netinet/tcp.h>
 #include <openssl/pem.h>
+#include <sched.h>
 #include <sys/resource.h>
 #include <sys/socket.h>
 #include <unistd.h>
@@ -59,6 +62,8 @@ struct trial {
     const scene& what;
     const net::tls_credentials& credentials;
     std::chrono::duration<double> time;
+    int client_cpu;
+    int server_cpu;
 
     /// The client looks at the clock once for this many messages.
     [[nodiscard]] int burst() const noexcept {
@@ -71,6 +76,25 @@ int checked(int result, const char* call) {
         throw std::system_error(errno, std::generic_category(), call);
     }
     return result;
+}
+
+void pin_thread(int cpu) {
+    cpu_set_t only;
+    CPU_ZERO(&only);
+    CPU_SET(cpu, &only);
+    checked(::sched_setaffinity(0, sizeof only, &only), "sched_setaffinity");
+}
+
+/// Returns `first`, and another CPU if this process may use one.
+[[nodiscard]] std::vector<int> cpus_from(int first) {
+    cpu_set_t allowed;
+    checked(::sched_getaffinity(0, sizeof allowed, &allowed), "sched_getaffinity");
+    for (int other = 0; other < CPU_SETSIZE; ++other) {
+        if (other != first && CPU_ISSET(other, &allowed)) {
+            return {first, other};
+        }
+    }
+    return {first};
 }
 
 /// Returns the descriptors of a client and its server.
@@ -150,6 +174,7 @@ void require(bool holds) {
     SSL* const ssl = owner.get();
     SSL_use_certificate(ssl, allocated(PEM_read_bio_X509(in.get(), nullptr, nullptr, nullptr)).get());
     SSL_use_PrivateKey(ssl, allocated(PEM_read_bio_PrivateKey(in.get(), nullptr, nullptr, nullptr)).get());
+    // A larger buffer would be slower: see findings/openssl-read-ahead-moves-its-buffer.sh.
     SSL_set_read_ahead(ssl, 1);
     BIO* const channel = BIO_new_socket(socket, BIO_CLOSE);
     SSL_set_bio(ssl, channel, channel);
@@ -158,11 +183,21 @@ void require(bool holds) {
     const auto read = [&] {
         return SSL_read(ssl, buffer.data(), static_cast<int>(buffer.size()));
     };
+    const std::vector<char> message(how.what.message_bytes);
+    const bool gathers = !how.what.is_echoed && message.size() < SSL3_RT_MAX_PLAIN_LENGTH;
     const steady::time_point began = steady::now();
     std::size_t sent = 0;
+    std::size_t gathered = 0;
     while (is_client && steady::now() - began < how.time) {
+        // A burst of gathered messages ends with a full record.
         for (int left = how.burst(); left > 0; --left, ++sent) {
-            require(SSL_write(ssl, buffer.data(), static_cast<int>(how.what.message_bytes)) > 0);
+            if (gathers) {
+                std::memcpy(buffer.data() + gathered, message.data(), message.size());
+                gathered = (gathered + message.size()) % SSL3_RT_MAX_PLAIN_LENGTH;
+                require(gathered > 0 || SSL_write(ssl, buffer.data(), SSL3_RT_MAX_PLAIN_LENGTH) > 0);
+                continue;
+            }
+            require(SSL_write(ssl, message.data(), static_cast<int>(message.size())) > 0);
             require(!how.what.is_echoed || read() > 0);
         }
     }
@@ -181,13 +216,16 @@ void print_line(std::string_view name, const char* label, const char* unit, doub
                 label, value, unit);
 }
 
-void measure(const trial& how, bool is_phoenix) {
+void measure(const std::string& name, const trial& how, bool is_phoenix) {
     const auto side = is_phoenix ? &with_phoenix : &with_openssl;
     const std::array<int, 2> ends = connected_sockets();
+    // A new thread inherits the CPU.
+    pin_thread(how.server_cpu);
     std::future<double> server = std::async(std::launch::async, side, how, ends[1], false);
+    pin_thread(how.client_cpu);
     const double rate = side(how, ends[0], true);
     server.get();
-    print_line(how.what.name, is_phoenix ? "phoenix" : "openssl", how.what.unit,
+    print_line(name, is_phoenix ? "phoenix" : "openssl", how.what.unit,
                how.what.is_echoed ? rate : rate * static_cast<double>(how.what.message_bytes) / 1e6);
 }
 
@@ -235,31 +273,35 @@ void measure_idle(const net::tls_credentials& credentials) {
 } // namespace
 
 int main(int count, char** words) try {
-    double seconds = 1;
-    std::string_view only;
-    bool is_phoenix_first = true;
+    std::map<std::string, std::string> given{
+        {"--cpu", "0"}, {"--seconds", "1"}, {"--only", ""}, {"--first", "phoenix"}, {"--idle", "yes"}};
     for (int at = 1; at < count; at += 2) {
-        const std::string_view option = words[at];
-        if (at + 1 == count || (option != "--seconds" && option != "--only" && option != "--first")) {
-            std::fprintf(stderr,
-                         "usage: phoenix_bench_tls [--seconds S] [--only WORDS] [--first phoenix|openssl]\n");
+        if (at + 1 == count || !given.contains(words[at])) {
+            std::fprintf(stderr, "usage: phoenix_bench_tls [--cpu N] [--seconds S] [--only WORDS] "
+                                 "[--first phoenix|openssl] [--idle yes|no]\n");
             return 2;
         }
-        const std::string_view value = words[at + 1];
-        only = option == "--only" ? value : only;
-        is_phoenix_first = option == "--first" ? value == "phoenix" : is_phoenix_first;
-        seconds = option == "--seconds" ? std::stod(words[at + 1]) : seconds;
+        given[words[at]] = words[at + 1];
     }
+    const auto is_selected = [&](std::string_view name) {
+        return name.find(given["--only"]) != std::string_view::npos;
+    };
+    const std::chrono::duration<double> time(std::stod(given["--seconds"]));
+    const std::vector<int> cpus = cpus_from(std::stoi(given["--cpu"]));
     const net::testing::test_authority root("root", std::chrono::system_clock::now());
     const net::tls_credentials credentials = root.credentials_for({std::string("DNS:") + server_name});
     for (const scene& each : scenes) {
-        if (each.name.find(only) != std::string_view::npos) {
-            const trial how{each, credentials, std::chrono::duration<double>(seconds)};
-            measure(how, is_phoenix_first);
-            measure(how, !is_phoenix_first);
+        for (const int server_cpu : cpus) {
+            const std::string name =
+                std::string(each.name) + (server_cpu == cpus[0] ? ", one core" : ", two cores");
+            if (is_selected(name)) {
+                const trial how{each, credentials, time, cpus[0], server_cpu};
+                measure(name, how, given["--first"] == "phoenix");
+                measure(name, how, given["--first"] != "phoenix");
+            }
         }
     }
-    if (std::string_view("idle connections").find(only) != std::string_view::npos) {
+    if (given["--idle"] == "yes" && is_selected("idle connections")) {
         measure_idle(credentials);
     }
     return 0;
