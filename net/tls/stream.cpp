@@ -371,6 +371,10 @@ std::size_t tls_stream::queued_bytes() const noexcept {
     return connection_ != nullptr ? connection_->queued_bytes() : 0;
 }
 
+bool tls_stream::has_partial_record() const noexcept {
+    return connection_ != nullptr && connection_->engine.has_partial_record();
+}
+
 const stream& tls_stream::socket() const {
     return opened(connection_).socket;
 }

@@ -84,6 +84,10 @@ public:
 
     [[nodiscard]] std::size_t queued_bytes() const noexcept;
 
+    /// True if the input that was read so far ends inside a record. After tls_errc::truncated, this tells a broken
+    /// connection from a peer that merely omits close_notify.
+    [[nodiscard]] bool has_partial_record() const noexcept;
+
     /// The stream below, for its endpoints and its descriptor. Throws errc::closed if the stream is not open.
     [[nodiscard]] const stream& socket() const;
 

@@ -264,6 +264,12 @@ std::size_t tls_engine::read(std::span<std::byte> out) {
     return filled;
 }
 
+bool tls_engine::has_partial_record() const noexcept {
+    // In the state "RB", OpenSSL has consumed a header and waits for the body.
+    return SSL_pending(ssl_.get()) == 0 &&
+           (SSL_has_pending(ssl_.get()) == 1 || std::string_view(SSL_rstate_string(ssl_.get())) == "RB");
+}
+
 void tls_engine::write(std::span<const std::byte> data) {
     PHOENIX_ASSERT(!data.empty() && data.size() <= record_bytes_max, "the data fills at most one record",
                    data.size());

@@ -87,6 +87,8 @@ public:
 
     [[nodiscard]] tls_session session() const;
 
+    [[nodiscard]] bool has_partial_record() const noexcept;
+
 private:
     // Key updates and tickets are small, but expensive. So a peer may send 32 at once, and then one for every 16 records.
     static constexpr unsigned records_per_message = 16;
