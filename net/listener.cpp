@@ -8,6 +8,11 @@ namespace {
 
 handle& open_listener(loop& owner, const endpoint& local, const listener_options& options) {
     options.validate();
+    if (options.permissions && (!local.is_unix() || local.is_abstract())) {
+        throw_error(errc::invalid_options,
+                    "listener_options.permissions: expected the path of a Unix socket, found " +
+                        local.to_string());
+    }
     return owner.backend().open_listener(local, options);
 }
 

@@ -60,6 +60,7 @@ void stream_options::validate() const {
 
 void listener_options::validate() const {
     in_range("listener_options", "backlog", backlog, 1, backlog_max);
+    in_range("listener_options", "permissions", permissions.value_or(0), 0, 0777);
     validate_stream(accepted, "listener_options.accepted");
 }
 

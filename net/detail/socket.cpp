@@ -167,6 +167,10 @@ owned_fd open_listener(const endpoint& where, const listener_options& options) {
         const std::error_code error = make_error(errno);
         throw_error(error, describe_bind_failure(where, options, error));
     }
+    // Connections are refused until listen(), so none can get in under the permissions of the umask.
+    if (options.permissions && ::chmod(std::string(where.unix_name()).c_str(), *options.permissions) != 0) {
+        throw_error(make_error(errno), "set the permissions of " + where.to_string());
+    }
     if (::listen(fd.get(), options.backlog) != 0) {
         throw_error(make_error(errno), "listen on " + where.to_string());
     }

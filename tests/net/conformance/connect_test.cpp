@@ -10,6 +10,8 @@
 
 #include <boost/test/unit_test.hpp>
 
+#include <cstdint>
+#include <filesystem>
 #include <functional>
 #include <string>
 #include <system_error>
@@ -168,6 +170,21 @@ CONFORMANCE_CASE(a_client_can_connect_over_ipv6, needs_v6) {
 CONFORMANCE_CASE(a_client_can_connect_to_a_unix_socket_file, needs_kernel) {
     const testing::temporary_folder folder;
     row.open(loop_options())->run(exchange(endpoint::unix_path(folder / "socket")));
+}
+
+CONFORMANCE_CASE(a_unix_socket_file_gets_the_permissions_of_the_options, needs_kernel) {
+    const testing::temporary_folder folder;
+    const auto world = row.open(loop_options());
+    listener_options options;
+    for (const std::uint32_t wanted : {0600U, 0777U}) {
+        options.permissions = wanted;
+        const std::string path = folder / std::to_string(wanted);
+        const listener door(world->here(), endpoint::unix_path(path), options);
+        BOOST_TEST(static_cast<std::uint32_t>(std::filesystem::status(path).permissions()) == wanted);
+    }
+    BOOST_CHECK_EXCEPTION(listener(world->here(), endpoint::unix_path(unique_abstract_name(row)), options),
+                          std::system_error, [](const auto& e) { return e.code() == errc::invalid_options; });
+    world->run(turns(3));
 }
 
 CONFORMANCE_CASE(a_client_can_connect_to_an_abstract_unix_socket, needs_kernel) {
