@@ -31,7 +31,13 @@ constexpr const char* usage =
   phoenix-raft restore NAME HOST:PORT  Start a new group from NAME.raft in the peer's --data directory
   phoenix-raft --help | --version
 
-HOST:PORT is an address at which a peer serves clients (--resp).
+HOST:PORT is an address at which a peer serves clients (--resp or --tls-port), or unix:PATH.
+Options:
+  --user NAME                The user for AUTH
+  --password-file FILE       Its password. By default, the variable REDISCLI_AUTH is used if it is set
+  --tls --cacert FILE        Connect with TLS, and trust these authorities
+  --cert FILE --key FILE     This client's certificate and private key
+  --sni NAME                 The name in the peers' certificates; by default, their host
 Exit status: 0 on success; 1 if the request was refused or `status` found a problem; 2 on other errors.
 )";
 
@@ -105,12 +111,14 @@ struct peer {
 };
 
 struct survey {
-    survey(net::loop& here, std::span<const std::string> addresses) {
+    survey(const connector& login, std::span<const std::string> addresses) {
         for (const std::string& each : addresses) {
             // Reject malformed addresses here, so that a typo is not mistaken for a lost peer.
-            (void)net::host_and_port::parse(each);
+            if (!net::endpoint::try_parse(each)) {
+                (void)net::host_and_port::parse(each);
+            }
             try {
-                peers.emplace_back(each, ask(here, each, {"PHOENIX.RAFT", "STATUS"}, status_timeout));
+                peers.emplace_back(each, login.ask(each, {"PHOENIX.RAFT", "STATUS"}, status_timeout));
             } catch (const refusal&) {
                 throw;
             } catch (const std::runtime_error& e) {
@@ -212,15 +220,15 @@ const peer& choose_survivor(const survey& found) {
     return *best;
 }
 
-void recover(net::loop& here, const survey& found) {
+void recover(const connector& login, const survey& found) {
     print_table(found.peers);
     for (const std::string& each : found.silent) {
         std::cout << each << '\n';
     }
     const peer& best = choose_survivor(found);
-    ask(here, best.address, {"PHOENIX.RAFT", "RECOVER"}, status_timeout);
+    login.ask(best.address, {"PHOENIX.RAFT", "RECOVER"}, status_timeout);
     // Wait for the recovery: a linearizable read succeeds only after the peer has committed an entry as the new leader.
-    ask(here, best.address, {"EXISTS", "raft:"}, 10s);
+    login.ask(best.address, {"EXISTS", "raft:"}, 10s);
     std::cout << "\nRecovered: " << best.name() << " is now the only member, with the log up to entry "
               << best.last.second << ".\n"
               << "Next, for each of the other peers, including lost ones that come back:\n"
@@ -229,19 +237,42 @@ void recover(net::loop& here, const survey& found) {
               << "Never start lost peers with their old directories: they could form a second group.\n";
 }
 
-exit_code run(std::span<const std::string> arguments) {
-    const std::string action = arguments.empty() ? "" : arguments.front();
+/// Removes the options of the login from `arguments`.
+login_options take_login_options(std::vector<std::string>& arguments) {
+    login_options made;
+    std::vector<std::string> others;
+    for (std::size_t at = 0; at < arguments.size(); ++at) {
+        const std::string& word = arguments[at];
+        const auto flag = std::ranges::find(login_flags, word, &login_flag::name);
+        if (word == "--tls") {
+            made.uses_tls = true;
+        } else if (flag != login_flags.end() && at + 1 < arguments.size()) {
+            made.*flag->value = arguments[++at];
+        } else if (word.starts_with("--")) {
+            throw std::runtime_error("expected an option of --help, followed by its value, found " + word);
+        } else {
+            others.push_back(word);
+        }
+    }
+    arguments = std::move(others);
+    return made;
+}
+
+exit_code run(std::vector<std::string> words) {
     net::loop here({.log = {.level = net::log_level::off}});
+    const connector login(here, take_login_options(words));
+    const std::span<const std::string> arguments = words;
+    const std::string action = arguments.empty() ? "" : arguments.front();
     if (action == "status" && arguments.size() > 1) {
-        return show_status(survey(here, arguments.subspan(1)));
+        return show_status(survey(login, arguments.subspan(1)));
     }
     if (action == "recover" && arguments.size() > 1) {
-        recover(here, survey(here, arguments.subspan(1)));
+        recover(login, survey(login, arguments.subspan(1)));
     } else if (action == "backup" && arguments.size() == 3) {
-        ask(here, arguments[2], {"PHOENIX.RAFT", "BACKUP", arguments[1]}, file_timeout);
+        login.ask(arguments[2], {"PHOENIX.RAFT", "BACKUP", arguments[1]}, file_timeout);
         std::cout << "Saved " << arguments[1] << ".raft in the --data directory of " << arguments[2] << ".\n";
     } else if (action == "restore" && arguments.size() == 3) {
-        ask(here, arguments[2], {"PHOENIX.RAFT", "FOUND", arguments[1]}, file_timeout);
+        login.ask(arguments[2], {"PHOENIX.RAFT", "FOUND", arguments[1]}, file_timeout);
         std::cout << "Restored " << arguments[1] << ".raft: " << arguments[2]
                   << " is the only member of a new group.\n"
                   << "Next, send it PHOENIX.RAFT ADD with the id of each other peer.\n";

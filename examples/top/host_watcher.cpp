@@ -1,6 +1,5 @@
 #include "host_watcher.hpp"
 
-#include <phoenix/net/connect.hpp>
 #include <phoenix/net/deadline.hpp>
 #include <phoenix/net/error.hpp>
 #include <phoenix/net/loop.hpp>
@@ -57,12 +56,8 @@ net::task<> host_watcher::poll(net::loop* here) {
 
 net::task<resp_client::reply> host_watcher::ask_info() {
     if (!connection_) {
-        net::stream server = co_await net::connect_to(address_);
-        connection_.emplace(std::move(server));
-        if (!options_.password.empty()) {
-            const std::vector<std::string> auth{"AUTH", options_.user, options_.password};
-            co_await connection_->ask(auth);
-        }
+        resp_client::connection opened = co_await peers_->connect(address_);
+        connection_.emplace(std::move(opened));
     }
     const std::vector<std::string> info{"INFO"};
     co_return co_await connection_->ask(info);

@@ -1,6 +1,6 @@
 // Polls one phoenix-peer. Each host has a watcher of its own, so a dead or slow one does not delay the others.
 //
-//   host_watcher watcher("10.0.0.1:6379", options);
+//   host_watcher watcher("10.0.0.1:6379", options, peers);
 //   children.spawn(watcher.run());
 //   if (watcher.latest()) { ... }
 #pragma once
@@ -24,9 +24,6 @@ struct watch_options {
     phoenix::net::nanoseconds interval = std::chrono::seconds(1);
     /// The time limit for one poll, including name resolution, connecting and authentication.
     phoenix::net::nanoseconds timeout = std::chrono::seconds(2);
-    std::string user = "default";
-    /// If empty, AUTH is not sent.
-    std::string password;
 };
 
 struct poll_failure {
@@ -43,8 +40,9 @@ struct poll_failure {
 
 class host_watcher {
 public:
-    host_watcher(std::string address, watch_options how)
-        : address_(std::move(address)), options_(std::move(how)) {}
+    /// `peers` must outlive the watcher.
+    host_watcher(std::string address, const watch_options& how, const resp_client::connector& peers)
+        : address_(std::move(address)), options_(how), peers_(&peers) {}
 
     /// Polls until it is cancelled.
     [[nodiscard]] phoenix::net::task<> run();
@@ -69,6 +67,7 @@ private:
 
     std::string address_;
     watch_options options_;
+    const resp_client::connector* peers_;
     /// Empty after a failure, so that a late reply is never taken for the answer to the next request.
     std::optional<resp_client::connection> connection_;
     std::optional<node_sample> latest_;

@@ -18,7 +18,6 @@
 #include <cstdint>
 #include <cstdlib>
 #include <exception>
-#include <fstream>
 #include <iostream>
 #include <limits>
 #include <optional>
@@ -41,6 +40,7 @@ constexpr net::nanoseconds frame_interval = std::chrono::milliseconds(100);
 struct top_options {
     std::vector<std::string> hosts;
     watch_options watch;
+    resp_client::login_options login;
     bool is_batch = false;
     /// 0 for no limit.
     std::uint32_t iterations = 0;
@@ -61,29 +61,10 @@ struct top_options {
     return address;
 }
 
-[[nodiscard]] std::string read_password(const std::string& path) {
-    if (path.empty()) {
-        const char* const inherited = std::getenv("REDISCLI_AUTH");
-        return inherited != nullptr ? inherited : "";
-    }
-    std::string password;
-    std::ifstream file(path);
-    std::getline(file, password);
-    if (password.ends_with('\r')) {
-        password.pop_back();
-    }
-    if (password.empty()) {
-        throw std::runtime_error(
-            "--password-file: expected a readable file with a password in its first line: " + path);
-    }
-    return password;
-}
-
 /// Returns an exit code if the program must end now.
 [[nodiscard]] std::optional<int> parse_options(int count, char** values, top_options& made) {
     double interval = 1;
     double timeout = 2;
-    std::string password_file;
     const CLI::Validator seconds(
         [](const std::string& text) {
             const double value = std::strtod(text.c_str(), nullptr);
@@ -106,10 +87,10 @@ struct top_options {
     app.add_flag("-b,--batch", made.is_batch, "Print each update as plain text; needs no terminal");
     app.add_option("-n,--iterations", made.iterations, "End after this many updates")
         ->check(CLI::Range(1, 1'000'000'000));
-    app.add_option("--user", made.watch.user, "The user for AUTH")->capture_default_str();
-    app.add_option(
-        "--password-file", password_file,
-        "A file with the password for AUTH. By default, the variable REDISCLI_AUTH is used if it is set");
+    app.add_flag("--tls", made.login.uses_tls, "Connect with TLS");
+    for (const resp_client::login_flag& each : resp_client::login_flags) {
+        app.add_option(each.name, made.login.*each.value, each.help)->capture_default_str();
+    }
     try {
         app.parse(count, values);
     } catch (const CLI::ParseError& e) {
@@ -117,7 +98,6 @@ struct top_options {
     }
     made.watch.interval = std::chrono::round<net::nanoseconds>(std::chrono::duration<double>(interval));
     made.watch.timeout = std::chrono::round<net::nanoseconds>(std::chrono::duration<double>(timeout));
-    made.watch.password = read_password(password_file);
     std::ranges::transform(made.hosts, made.hosts.begin(), address_of);
     return std::nullopt;
 }
@@ -182,10 +162,11 @@ int main(int count, char** values) try {
     }
     // Log lines would garble the screen.
     net::loop here({.log = {.level = net::log_level::off}});
+    const resp_client::connector peers(here, how.login);
     std::vector<host_watcher> hosts;
     hosts.reserve(how.hosts.size());
     for (const std::string& each : how.hosts) {
-        hosts.emplace_back(each, how.watch);
+        hosts.emplace_back(each, how.watch, peers);
     }
     exit_code result = succeeded;
     if (how.is_batch) {
