@@ -172,6 +172,10 @@ void run_readwrite(call& c);
 void run_reset(call& c);
 void run_select(call& c);
 
+// --- acl_commands.cpp
+
+void run_acl(call& c);
+
 // --- key_commands.cpp
 
 /// Returns the name that the TYPE command reports for this type.

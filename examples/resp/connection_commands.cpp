@@ -12,34 +12,12 @@ namespace {
 
 constexpr std::size_t client_name_max = 64UL * 1024;
 
-/// Accepts only the user "default", with any password, since none is configured.
-void authenticate(std::string_view user) {
-    if (user != "default") {
-        refuse("WRONGPASS invalid username-password pair or user is disabled.");
-    }
-}
-
 std::string printable_argument(std::string_view text, std::string_view what) {
     const bool is_good = std::ranges::all_of(text, [](char c) { return c >= '!' && c <= '~'; });
     if (!is_good || text.size() > client_name_max) {
         refuse("ERR " + std::string(what) + " cannot contain spaces, newlines or special characters.");
     }
     return std::string(text);
-}
-
-void append_info(std::string& out, const client_state& client, net::nanoseconds now) {
-    const auto seconds_since = [&](net::nanoseconds then) {
-        return std::to_string((now - then) / std::chrono::seconds(1));
-    };
-
-    out += "id=" + std::to_string(client.id) + " addr=" + client.address + " name=" + client.name +
-           " age=" + seconds_since(client.connected) + " idle=" + seconds_since(client.heard) +
-           " db=0 sub=0 psub=0 multi=" +
-           std::to_string(client.block != nullptr ? static_cast<std::int64_t>(client.block->size()) : -1) +
-           " qbuf=0 qbuf-free=0 argv-mem=0 obl=0 oll=0 omem=0 tot-mem=0 cmd=" +
-           std::string(client.last != nullptr ? client.last->name : "NULL") +
-           " resp=" + std::to_string(client.protocol) + " lib-name=" + client.library +
-           " lib-ver=" + client.library_version + "\n";
 }
 
 void expect_count(const call& c, std::size_t count, std::string_view subcommand) {
@@ -49,6 +27,22 @@ void expect_count(const call& c, std::size_t count, std::string_view subcommand)
 }
 
 } // namespace
+
+std::string describe_client(const client_state& client, net::nanoseconds now) {
+    const auto seconds_since = [&](net::nanoseconds then) {
+        return std::to_string((now - then) / std::chrono::seconds(1));
+    };
+
+    return "id=" + std::to_string(client.id) + " addr=" + client.address + " name=" + client.name +
+           " age=" + seconds_since(client.connected) + " idle=" + seconds_since(client.heard) +
+           " db=0 sub=0 psub=0 multi=" +
+           std::to_string(client.block != nullptr ? static_cast<std::int64_t>(client.block->size()) : -1) +
+           " qbuf=0 qbuf-free=0 argv-mem=0 obl=0 oll=0 omem=0 tot-mem=0 cmd=" +
+           std::string(client.last != nullptr ? client.last->name : "NULL") + " user=" +
+           (client.login.user->is_anonymous() ? std::string(default_user_name) : client.login.user->name()) +
+           " resp=" + std::to_string(client.protocol) + " lib-name=" + client.library +
+           " lib-ver=" + client.library_version;
+}
 
 void run_ping(call& c) {
     if (c.count() > 2) {
@@ -86,6 +80,7 @@ void run_reset(call& c) {
     c.client.block = nullptr;
     c.client.watched.clear();
     c.client.presence.clear();
+    c.owner.access().greet(c.client.login);
     c.client.protocol = 2;
     c.reply.set_protocol(2);
     c.reply.simple("RESET");
@@ -102,12 +97,14 @@ void run_auth(call& c) {
     if (c.count() > 3) {
         refuse_syntax();
     }
-    if (c.count() == 2) {
+    access_control& access = c.owner.access();
+    if (c.count() == 2 && access.default_user().needs_no_password()) {
         refuse(
             "ERR AUTH <password> called without any password configured for the default user. Are you sure "
             "your configuration is correct?");
     }
-    authenticate(c[1]);
+    access.authenticate(c.client, c.count() == 3 ? c[1] : default_user_name, c.arguments.back(),
+                        c.owner.peers().uptime());
     c.reply.ok();
 }
 
@@ -126,16 +123,28 @@ void run_hello(call& c) {
         next = 2;
     }
     std::string name = c.client.name;
+    std::span<const std::string_view> credentials;
     while (next < c.count()) {
         if (c.is(next, "AUTH") && next + 2 < c.count()) {
-            authenticate(c[next + 1]);
+            credentials = c.arguments.subspan(next + 1, 2);
             next += 3;
         } else if (c.is(next, "SETNAME") && next + 1 < c.count()) {
             name = printable_argument(c[next + 1], "Client names");
             next += 2;
         } else {
-            refuse("ERR Syntax error in HELLO option '" + std::string(c[next]) + "'");
+            // After AUTH, the word may be the rest of a password with a space.
+            refuse("ERR Syntax error in HELLO option '" +
+                   std::string(credentials.empty() ? c[next] : "(redacted)") + "'");
         }
+    }
+    if (!credentials.empty()) {
+        c.owner.access().authenticate(c.client, credentials[0], credentials[1], c.owner.peers().uptime());
+    }
+    if (c.client.login.user->is_anonymous()) {
+        refuse("NOAUTH HELLO must be called with the client already authenticated, otherwise the HELLO AUTH "
+               "<user> "
+               "<pass> option can be used to authenticate the client and select the RESP protocol version at "
+               "the same time");
     }
     c.client.name = std::move(name);
     c.client.protocol = protocol;
@@ -184,16 +193,14 @@ void run_client(call& c) {
         c.reply.integer(static_cast<std::int64_t>(c.client.id));
     } else if (c.is(1, "INFO")) {
         expect_count(c, 2, "info");
-        std::string text;
-        append_info(text, c.client, c.owner.peers().uptime());
-        c.reply.text(text);
+        c.reply.text(describe_client(c.client, c.owner.peers().uptime()) + "\n");
     } else if (c.is(1, "LIST")) {
         if (c.count() > 2) {
             refuse_option("CLIENT LIST " + std::string(c[2]), "the command always lists all clients");
         }
         std::string text;
         for (const auto& [id, client] : c.owner.clients()) {
-            append_info(text, *client, c.owner.peers().uptime());
+            text += describe_client(*client, c.owner.peers().uptime()) + "\n";
         }
         c.reply.text(text);
     } else {

@@ -31,6 +31,8 @@ constexpr unsigned administrative = flag::admin | flag::loading;
 
 // Sorted by name, since find_command() is a binary search.
 constexpr std::array commands{
+    command{"acl", -2, at_any_time, 0, 0, 0, run_acl, "server",
+            "A container for commands on users and their permissions."},
     command{"append", 3, fast_adding, 1, 1, 1, run_append, "string",
             "Appends a string to the value of a key."},
     command{"auth", -2, before_login, 0, 0, 0, run_auth, "connection", "Authenticates the connection."},
@@ -38,7 +40,7 @@ constexpr std::array commands{
             "A container for client connection commands."},
     command{"command", -1, at_any_time, 0, 0, 0, run_command, "server",
             "Returns detailed information about all commands."},
-    command{"config", -2, administrative, 0, 0, 0, run_config, "server",
+    command{"config", -2, at_any_time, 0, 0, 0, run_config, "server",
             "A container for configuration commands."},
     command{"dbsize", 1, fast_reading, 0, 0, 0, run_dbsize, "server", "Returns the number of keys."},
     command{"decr", 2, fast_adding, 1, 1, 1, run_decr, "string",
@@ -48,7 +50,8 @@ constexpr std::array commands{
     command{"del", -2, writing, 1, -1, 1, run_del, "generic", "Deletes keys."},
     command{"discard", 1, of_blocks, 0, 0, 0, run_discard, "transactions", "Discards a MULTI block."},
     command{"echo", 2, of_connections, 0, 0, 0, run_echo, "connection", "Returns the given string."},
-    command{"exec", 1, of_blocks, 0, 0, 0, run_exec, "transactions", "Runs a MULTI block."},
+    command{"exec", 1, flag::loading | flag::immediate, 0, 0, 0, run_exec, "transactions",
+            "Runs a MULTI block."},
     command{"exists", -2, fast_reading, 1, -1, 1, run_exists, "generic",
             "Counts how many of the keys exist."},
     command{"expire", -3, fast_writing, 1, 1, 1, run_expire, "generic",
@@ -162,6 +165,11 @@ constexpr std::array commands{
 };
 
 static_assert(std::ranges::is_sorted(commands, {}, &command::name));
+static_assert(commands.size() <= acl_commands_max);
+
+[[nodiscard]] bool needs_authorization(const client_state& client, const command& what) noexcept {
+    return !client.login.user->needs_no_check(static_cast<std::size_t>(&what - commands.data()));
+}
 
 constexpr std::size_t command_name_max =
     std::ranges::max(commands, {}, [](const command& each) { return each.name.size(); }).name.size();
@@ -302,7 +310,61 @@ net::histogram_snapshot executor::stop_measuring() {
 void executor::add(client_state& client) {
     client.id = ++connections_;
     client.connected = client.heard = peers_.uptime();
+    access_.greet(client.login);
     clients_.emplace(client.id, &client);
+}
+
+void executor::disconnect_deleted_users(const client_state& caller) {
+    for (const auto& [id, client] : clients_) {
+        client_login& login = client->login;
+        if (!login.is_revoked && access_.has_lost_user(login)) {
+            login.is_revoked = login.has_changed = true;
+            if (client != &caller && login.disconnect) {
+                login.disconnect();
+            }
+        }
+    }
+}
+
+void executor::authorize(client_state& client, const command& what,
+                         std::span<const std::string_view> request) {
+    if (client.login.user->is_anonymous()) {
+        // The default user may have lost its password since the client connected.
+        access_.greet(client.login);
+    }
+    const acl_user& user = *client.login.user;
+    const std::optional<acl_denial> denial = user.check(what, request);
+    if (!denial) {
+        return;
+    }
+    if (user.is_anonymous()) {
+        refuse("NOAUTH Authentication required.");
+    }
+    client.last = &what;
+    access_.record(*denial, user.name(), client, peers_.uptime());
+    if (denial->why == acl_denial::reason::command) {
+        refuse("NOPERM this user has no permissions to run the '" + std::string(denial->object) +
+               "' command");
+    }
+    refuse(std::string("NOPERM this user has no permissions to access one of the ") +
+           (denial->why == acl_denial::reason::key ? "keys" : "channels") + " used as arguments");
+}
+
+void executor::authorize_queued(client_state& client, std::span<const std::string_view> request) {
+    const command& what = find(client, request);
+    if (!needs_authorization(client, what)) {
+        return;
+    }
+    if (const std::optional<acl_denial> denial = client.login.user->check(what, request)) {
+        access_.record(*denial, client.login.user->name(), client, peers_.uptime());
+        refuse(
+            std::string(
+                "NOPERM ACLs rules changed between the moment the transaction was accumulated and the "
+                "EXEC call. This command is no longer allowed for the following reason: no permission to ") +
+            (denial->why == acl_denial::reason::command ? "execute the command or subcommand"
+             : denial->why == acl_denial::reason::key   ? "touch the specified keys"
+                                                        : "access one of the channels used as arguments"));
+    }
 }
 
 const command& executor::find(const client_state& client, std::span<const std::string_view> request) const {
@@ -332,7 +394,7 @@ outcome executor::refuse_request(client_state& client, std::span<const std::stri
         client.block = nullptr;
         client.watched.clear();
         reply.error("EXECABORT Transaction discarded because of: " +
-                    std::string(why.substr(why.find(' ') + 1)));
+                    std::string(why.substr(why.starts_with("ERR ") ? 4 : 0)));
         return {};
     }
     if (client.block != nullptr) {
@@ -357,6 +419,9 @@ outcome executor::execute(client_state& client, std::span<const std::string_view
     key_kind keys = key_kind::none;
     try {
         found = &find(client, request);
+        if (needs_authorization(client, *found)) [[unlikely]] {
+            authorize(client, *found, request);
+        }
         keys = kind_of_keys(*found, request);
         // Agreed keys are served even during loading, since the Raft group brings this peer up to date first.
         if (keys != key_kind::agreed) {
@@ -446,7 +511,16 @@ outcome executor::resume(client_state& client, reply_writer& reply) {
 
 void executor::run_queued(client_state& client, std::span<const std::string_view> request,
                           reply_writer& reply) {
-    outcome done = run(client, find(client, request), request, reply);
+    const command& what = find(client, request);
+    if (needs_authorization(client, what)) [[unlikely]] {
+        try {
+            authorize_queued(client, request);
+        } catch (const command_error& refused) {
+            reply.error(refused.what());
+            return;
+        }
+    }
+    outcome done = run(client, what, request, reply);
     while (done.what == outcome::kind::pause) {
         done = resume(client, reply);
     }

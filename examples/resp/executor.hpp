@@ -18,6 +18,7 @@
 #include <phoenix/replication/store/object_store.hpp>
 #include <phoenix/replication/update_log.hpp>
 
+#include "access_control.hpp"
 #include "agreed_request.hpp"
 #include "keyspace.hpp"
 #include "protocol.hpp"
@@ -135,7 +136,11 @@ struct client_state {
     /// The argument of the PHOENIX.REACH that is being answered.
     replication::causal_token awaited;
     presence_entries presence;
+    client_login login;
 };
+
+/// Returns a line of CLIENT LIST, without its end. `now` is cluster::uptime().
+[[nodiscard]] std::string describe_client(const client_state& client, net::nanoseconds now);
 
 struct outcome {
     enum class kind : std::uint8_t {
@@ -151,8 +156,9 @@ struct outcome {
         wait_durable,
         /// The caller waits until this node has reached client_state::awaited, or until `at_most` has passed.
         reach,
-        agree, ///< the caller passes the request to agreement::answer()
-        visit, ///< the caller passes the request to answer_conflicts()
+        agree,    ///< the caller passes the request to agreement::answer()
+        visit,    ///< the caller passes the request to answer_conflicts()
+        acl_file, ///< the caller passes the request to answer_acl_file()
     };
 
     kind what = kind::done;
@@ -194,6 +200,14 @@ public:
     /// Runs a request of a MULTI block without pausing.
     void run_queued(client_state& client, std::span<const std::string_view> request, reply_writer& reply);
 
+    /// Throws command_error if the permissions for a request of a MULTI block were lost after it was queued.
+    void authorize_queued(client_state& client, std::span<const std::string_view> request);
+
+    /// Revokes the logins of deleted users, and disconnects their clients. `caller` is left to get its reply first.
+    void disconnect_deleted_users(const client_state& caller);
+
+    [[nodiscard]] access_control& access() noexcept { return access_; }
+
     [[nodiscard]] bool is_loading() const noexcept { return peers_.is_loading(); }
 
     void prefetch(std::span<const std::span<const std::string_view>> group) { keys_.prefetch(group); }
@@ -227,6 +241,8 @@ private:
     /// arguments is wrong.
     [[nodiscard]] const command& find(const client_state& client,
                                       std::span<const std::string_view> request) const;
+    /// Throws command_error unless the client may make this request.
+    void authorize(client_state& client, const command& what, std::span<const std::string_view> request);
     void refuse_if_loading(const command& what) const;
     static outcome refuse_request(client_state& client, std::span<const std::string_view> request,
                                   std::string_view why, reply_writer& reply);
@@ -248,6 +264,7 @@ private:
     presence_entries presence_;
     /// Null unless turns are being measured.
     std::unique_ptr<net::histogram> turn_times_;
+    access_control access_;
 };
 
 } // namespace resp

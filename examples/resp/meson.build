@@ -8,7 +8,7 @@ endforeach
 prometheus = get_option('prometheus') ? dependency('prometheus-cpp-pull') : []
 example_resp = static_library('example_resp', resp_sources,
   cpp_args: '-DPHOENIX_HAS_PROMETHEUS=' + (get_option('prometheus') ? '1' : '0'),
-  dependencies: [phoenix_replication_dep, dependency('CLI11'), prometheus])
+  dependencies: [phoenix_replication_dep, phoenix_tls_dep, libcrypto, dependency('CLI11'), prometheus])
 example_resp_dep = declare_dependency(link_with: example_resp, include_directories: include_directories('..'),
-  dependencies: phoenix_replication_dep)
+  dependencies: [phoenix_replication_dep, phoenix_tls_dep])
 phoenix_peer = executable('phoenix-peer', 'phoenix_peer.cpp', dependencies: example_resp_dep, install: true)

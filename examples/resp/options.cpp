@@ -5,6 +5,7 @@
 #include <phoenix/net/service.hpp>
 #include <phoenix/replication/telemetry/json_log.hpp>
 
+#include "access_flags.hpp"
 #include "metrics_server.hpp"
 #include "secret_file.hpp"
 
@@ -159,7 +160,9 @@ parsed_options parse_options(int argc, char** argv) {
     app.set_config("--config", "", "A TOML file with these options");
     app.add_option("--id", id, "This node's number, unique in the cluster, at least 1")->required();
     app.add_option("--listen", listen, "ADDRESS:PORT at which other peers can connect; may be repeated");
-    app.add_option("--resp", clients, "ADDRESS:PORT at which Redis clients can connect; may be repeated")
+    app.add_option("--resp", clients,
+                   "ADDRESS:PORT at which Redis clients can connect without TLS; may be repeated. The "
+                   "default does not apply beside --tls-port or --unixsocket")
         ->capture_default_str();
     app.add_option("--metrics", metrics,
                    "ADDRESS:PORT at which Prometheus can scrape /metrics, without authentication");
@@ -278,6 +281,8 @@ parsed_options parse_options(int argc, char** argv) {
            "--total-backlog-bytes", made.clients.total_backlog_bytes_max,
            "Limit on unread replies of all clients; beyond it, the client with the most is disconnected")
         ->capture_default_str();
+    access_flags access;
+    access.add_to(app);
     app.add_flag("--check-config", only_checks, "Check the options and exit")->configurable(false);
     app.allow_config_extras(CLI::config_extras_mode::error);
 
@@ -292,8 +297,9 @@ parsed_options parse_options(int argc, char** argv) {
             made.listen.push_back(read_address("--listen", each));
         }
         for (const std::string& each : clients) {
-            made.resp.push_back(read_address("--resp", each));
+            made.ports.plain.push_back(read_address("--resp", each));
         }
+        access.apply(app, made);
         if (app.count("--metrics") > 0) {
             made.metrics = read_address("--metrics", metrics);
             metrics_server::check(*made.metrics);

@@ -6,6 +6,7 @@
 #include <phoenix/replication/member_service.hpp>
 #include <phoenix/replication/node.hpp>
 
+#include "client_ports.hpp"
 #include "server.hpp"
 
 #include <chrono>
@@ -21,7 +22,6 @@ namespace resp {
 struct peer_options {
     std::uint64_t id = 0;
     std::vector<phoenix::net::endpoint> listen;
-    std::vector<phoenix::net::endpoint> resp;
     std::optional<phoenix::net::endpoint> metrics;
     std::vector<std::string> peers;
     std::vector<std::uint64_t> members;
@@ -46,6 +46,8 @@ struct peer_options {
     bool strict_nx = false; ///< see executor_options
     std::chrono::seconds client_keepalive{300};
     server_options clients;
+    port_options ports;
+    access_options access;
 
     [[nodiscard]] phoenix::replication::node_options to_node_options() const;
 

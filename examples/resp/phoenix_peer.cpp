@@ -22,6 +22,7 @@
 #include "program_metrics.hpp"
 #include "server.hpp"
 
+#include <algorithm>
 #include <chrono>
 #include <csignal>
 #include <cstddef>
@@ -136,16 +137,17 @@ net::task<> sweep_expired(keyspace* keys) {
 }
 
 /// Serves clients until the task is stopped. Then closes the listeners, so that new clients go to another peer.
-net::task<> serve_until_stopped(std::vector<net::listener>* doors, executor* run, replication::node* self,
+net::task<> serve_until_stopped(client_ports* doors, executor* run, replication::node* self,
                                 agreement* agreed, server_options clients) {
     struct closed_at_end {
-        std::vector<net::listener>& doors;
+        client_ports& doors;
 
-        ~closed_at_end() { doors.clear(); }
+        ~closed_at_end() { doors.close(); }
     };
 
     const closed_at_end closing{*doors};
-    co_await serve_clients(*doors, *run, *self, clients, agreed);
+    const tls_doors secure = doors->secure();
+    co_await serve_clients(doors->plain(), *run, *self, clients, agreed, secure);
 }
 
 /// Runs this peer's member of the Raft group that holds the "raft:" keys. All other keys work without this task.
@@ -166,8 +168,8 @@ net::task<> agree(net::loop* here, raft::raft_service* service) {
     }
 }
 
-net::task<> run_all(net::scope& children, replication::node* self, std::vector<net::listener>* doors,
-                    executor* run, net::loop* here, raft::raft_service* service, agreement* agreed,
+net::task<> run_all(net::scope& children, replication::node* self, client_ports* doors, executor* run,
+                    net::loop* here, raft::raft_service* service, agreement* agreed,
                     replication::member_service* members, server_options clients) {
     children.spawn(self->run());
     children.spawn(agree(here, service));
@@ -176,6 +178,7 @@ net::task<> run_all(net::scope& children, replication::node* self, std::vector<n
     }
     children.spawn(release_free_memory(here, &self->objects(), &self->buffers()));
     children.spawn(sweep_expired(&run->keys()));
+    children.spawn(doors->watch_certificates());
     children.spawn(serve_until_stopped(doors, run, self, agreed, clients));
     co_await children.join();
 }
@@ -203,6 +206,17 @@ raft::service_options prepare_raft(const std::string& data) {
     return how;
 }
 
+/// Lowers the limits on clients and TLS handshakes until the process has enough descriptors for both.
+void fit_into_descriptors(server_options& limits, bool has_tls) {
+    const std::size_t wanted = limits.clients_max + (has_tls ? limits.handshakes_max : 0);
+    std::size_t room = make_room_for_clients(wanted);
+    if (has_tls && room < wanted) {
+        limits.handshakes_max = std::clamp<std::size_t>(room / 4, 1, limits.handshakes_max);
+        room -= limits.handshakes_max;
+    }
+    limits.clients_max = std::clamp<std::size_t>(room, 1, limits.clients_max);
+}
+
 /// `cpus` is the CPU affinity that the process had before --cpu was applied.
 net::task<> peer(net::loop& here, peer_options options, net::cpu_set cpus) {
     replication::type_registry types;
@@ -215,15 +229,12 @@ net::task<> peer(net::loop& here, peer_options options, net::cpu_set cpus) {
         members.emplace(here, *options.agreed_members, options.data.empty() ? nullptr : &service);
     }
     std::optional<replication::node> opened;
-    std::vector<net::listener> doors;
+    client_ports doors(options.ports);
     const auto open = [&] {
         if (!opened) {
             opened.emplace(here, types, options.to_node_options());
         }
-        while (doors.size() < options.resp.size()) {
-            doors.emplace_back(here, options.resp[doors.size()],
-                               client_listener_options(options.client_keepalive));
-        }
+        doors.open(here, client_listener_options(options.client_keepalive));
     };
     co_await net::until_free(open);
     replication::node& self = *opened;
@@ -237,17 +248,14 @@ net::task<> peer(net::loop& here, peer_options options, net::cpu_set cpus) {
     const node_clock clock(here, self);
     keyspace keys(self.objects(), clock);
     executor run(keys, around, {.strict_nx = options.strict_nx, .memory_max = options.memory_max});
-    std::vector<net::endpoint> clients_at;
-    for (const net::listener& each : doors) {
-        clients_at.push_back(each.local_endpoint());
-    }
-    options.announce(net::log_level::info, "started",
-                     "node " + std::to_string(options.id) + ", incarnation " +
-                         std::to_string(self.self().incarnation) + ", driver " +
-                         std::string(here.driver_name()) + "; listens for peers: " +
-                         to_text(self.status().listens) + ", for clients: " + to_text(clients_at));
-    const std::size_t clients_wanted =
-        std::exchange(options.clients.clients_max, make_room_for_clients(options.clients.clients_max));
+    run.access().configure(options.access);
+    options.announce(
+        net::log_level::info, "started",
+        "node " + std::to_string(options.id) + ", incarnation " + std::to_string(self.self().incarnation) +
+            ", driver " + std::string(here.driver_name()) +
+            "; listens for peers: " + to_text(self.status().listens) + ", for clients: " + doors.describe());
+    const std::size_t clients_wanted = options.clients.clients_max;
+    fit_into_descriptors(options.clients, !options.ports.tls.empty());
     if (options.clients.clients_max < clients_wanted) {
         here.log(net::log_level::warning, "resp.server", "few_descriptors",
                  "serving at most " + std::to_string(options.clients.clients_max) + " clients instead of " +

@@ -17,6 +17,12 @@ void write_server_metrics(metric_writer& out, executor& run) {
     out.counter("phoenix_resp_connections_total", "Connections of clients that were served.")
         .add(run.connections());
     out.gauge("phoenix_resp_clients", "Connected clients.").add(run.clients().size());
+    auto denials =
+        out.counter("phoenix_resp_acl_denials_total", "Logins and requests that access control has refused.");
+    for (std::size_t why = 0; why < acl_reason_names.size(); ++why) {
+        denials.add({{"reason", std::string(acl_reason_names[why])}},
+                    run.access().denials(static_cast<acl_denial::reason>(why)));
+    }
     keyspace& all = run.keys();
     auto keys = out.gauge("phoenix_resp_keys", "Keys in memory; clients see only the live ones.");
     keys.add({{"state", "live"}}, all.size());

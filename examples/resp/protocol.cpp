@@ -108,6 +108,11 @@ std::optional<std::int64_t> parse_integer(std::string_view text) noexcept {
     return value;
 }
 
+void request_parser::set_anonymous(bool is_anonymous) noexcept {
+    is_anonymous_ = is_anonymous;
+    limits_ = is_anonymous ? anonymous_request_limits : full_limits_;
+}
+
 void request_parser::feed(std::string_view bytes) {
     if (large_.is_receiving()) [[unlikely]] {
         bytes.remove_prefix(large_.take(bytes));
@@ -142,7 +147,7 @@ request_parser::outcome request_parser::next() {
 }
 
 void request_parser::read_requests() {
-    constexpr std::size_t read_at_once = 16;
+    const std::size_t read_at_once = is_anonymous_ ? 1 : 16;
     large_.release();
     arguments_.clear();
     ends_.clear();
@@ -227,7 +232,7 @@ bool request_parser::read_array() {
             count = parse_integer(line.substr(1));
         }
         if (!count || *count > static_cast<std::int64_t>(limits_.arguments_max)) {
-            fail("invalid multibulk length");
+            fail(count && is_anonymous_ ? "unauthenticated multibulk length" : "invalid multibulk length");
             return false;
         }
         in_array_ = true;
@@ -265,7 +270,7 @@ bool request_parser::read_bulk() {
             size = parse_integer(line.substr(1));
         }
         if (!size || *size < 0 || *size > static_cast<std::int64_t>(limits_.bulk_bytes_max)) {
-            fail("invalid bulk length");
+            fail(size > 0 && is_anonymous_ ? "unauthenticated bulk length" : "invalid bulk length");
             return false;
         }
         in_bulk_ = true;

@@ -37,6 +37,9 @@ struct request_limits {
     std::size_t request_bytes_max = 64UL * 1024 * 1024;
 };
 
+/// The limits for a client that has not authenticated. The first three are those of Redis.
+inline constexpr request_limits anonymous_request_limits{10, 64UL * 1024, 16UL * 1024, 192UL * 1024};
+
 /// Parses an integer as Redis does: leading zeros, a plus sign and spaces are errors.
 [[nodiscard]] std::optional<std::int64_t> parse_integer(std::string_view text) noexcept;
 
@@ -50,7 +53,11 @@ public:
 
     /// The memory of large arguments comes from `buffers`, if that is not null.
     explicit request_parser(const request_limits& limits = {}, crdt::buffer_allocator* buffers = nullptr)
-        : limits_(limits), large_(buffers) {}
+        : limits_(limits), full_limits_(limits), large_(buffers) {}
+
+    /// Applies `anonymous_request_limits` to further input, or ends that. While these limits apply, requests are parsed
+    /// one by one, so a large request may directly follow an AUTH.
+    void set_anonymous(bool is_anonymous) noexcept;
 
     /// Adds input. Keep `bytes` valid, and feed nothing else, until next() returns `outcome::more` or you call hold().
     void feed(std::string_view bytes);
@@ -102,7 +109,10 @@ private:
     void begin_large();
     void fail(std::string text);
 
+    /// The limits in force, and those for an authenticated client.
     request_limits limits_;
+    request_limits full_limits_;
+    bool is_anonymous_ = false;
     /// The input being parsed: held_, or the bytes that were fed.
     std::string_view input_;
     std::size_t begin_ = 0;

@@ -15,6 +15,10 @@
 #include <phoenix/replication/level.hpp>
 #include <phoenix/replication/telemetry/registry.hpp>
 
+#include "acl_file.hpp"
+#include "admission.hpp"
+#include "client_stream.hpp"
+#include "linger.hpp"
 #include "reply_backlog.hpp"
 
 #include <algorithm>
@@ -70,20 +74,6 @@ constexpr std::size_t ahead_bytes_max = 256UL * 1024;
 /// Each port accepts this many connections beyond `clients_max`, just to send them an error. Further ones wait.
 constexpr std::size_t refused_max = 64;
 
-/// Limits on the input that the server still reads, and drops, after its last reply. Closing a socket with unread input
-/// would reset the connection, and the client's kernel would drop the reply.
-struct linger {
-    /// Maximum time without a byte in either direction.
-    net::nanoseconds silence;
-    /// Maximum time since the last byte was sent.
-    net::nanoseconds total;
-    std::size_t bytes;
-};
-
-/// 1 GiB lets a client finish sending a value that this server refuses but Redis would accept (up to 512 MiB).
-constexpr linger after_error{5s, 60s, 1024UL * 1024 * 1024};
-constexpr linger after_refusal{1s, 2s, 64UL * 1024};
-
 /// State shared by all connections of all ports.
 struct service {
     executor& run;
@@ -101,8 +91,9 @@ struct service {
     backlog_pool backlogs{options.total_backlog_bytes_max};
     /// The size of the incomplete requests of all clients.
     std::size_t request_bytes = 0;
-    /// The number of clients that were refused because of server_options::clients_max.
-    std::uint64_t refused_clients = 0;
+    admission entrance{run, options};
+    /// Held during ACL LOAD and ACL SAVE.
+    net::semaphore acl_file{1};
 
     void write_metrics(replication::telemetry::metric_writer& out) const {
         auto used = out.gauge("phoenix_buffer_used_bytes", "Present size of a buffer.");
@@ -112,52 +103,13 @@ struct service {
         used.add({{"buffer", "requests"}}, request_bytes);
         limit.add({{"buffer", "requests"}}, options.total_request_bytes_max);
         out.gauge("phoenix_resp_clients_limit", "Maximum number of clients.").add(options.clients_max);
-        out.counter("phoenix_resp_refused_clients_total", "Clients refused because of the limit on clients.")
-            .add(refused_clients);
+        entrance.write_metrics(out);
     }
 };
 
-/// Reads and drops some input. Returns its size, 0 if no input arrives within `silence`, or nullopt at end of stream.
-net::task<std::optional<std::size_t>> discard_some(net::stream& peer, net::nanoseconds silence) {
-    try {
-        const auto data = co_await net::with_deadline(peer.read_some(), silence);
-        if (data.empty()) {
-            co_return std::nullopt;
-        }
-        co_return data.size();
-    } catch (const std::system_error& e) {
-        if (e.code() != net::errc::timed_out) {
-            throw;
-        }
-    }
-    co_return 0;
-}
-
-/// Reads and drops input until the client has closed its side. Returns false if a limit of `how` is reached first.
-net::task<bool> discard_input(net::stream& peer, linger how, const std::uint64_t& sent_bytes) {
-    net::loop& here = co_await net::this_loop();
-    net::monotonic_time began = here.now();
-    std::uint64_t sent_before = sent_bytes;
-    std::size_t discarded = 0;
-    while (discarded < how.bytes && here.now() - began < how.total) {
-        const auto input = co_await discard_some(peer, how.silence);
-        if (!input) {
-            co_return true;
-        }
-        if (sent_bytes != sent_before) {
-            sent_before = sent_bytes;
-            began = here.now();
-        } else if (*input == 0) {
-            break;
-        }
-        discarded += *input;
-    }
-    co_return false;
-}
-
 /// Fails, so that its scope cancels the other tasks of a connection.
-net::task<> abort_connection() {
-    throw std::system_error(std::make_error_code(std::errc::connection_aborted), "too many unread replies");
+net::task<> abort_connection(const char* why) {
+    throw std::system_error(std::make_error_code(std::errc::connection_aborted), why);
     co_return;
 }
 
@@ -203,12 +155,18 @@ net::task<bool> is_reached_within(replication::node& self, const replication::ca
 
 class connection final : private reply_backlog {
 public:
-    connection(service& all, net::loop& here, net::stream& peer)
+    connection(service& all, net::loop& here, client_stream& peer, const net::endpoint& address)
         : reply_backlog(all.backlogs, all.options.backlog_bytes_max), all_(all), loop_(here), peer_(peer),
           requests_(all.options.requests, &all.self.buffers()), reply_(2, all.options.backlog_bytes_max) {
         reply_.share_large_values();
         state_.large = &requests_.large();
-        state_.address = peer.peer_endpoint().to_string();
+        // The client of a Unix socket has no address. Redis shows the path of the socket instead.
+        state_.address = address.is_unix() ? std::string(peer.socket().local_endpoint().unix_name()) + ":0"
+                                           : address.to_string();
+        state_.login.is_remote = !is_local_client(address);
+        state_.login.disconnect = [this] {
+            abort("its user was deleted");
+        };
         all_.run.add(state_);
     }
 
@@ -233,6 +191,10 @@ private:
     net::task<> wait_for_share(std::size_t bytes);
     /// Executes the requests that have arrived completely. Returns false if the connection must be closed.
     net::task<bool> execute();
+    /// Adapts the limits to a new login. Returns false if the connection must be closed.
+    bool apply_login();
+    /// Answers an ACL LOAD or ACL SAVE. Returns false if the connection must be closed.
+    net::task<bool> use_acl_file();
     /// Adds this client's incomplete request to the memory total. Returns false if the total exceeds its limit.
     bool count_request();
     /// Answers a request on keys that begin with "raft:". Returns false if the connection must be closed.
@@ -278,11 +240,15 @@ private:
     /// Ends the connection's tasks, and drops unread replies. The destructor then resets the connection. Resetting it
     /// here would free the receive buffer, to which the suspended tasks still refer.
     void drop();
+    /// Ends the connection's tasks in a later step of the loop.
+    void abort(const char* why);
     void warn(std::string_view key, const std::string& text) const;
 
     service& all_;
     net::loop& loop_;
-    net::stream& peer_;
+    client_stream& peer_;
+    /// Null with TLS. Saves a coroutine frame for each read and write.
+    net::stream* const plain_ = peer_.plain();
     net::scope* senders_ = nullptr; ///< null unless talk() is running
     client_state state_;
     request_parser requests_;
@@ -294,7 +260,8 @@ private:
     net::event has_sent_;
     bool is_sending_ = false;
     bool is_closing_ = false;
-    bool met_loading_ = false; ///< this peer was loading when the last request arrived
+    bool has_logged_in_ = false; ///< at any time
+    bool met_loading_ = false;   ///< this peer was loading when the last request arrived
 };
 
 net::task<> connection::talk(net::scope& senders) {
@@ -305,6 +272,8 @@ net::task<> connection::talk(net::scope& senders) {
         std::span<const std::byte> data;
         if (met_loading_) [[unlikely]] {
             data = co_await read_refused();
+        } else if (plain_ != nullptr) {
+            data = co_await plain_->read_some();
         } else {
             data = co_await peer_.read_some();
         }
@@ -365,6 +334,9 @@ net::task<bool> connection::execute() {
         co_await net::sleep_for(loading_pause);
     }
     for (;;) {
+        if (state_.login.has_changed && !apply_login()) [[unlikely]] {
+            co_return false;
+        }
         const request_parser::outcome next = requests_.next();
         if (next == request_parser::outcome::more) {
             if (!count_request()) [[unlikely]] {
@@ -404,8 +376,11 @@ net::task<bool> connection::execute() {
             reply_.clear();
             co_return false;
         }
-        if (done.what == outcome::kind::agree || done.what == outcome::kind::visit) {
-            net::task<bool> answer = done.what == outcome::kind::agree ? agree() : visit();
+        if (done.what == outcome::kind::agree || done.what == outcome::kind::visit ||
+            done.what == outcome::kind::acl_file) {
+            net::task<bool> answer = done.what == outcome::kind::agree   ? agree()
+                                     : done.what == outcome::kind::visit ? visit()
+                                                                         : use_acl_file();
             const bool has_room = co_await std::move(answer);
             if (!has_room) {
                 co_return false;
@@ -425,6 +400,24 @@ net::task<bool> connection::execute() {
             }
         }
     }
+}
+
+bool connection::apply_login() {
+    client_login& login = state_.login;
+    login.has_changed = false;
+    requests_.set_anonymous(login.user->is_anonymous());
+    has_logged_in_ = has_logged_in_ || !login.user->is_anonymous();
+    return !login.is_revoked;
+}
+
+net::task<bool> connection::use_acl_file() {
+    const bool has_room = co_await flush();
+    if (!has_room) {
+        co_return false;
+    }
+    const auto permit = co_await all_.acl_file.acquire();
+    co_await answer_acl_file(all_.run, state_, requests_.arguments(), reply_);
+    co_return true;
 }
 
 bool connection::count_request() {
@@ -471,7 +464,7 @@ net::task<bool> connection::has_left() {
 }
 
 bool connection::has_hung_up() const {
-    pollfd socket{.fd = peer_.native_descriptor(), .events = POLLRDHUP, .revents = 0};
+    pollfd socket{.fd = peer_.socket().native_descriptor(), .events = POLLRDHUP, .revents = 0};
     return socket.fd < 0 || ::poll(&socket, 1, 0) != 0;
 }
 
@@ -637,7 +630,11 @@ net::task<bool> connection::flush() {
     if (empty() && peer_.queued_bytes() + reply_.size() <= queued_bytes_max) {
         for (std::string_view rest = reply_.bytes(); !rest.empty();) {
             const std::string_view part = rest.substr(0, copied_at_once);
-            co_await peer_.write(part);
+            if (plain_ != nullptr) {
+                co_await plain_->write(part);
+            } else {
+                co_await peer_.write(part);
+            }
             rest.remove_prefix(part.size());
         }
         reply_.clear();
@@ -647,6 +644,14 @@ net::task<bool> connection::flush() {
 }
 
 bool connection::let_replies_wait() {
+    // Otherwise, a stranger could fill the memory with error replies, and get other clients disconnected.
+    if (!has_logged_in_) {
+        warn("anonymous_replies", "disconnecting client " + state_.address +
+                                      ": it has not authenticated, and leaves its replies unread");
+        reply_.clear();
+        reply_.error("NOAUTH Authentication required.");
+        return false;
+    }
     push(reply_.bytes(), reply_.insertions());
     reply_.clear();
     start_sending();
@@ -690,8 +695,12 @@ void connection::drop() {
              std::to_string(all_.backlogs.bytes()) +
              " bytes of unread replies, and this client has the most: " + std::to_string(bytes()));
     leave_pool();
+    abort("too many unread replies");
+}
+
+void connection::abort(const char* why) {
     if (senders_ != nullptr) {
-        senders_->spawn(abort_connection());
+        senders_->spawn(abort_connection(why));
     }
 }
 
@@ -733,46 +742,50 @@ net::task<> connection::close() {
     }
 }
 
-net::task<> turn_away(net::stream& peer, std::string_view why) {
-    co_await peer.write(why);
-    co_await peer.shutdown_send();
-    const std::uint64_t nothing = 0;
-    co_await discard_input(peer, after_refusal, nothing);
-}
-
 net::task<> talk(net::scope& senders, connection* client) {
     return client->talk(senders);
 }
 
-net::task<> serve_client(net::stream peer, service* all) {
+/// `tls` is null for a plain connection.
+net::task<> serve_client(net::stream socket, const net::tls_context* tls, service* all) {
     net::loop& here = co_await net::this_loop();
+    net::endpoint address;
     try {
-        if (all->run.clients().size() >= all->options.clients_max) {
-            here.log(net::log_level::warning, "resp.server", "too_many_clients",
-                     "refused a client: there are " + std::to_string(all->options.clients_max) + " already");
-            ++all->refused_clients;
-            co_await turn_away(peer, "-ERR max number of clients reached\r\n");
-            co_return;
+        address = socket.peer_endpoint();
+        std::optional<client_stream> peer = co_await all->entrance.admit(std::move(socket), address, tls);
+        if (peer) {
+            connection client(*all, here, *peer, address);
+            co_await net::with_scope(&talk, &client);
         }
-        connection client(*all, here, peer);
-        co_await net::with_scope(&talk, &client);
     } catch (const std::system_error& lost) {
         if (lost.code() == net::errc::canceled) {
             throw;
         }
-        here.log(net::log_level::debug, "resp.server", "client_lost",
-                 std::string("a client's connection ended: ") + lost.what());
+        if (lost.code().category() == net::tls_category()) {
+            all->entrance.report_tls_failure(lost, address, here);
+        } else {
+            here.log(net::log_level::debug, "resp.server", "client_lost",
+                     std::string("a client's connection ended: ") + lost.what());
+        }
     }
 }
 
-net::task<> serve_doors(net::scope& children, std::span<net::listener> doors, service* all) {
-    net::serve_options limits;
-    limits.max_connections = all->options.clients_max + refused_max;
-    const auto handler = [all](net::stream peer) {
-        return serve_client(std::move(peer), all);
+net::task<> serve_doors(net::scope& children, std::span<net::listener> doors, tls_doors secure,
+                        service* all) {
+    const auto serve_door = [&](net::listener& door, const net::tls_context* tls) {
+        net::serve_options limits;
+        limits.max_connections =
+            all->options.clients_max + refused_max + (tls != nullptr ? all->options.handshakes_max : 0);
+        const auto handler = [tls, all](net::stream peer) {
+            return serve_client(std::move(peer), tls, all);
+        };
+        children.spawn(net::serve(door, handler, limits));
     };
     for (net::listener& each : doors) {
-        children.spawn(net::serve(each, handler, limits));
+        serve_door(each, nullptr);
+    }
+    for (net::listener& each : secure.doors) {
+        serve_door(each, secure.context);
     }
     co_await children.join();
 }
@@ -790,7 +803,7 @@ net::listener_options client_listener_options(std::chrono::seconds keepalive) {
 }
 
 net::task<> serve_clients(std::span<net::listener> doors, executor& run, replication::node& self,
-                          server_options options, agreement* agreed) {
+                          server_options options, agreement* agreed, tls_doors secure) {
     net::loop& here = co_await net::this_loop();
     service all{run,
                 self,
@@ -800,7 +813,7 @@ net::task<> serve_clients(std::span<net::listener> doors, executor& run, replica
                 net::turn_budget(here, long_request_bytes_a_turn)};
     const replication::telemetry::registration metrics = self.metrics().add_collector(
         [&all](replication::telemetry::metric_writer& out) { all.write_metrics(out); });
-    co_await net::with_scope(&serve_doors, doors, &all);
+    co_await net::with_scope(&serve_doors, doors, secure, &all);
 }
 
 } // namespace resp

@@ -8,6 +8,7 @@
 #include <phoenix/net/listener.hpp>
 #include <phoenix/net/socket_options.hpp>
 #include <phoenix/net/task.hpp>
+#include <phoenix/net/tls/context.hpp>
 #include <phoenix/replication/node.hpp>
 
 #include "agreement.hpp"
@@ -47,6 +48,15 @@ struct server_options {
     request_limits requests;
     /// If this is empty, PHOENIX.CONFLICTS is refused.
     std::optional<agents_cluster> agents;
+    /// Maximum number of TLS handshakes in progress. Further connections are closed at once.
+    std::size_t handshakes_max = 1024;
+};
+
+/// Listeners whose clients speak TLS.
+struct tls_doors {
+    std::span<net::listener> doors = {};
+    /// May be null if there are no doors.
+    const net::tls_context* context = nullptr;
 };
 
 /// Returns listener options for TCP keepalive. A client that is silent for `keepalive` is probed, and is disconnected
@@ -58,6 +68,6 @@ struct server_options {
 /// is null, requests on keys that begin with "raft:" are refused.
 [[nodiscard]] net::task<> serve_clients(std::span<net::listener> doors, executor& run,
                                         replication::node& self, server_options options,
-                                        agreement* agreed = nullptr);
+                                        agreement* agreed = nullptr, tls_doors secure = {});
 
 } // namespace resp

@@ -4,6 +4,7 @@
 
 #include <algorithm>
 #include <array>
+#include <bit>
 #include <string>
 #include <utility>
 #include <vector>
@@ -36,7 +37,30 @@ constexpr std::array flag_names{
     std::pair{command_flag::loading, "loading"},
 };
 
-void describe(call& c, const command& of) {
+void write_categories(reply_writer& reply, acl_categories categories) {
+    reply.set(static_cast<std::size_t>(std::popcount(categories)));
+    for (const std::string_view each : acl_category_names) {
+        if ((categories & acl_category_of(each).value_or(0)) != 0) {
+            reply.simple("@" + std::string(each));
+        }
+    }
+}
+
+/// Returns the description of a subcommand, in the form of a command.
+[[nodiscard]] command as_command(const acl_command& entry, command parent) {
+    const int key = entry.need == acl_need::nothing || entry.need == acl_need::channel ? 0 : 2;
+    const auto admin = static_cast<unsigned>(command_flag::admin);
+    const bool is_admin = (entry.categories & acl_category_of("admin").value_or(0)) != 0;
+    parent.name = entry.name;
+    parent.arity = entry.arity;
+    parent.flags = is_admin ? parent.flags | admin : parent.flags & ~admin;
+    parent.first_key = parent.last_key = key;
+    parent.key_step = key / 2;
+    return parent;
+}
+
+/// `family` is the command's entry in the table of permissions, followed by those of its subcommands.
+void describe(call& c, const command& of, std::span<const acl_command> family) {
     c.reply.array(10);
     c.reply.bulk(of.name);
     c.reply.integer(of.arity);
@@ -50,10 +74,18 @@ void describe(call& c, const command& of) {
     c.reply.integer(of.first_key);
     c.reply.integer(of.last_key);
     c.reply.integer(of.key_step);
-    c.reply.set(0);   // access control categories
+    write_categories(c.reply, family.empty() ? 0 : family.front().categories);
     c.reply.array(0); // hints
     c.reply.array(0); // key specifications
-    c.reply.array(0); // subcommands
+    const std::span<const acl_command> subcommands = family.subspan(family.empty() ? 0 : 1);
+    c.reply.array(subcommands.size());
+    for (const acl_command& each : subcommands) {
+        describe(c, as_command(each, of), std::span(&each, 1));
+    }
+}
+
+void describe(call& c, const command& of) {
+    describe(c, of, acl_family_of(of.name));
 }
 
 void document(call& c, const command& of) {
@@ -144,12 +176,15 @@ void run_config(call& c) {
     if (c.count() < 3) {
         refuse_count("config|get");
     }
+    const auto of_access = c.owner.access().settings();
+    std::vector<setting> all(settings.begin(), settings.end());
+    for (const auto& [name, value] : of_access) {
+        all.push_back({name, value});
+    }
     std::vector<const setting*> found;
-    for (const setting& each : settings) {
+    for (const setting& each : all) {
         const bool is_wanted = std::ranges::any_of(c.arguments.subspan(2), [&](std::string_view pattern) {
-            std::string lower(pattern);
-            std::ranges::transform(lower, lower.begin(), to_lower);
-            return matches_glob(lower, each.name);
+            return matches_glob(lower_case(pattern), each.name);
         });
         if (is_wanted) {
             found.push_back(&each);
@@ -220,6 +255,12 @@ void run_info(call& c) {
     if (section("Stats")) {
         text += line("total_connections_received", c.owner.connections());
         text += line("total_commands_processed", c.owner.executed());
+        const access_control& access = c.owner.access();
+        text += line("rejected_connections", access.rejected_connections());
+        text += line("acl_access_denied_auth", access.denials(acl_denial::reason::auth));
+        text += line("acl_access_denied_cmd", access.denials(acl_denial::reason::command));
+        text += line("acl_access_denied_key", access.denials(acl_denial::reason::key));
+        text += line("acl_access_denied_channel", access.denials(acl_denial::reason::channel));
     }
     if (section("Replication")) {
         text += line("role", "master");

@@ -1,9 +1,28 @@
+#include <phoenix/replication/core/scope_exit.hpp>
+
 #include "command.hpp"
 
 #include <string>
 #include <utility>
 
 namespace resp {
+
+namespace {
+
+/// The other peers do not know this peer's users, so the whole block is checked before it is proposed.
+void authorize_agreed_block(call& c, const transaction& block) {
+    const replication::scope_exit at_end([&c] { c.client.runs_block = false; });
+    c.client.runs_block = true;
+    try {
+        block.for_each(
+            [&](std::span<const std::string_view> request) { c.owner.authorize_queued(c.client, request); });
+    } catch (const command_error& refused) {
+        c.client.watched.clear();
+        refuse(std::string("EXECABORT Transaction discarded because of: ") + refused.what());
+    }
+}
+
+} // namespace
 
 void run_multi(call& c) {
     if (c.client.block != nullptr) {
@@ -31,6 +50,7 @@ void run_exec(call& c) {
     const bool is_agreed =
         block->keys() == key_kind::agreed || (has_watched && block->keys() == key_kind::none);
     if (is_agreed && !block->has_failed() && !block->is_too_large()) {
+        authorize_agreed_block(c, *block);
         c.client.agreed_block = std::move(block);
         c.then.what = outcome::kind::agree;
         return;

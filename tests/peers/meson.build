@@ -1,7 +1,8 @@
 # The same tests of phoenix-peer as in CMakeLists.txt.
 if is_variable('phoenix_peer')
   foreach judge : ['counters', 'partitions', 'overflow', 'hostile', 'operation', 'rolling', 'blocks', 'replies',
-      'differences', 'kills', 'agreement', 'locks', 'recovery', 'forgetting', 'metrics', 'top', 'large', 'members']
+      'differences', 'kills', 'agreement', 'locks', 'recovery', 'forgetting', 'metrics', 'top', 'large', 'members',
+      'access']
     test('peers/' + judge, python, args: ['-B', files(judge + '.py'), phoenix_peer, '--short'], timeout: 300,
       suite: 'peers', is_parallel: false)
   endforeach

@@ -1,1 +1,2 @@
-phoenix_boost_tests(resp example_resp)
+phoenix_boost_tests(resp example_resp OpenSSL::SSL)
+target_sources(phoenix_tests_resp PRIVATE ../net/test_authority.cpp)

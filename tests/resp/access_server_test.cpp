@@ -1,0 +1,312 @@
+// Tests who may connect, with a server and its clients on simulated machines.
+#include <phoenix/net/connect.hpp>
+#include <phoenix/net/file.hpp>
+#include <phoenix/net/sim/world.hpp>
+
+#include "../net/test_authority.hpp"
+#include "command_bench.hpp"
+
+#include <boost/test/unit_test.hpp>
+
+#include <chrono>
+#include <deque>
+#include <optional>
+#include <string>
+#include <system_error>
+#include <vector>
+
+#include <resp/admission.hpp>
+#include <resp/client_ports.hpp>
+#include <resp/client_stream.hpp>
+
+namespace resp {
+
+BOOST_AUTO_TEST_SUITE(access_server)
+
+namespace {
+
+using namespace std::chrono_literals;
+
+constexpr std::uint16_t plain_port = 6379;
+constexpr std::uint16_t tls_port = 6380;
+
+/// A connection that collects all replies. "<end>" stands for the end of the connection.
+struct visitor {
+    std::optional<client_stream> peer;
+    std::string received;
+};
+
+net::task<> receive_all(visitor* self) {
+    try {
+        for (bool is_open = true; is_open;) {
+            const auto data = co_await self->peer->read_some();
+            self->received.append(reinterpret_cast<const char*>(data.data()), data.size());
+            is_open = !data.empty();
+        }
+    } catch (const std::system_error&) { // NOLINT(bugprone-empty-catch): a reset is an end, too
+    }
+    self->received += "<end>";
+}
+
+net::task<> dial(visitor* self, net::endpoint address, const net::tls_context* tls, bool reads) {
+    net::stream socket = co_await net::connect(address);
+    if (tls != nullptr) {
+        net::tls_stream secure = co_await net::tls_stream::connect(std::move(socket), *tls, "peer.test");
+        self->peer.emplace(std::move(secure));
+    } else {
+        self->peer.emplace(std::move(socket));
+    }
+    if (reads) {
+        co_await receive_all(self);
+    }
+}
+
+net::task<> send_text(visitor* self, std::string text) {
+    co_await self->peer->write(text);
+}
+
+net::task<> write_file(std::string path, std::string text) {
+    net::file_options how;
+    how.access = net::file_access::read_write;
+    how.creation = net::file_creation::if_missing;
+    how.truncate = true;
+    net::file made = co_await net::file::open(path, how);
+    co_await made.write_at(0, text);
+}
+
+net::task<> serve_ports(net::loop* here, bench* peer, port_options addresses, server_options limits) {
+    replication::node_options how;
+    how.id = 1;
+    how.cluster = "lab";
+    how.secret = "a secret of some length";
+    replication::node self(*here, bench::types(), how);
+    client_ports ports(addresses);
+    ports.open(*here, {});
+    const tls_doors secure = ports.secure();
+    co_await serve_clients(ports.plain(), peer->run, self, limits, nullptr, secure);
+}
+
+struct site {
+    explicit site(const access_options& access = {}, const server_options& limits = {})
+        : server(world.add_node({}, logging_into(log))), elsewhere(world.add_node()),
+          root("root", server.here().wall_now()), client_tls(root.credentials_for({"DNS:client.test"})) {
+        peer.run.remove(peer.client);
+        peer.run.access().configure(access);
+        port_options addresses;
+        addresses.plain = {net::endpoint::any_v4(plain_port)};
+        addresses.tls = {net::endpoint::any_v4(tls_port)};
+        addresses.credentials = root.credentials_for({"DNS:peer.test"});
+        server.here().spawn(serve_ports(&server.here(), &peer, addresses, limits));
+        world.run_for(1s);
+    }
+
+    site(const site&) = delete;
+    site& operator=(const site&) = delete;
+
+    /// Streams must not outlive their loops.
+    ~site() {
+        for (visitor& each : visitors) {
+            if (each.peer) {
+                each.peer->reset();
+            }
+        }
+        world.run_for(1s);
+    }
+
+    static net::loop_options logging_into(std::string& text) {
+        net::loop_options how;
+        how.log.sink = [&text](const net::log_record& record) {
+            text += std::string(record.message) + "\n";
+        };
+        return how;
+    }
+
+    visitor& connect(net::sim::node& from, std::uint16_t port = plain_port, bool uses_tls = false,
+                     bool reads = true) {
+        visitor& added = visitors.emplace_back();
+        const net::endpoint address =
+            &from == &server ? net::endpoint::loopback_v4(port) : server.address().with_port(port);
+        from.here().spawn(dial(&added, address, uses_tls ? &client_tls : nullptr, reads));
+        world.run_for(1s);
+        BOOST_TEST_REQUIRE(added.peer.has_value(), from.failure());
+        return added;
+    }
+
+    /// Sends a text, and returns all that has arrived a second later.
+    std::string ask(visitor& client, const std::string& text) {
+        client.peer->socket().owner().spawn(send_text(&client, text));
+        world.run_for(1s);
+        return std::exchange(client.received, {});
+    }
+
+    [[nodiscard]] bool has_logged(std::string_view words) const {
+        return log.find(words) != std::string::npos;
+    }
+
+    std::string log;
+    bench peer;
+    std::deque<visitor> visitors;
+    net::sim::world world{27};
+    net::sim::node& server;
+    net::sim::node& elsewhere;
+    const net::testing::test_authority root;
+    const net::tls_context client_tls;
+};
+
+access_options with_password() {
+    access_options made;
+    made.users.push_back(make_default_user("pw"));
+    return made;
+}
+
+std::string set_request(std::size_t value_bytes) {
+    return "*3\r\n$3\r\nSET\r\n$1\r\na\r\n$" + std::to_string(value_bytes) + "\r\n" +
+           std::string(value_bytes, 'v') + "\r\n";
+}
+
+} // namespace
+
+BOOST_AUTO_TEST_CASE(only_loopback_addresses_and_unix_sockets_are_local) {
+    for (const char* const each :
+         {"127.0.0.1:1", "127.8.9.10:1", "[::1]:1", "[::ffff:127.0.0.1]:1", "unix:/run/s"}) {
+        BOOST_TEST(is_local_client(net::endpoint::parse(each)), each);
+    }
+    for (const char* const each :
+         {"10.0.0.127:1", "128.0.0.1:1", "[::]:1", "[::ffff:10.0.0.1]:1", "[::127.0.0.1]:1", "[7f00::1]:1"}) {
+        BOOST_TEST(!is_local_client(net::endpoint::parse(each)), each);
+    }
+}
+
+BOOST_AUTO_TEST_CASE(protected_mode_refuses_other_machines_until_there_is_a_password) {
+    site at;
+    const std::string denied = "-" + std::string(protected_mode_error) + "\r\n<end>";
+    BOOST_TEST(at.connect(at.elsewhere).received == denied);
+    BOOST_TEST(at.connect(at.elsewhere, tls_port, true).received == denied);
+    BOOST_TEST(at.has_logged("in protected mode"));
+    BOOST_TEST(at.ask(at.connect(at.server), "ACL SETUSER default >pw\r\n") == "+OK\r\n");
+    BOOST_TEST(at.ask(at.connect(at.elsewhere), "AUTH pw\r\nPING\r\n") == "+OK\r\n+PONG\r\n");
+
+    access_options open;
+    open.is_protected = false;
+    site unprotected(open);
+    BOOST_TEST(unprotected.ask(unprotected.connect(unprotected.elsewhere), "PING\r\n") == "+PONG\r\n");
+}
+
+BOOST_AUTO_TEST_CASE(requests_are_small_until_a_login_and_again_after_reset) {
+    site at(with_password());
+    BOOST_TEST(at.ask(at.connect(at.elsewhere), "*11\r\n") ==
+               "-ERR Protocol error: unauthenticated multibulk length\r\n<end>");
+    BOOST_TEST(at.ask(at.connect(at.elsewhere), "*1\r\n$16385\r\n") ==
+               "-ERR Protocol error: unauthenticated bulk length\r\n<end>");
+    BOOST_TEST(at.ask(at.connect(at.elsewhere), "*2\r\n$4\r\nAUTH\r\n$2\r\npw\r\n" + set_request(300'000)) ==
+               "+OK\r\n+OK\r\n");
+    // The length of the value is read together with RESET, and so under the full limits.
+    BOOST_TEST(at.ask(at.connect(at.server),
+                      "AUTH pw\r\n*1\r\n$5\r\nRESET\r\n" + set_request(1'000'000).substr(0, 900'000))
+                   .starts_with("+OK\r\n+RESET\r\n-ERR Protocol error"));
+}
+
+BOOST_AUTO_TEST_CASE(the_key_of_a_large_value_is_checked) {
+    site at;
+    visitor& ann = at.connect(at.server);
+    BOOST_TEST(at.ask(ann, "ACL SETUSER default resetkeys ~b\r\n" + set_request(300'000))
+                   .starts_with("+OK\r\n-NOPERM"));
+}
+
+BOOST_AUTO_TEST_CASE(a_stranger_cannot_pile_up_replies) {
+    site at(with_password());
+    std::string requests;
+    for (int number = 0; number < 20'000; ++number) {
+        requests += "HELLO\r\n";
+    }
+    at.ask(at.connect(at.elsewhere, plain_port, false, false), requests);
+    BOOST_TEST(at.has_logged("it has not authenticated, and leaves its replies unread"));
+}
+
+BOOST_AUTO_TEST_CASE(the_connections_of_a_deleted_user_are_closed_even_while_they_wait) {
+    site at(with_password());
+    visitor& admin = at.connect(at.elsewhere);
+    BOOST_TEST(at.ask(admin, "AUTH pw\r\nACL SETUSER ann on nopass +@all\r\n") == "+OK\r\n+OK\r\n");
+    visitor& idle = at.connect(at.elsewhere, tls_port, true);
+    visitor& waiting = at.connect(at.elsewhere);
+    visitor& deleting = at.connect(at.elsewhere);
+    BOOST_TEST(at.ask(idle, "AUTH ann x\r\n") == "+OK\r\n");
+    BOOST_TEST(at.ask(waiting, "AUTH ann x\r\nWAIT 5 0\r\n") == "+OK\r\n");
+    BOOST_TEST(at.ask(deleting, "AUTH ann x\r\nACL DELUSER ann\r\nPING\r\n") == "+OK\r\n:1\r\n<end>");
+    BOOST_TEST(idle.received == "<end>");
+    BOOST_TEST(waiting.received == "<end>");
+    BOOST_TEST(at.ask(admin, "PING\r\n") == "+PONG\r\n");
+}
+
+BOOST_AUTO_TEST_CASE(a_file_is_loaded_completely_or_not_at_all) {
+    access_options access = with_password();
+    access.acl_file = "/users.acl";
+    site at(access);
+    const auto load = [&](visitor& client, const std::string& text) {
+        at.server.here().spawn(write_file("/users.acl", text));
+        at.world.run_for(1s);
+        return at.ask(client, "ACL LOAD\r\n");
+    };
+    visitor& admin = at.connect(at.elsewhere);
+    visitor& ann = at.connect(at.elsewhere);
+    BOOST_TEST(at.ask(admin, "AUTH pw\r\nACL SETUSER ann on nopass +@all\r\nACL SAVE\r\nACL SETUSER "
+                             "bob\r\nACL LOAD\r\nACL USERS\r\n") ==
+               "+OK\r\n+OK\r\n+OK\r\n+OK\r\n+OK\r\n*2\r\n$3\r\nann\r\n$7\r\ndefault\r\n");
+    BOOST_TEST(at.ask(ann, "AUTH ann x\r\n") == "+OK\r\n");
+    const std::string before = at.ask(admin, "ACL LIST\r\n");
+    const std::string default_line = "user default on >pw +@all\n";
+    BOOST_TEST(load(admin, default_line + "user bob +nosuch\n")
+                   .starts_with("-ERR /users.acl: line 2: rule 1: Unknown command"));
+    BOOST_TEST(load(admin, "").starts_with("-ERR /users.acl: expected a line for the user 'default'"));
+    BOOST_TEST(at.ask(admin, "ACL LIST\r\n") == before);
+    BOOST_TEST(load(admin, default_line + "user ann on nopass +acl\n") == "+OK\r\n");
+    BOOST_TEST(at.ask(ann, "PING\r\n").starts_with("-NOPERM"));
+    BOOST_TEST(load(ann, default_line) == "+OK\r\n<end>");
+}
+
+BOOST_AUTO_TEST_CASE(stalled_handshakes_are_bounded_in_number_and_time) {
+    server_options limits;
+    limits.handshakes_max = 2;
+    site at(with_password(), limits);
+    const visitor& first = at.connect(at.elsewhere, tls_port);
+    at.connect(at.elsewhere, tls_port);
+    BOOST_TEST(at.connect(at.elsewhere, tls_port).received == "<end>");
+    BOOST_TEST(at.has_logged("2 TLS handshakes are in progress already"));
+    BOOST_TEST(at.ask(at.connect(at.elsewhere), "AUTH pw\r\n") == "+OK\r\n");
+    BOOST_TEST(first.received.empty());
+    at.world.run_for(10s);
+    BOOST_TEST(first.received.ends_with("<end>"));
+    BOOST_TEST(at.has_logged("the TLS handshake has stalled"));
+    // Clients that have completed their handshake do not count.
+    for (int number = 0; number < 3; ++number) {
+        BOOST_TEST(at.ask(at.connect(at.elsewhere, tls_port, true), "AUTH pw\r\n") == "+OK\r\n");
+    }
+}
+
+BOOST_AUTO_TEST_CASE(a_flood_of_one_refusal_is_logged_briefly_and_hides_no_other) {
+    site at;
+    for (int number = 0; number < 50; ++number) {
+        at.visitors.emplace_back();
+        at.elsewhere.here().spawn(
+            dial(&at.visitors.back(), at.server.address().with_port(tls_port), nullptr, true));
+    }
+    at.world.run_for(11s);
+    BOOST_TEST(std::ranges::count(at.log, '\n') == net::log_options().messages_per_window);
+    at.ask(at.connect(at.elsewhere, tls_port), "*1\r\n$4\r\nPING\r\n");
+    BOOST_TEST(at.has_logged("the peer does not speak TLS: enable"));
+}
+
+BOOST_AUTO_TEST_CASE(a_tls_client_can_read_why_it_is_one_too_many) {
+    server_options limits;
+    limits.clients_max = 1;
+    site at({}, limits);
+    const std::string reply =
+        at.ask(at.connect(at.server, tls_port, true), set_request(300'000) + "GET a\r\n");
+    BOOST_TEST((reply == "+OK\r\n$300000\r\n" + std::string(300'000, 'v') + "\r\n"));
+    BOOST_TEST(at.connect(at.server, tls_port, true).received ==
+               "-ERR max number of clients reached\r\n<end>");
+}
+
+BOOST_AUTO_TEST_SUITE_END()
+
+} // namespace resp
