@@ -3,6 +3,7 @@
 #include <phoenix/net/error.hpp>
 #include <phoenix/net/loop.hpp>
 #include <phoenix/net/sleep.hpp>
+#include <phoenix/net/tls/detail/engine.hpp>
 #include <phoenix/net/tls/detail/setup.hpp>
 
 #include <string>
@@ -15,6 +16,16 @@ tls_context::tls_context(const tls_credentials& credentials, const tls_options& 
 
 void tls_context::replace(const tls_credentials& credentials) {
     setup_ = std::make_shared<detail::tls_setup>(credentials, setup_->options());
+}
+
+tls_certificate tls_context::certificate() const {
+    return detail::describe(*setup_->first_identity().certificate);
+}
+
+void tls_context::verify_identity(wall_time when) const {
+    for (const bool is_server : {true, false}) {
+        detail::tls_engine::verify(*setup_, setup_->first_identity(), is_server, when);
+    }
 }
 
 task<> tls_context::watch(tls_files files, nanoseconds interval) {

@@ -12,6 +12,7 @@
 #include <phoenix/net/time.hpp>
 #include <phoenix/net/tls/credentials.hpp>
 #include <phoenix/net/tls/options.hpp>
+#include <phoenix/net/tls/session.hpp>
 
 #include <memory>
 
@@ -36,6 +37,13 @@ public:
     /// Reads the files at intervals, and calls replace() if they have changed. Logs each change, and each error; after
     /// an error, the present credentials stay. Runs until it is cancelled. The context must outlive the task.
     [[nodiscard]] task<> watch(tls_files files, nanoseconds interval);
+
+    /// Returns the certificate of the first identity. Throws errc::invalid_options if there is none.
+    [[nodiscard]] tls_certificate certificate() const;
+
+    /// Throws like a handshake if a peer with the same authorities and revocations would refuse the first identity at
+    /// the time `when`, as that of a server or of a client.
+    void verify_identity(wall_time when) const;
 
     /// For tls_stream.
     [[nodiscard]] const std::shared_ptr<detail::tls_setup>& setup() const noexcept { return setup_; }

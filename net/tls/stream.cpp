@@ -253,19 +253,23 @@ task<tls_stream> tls_stream::connect(stream socket, const tls_context& context, 
     return shake_hands(std::move(socket), context.setup(), std::move(server_name));
 }
 
+task<tls_stream> tls_stream::connect_to_any(stream socket, const tls_context& context) {
+    return shake_hands(std::move(socket), context.setup(), "the server", false);
+}
+
 task<tls_stream> tls_stream::accept(stream socket, const tls_context& context) {
     return shake_hands(std::move(socket), context.setup(), std::nullopt);
 }
 
 task<tls_stream> tls_stream::shake_hands(stream socket, std::shared_ptr<detail::tls_setup> setup,
-                                         std::optional<std::string> server_name) {
+                                         std::optional<std::string> server_name, bool checks_name) {
     if (!socket.is_open()) {
         throw_error(errc::closed, "TLS handshake");
     }
     const std::string address = address_of_peer(socket);
     std::optional<detail::tls_engine::target> server;
     if (server_name) {
-        server = detail::tls_engine::target{*server_name, address};
+        server = detail::tls_engine::target{*server_name, address, checks_name};
     }
     tls_stream made(std::make_shared<tls_connection>(std::move(socket), setup, server));
     try {
@@ -297,6 +301,15 @@ tls_stream::~tls_stream() {
 
 tls_session tls_stream::session() const {
     return opened(connection_).engine.session();
+}
+
+void tls_stream::verify_peer(const tls_context& context) const {
+    const tls_connection& own = opened(connection_);
+    own.engine.verify_peer(*context.setup(), own.socket.owner().wall_now());
+}
+
+void tls_stream::export_key(std::string_view label, std::span<std::byte> out) const {
+    opened(connection_).engine.export_key(label, out);
 }
 
 task<std::span<const std::byte>> tls_stream::read_some() {

@@ -39,6 +39,9 @@ public:
     [[nodiscard]] static task<tls_stream> connect(stream socket, const tls_context& context,
                                                   std::string server_name);
 
+    /// Like connect(), but accepts a server with any name, and resumes no session. The caller must check session().peer.
+    [[nodiscard]] static task<tls_stream> connect_to_any(stream socket, const tls_context& context);
+
     /// Performs the handshake as the server. Call it in the connection's own task, so that a slow client delays no other.
     [[nodiscard]] static task<tls_stream> accept(stream socket, const tls_context& context);
 
@@ -52,6 +55,13 @@ public:
 
     /// Throws errc::closed if the stream is not open.
     [[nodiscard]] tls_session session() const;
+
+    /// Checks the peer's certificate again, with the present credentials of `context` and the loop's wall clock. Throws
+    /// like a handshake. A server loses the intermediate certificates if it resumes a session, and so may fail then.
+    void verify_peer(const tls_context& context) const;
+
+    /// Fills `out` with bytes that only the two ends of this connection know (RFC 8446, section 7.5).
+    void export_key(std::string_view label, std::span<std::byte> out) const;
 
     /// An empty span means that the peer has ended its side with close_notify, so all data has arrived. If the
     /// connection ends without that, throws tls_errc::truncated after the last complete record.
@@ -96,7 +106,8 @@ private:
         : connection_(std::move(connection)) {}
 
     [[nodiscard]] static task<tls_stream> shake_hands(stream socket, std::shared_ptr<detail::tls_setup> setup,
-                                                      std::optional<std::string> server_name);
+                                                      std::optional<std::string> server_name,
+                                                      bool checks_name = true);
 
     /// Shared with waiting tasks, so that they can outlive the stream.
     std::shared_ptr<detail::tls_connection> connection_;

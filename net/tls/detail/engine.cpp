@@ -75,7 +75,7 @@ tls_engine::tls_engine(std::shared_ptr<tls_setup> setup, output& out, wall_time 
     SSL_set_msg_callback(ssl, &check_message);
     SSL_CTX_sess_set_new_cb(SSL_get_SSL_CTX(ssl), &keep_session);
     SSL_CTX_set_session_ticket_cb(SSL_get_SSL_CTX(ssl), nullptr, &check_ticket, nullptr);
-    if (server) {
+    if (server && server->checks_name) {
         set_server(*server);
     }
 }
@@ -175,7 +175,7 @@ int tls_engine::check_certificate(int is_valid, X509_STORE_CTX* verification) no
     }
     const auto* const ssl = static_cast<const SSL*>(
         X509_STORE_CTX_get_ex_data(verification, SSL_get_ex_data_X509_STORE_CTX_idx()));
-    if (refused != nullptr && X509_up_ref(refused) == 1) {
+    if (ssl != nullptr && refused != nullptr && X509_up_ref(refused) == 1) {
         engine_of(ssl).refused_.reset(refused);
     }
     return 0;
@@ -320,8 +320,9 @@ std::exception_ptr tls_engine::explain_failure() {
         return std::make_exception_ptr(std::system_error(
             tls_errc::protocol_violation, "a renegotiation, or too many key updates or tickets"));
     }
-    return std::make_exception_ptr(refused_ ? certificate_failure(*ssl_, *refused_)
-                                            : protocol_failure(is_established_));
+    return std::make_exception_ptr(refused_
+                                       ? certificate_failure(SSL_get_verify_result(ssl_.get()), *refused_)
+                                       : protocol_failure(is_established_));
 }
 
 void tls_engine::throw_if_failed() const {
@@ -347,6 +348,40 @@ tls_session tls_engine::session() const {
         made.peer = describe(*peer);
     }
     return made;
+}
+
+// --- After the handshake.
+
+void tls_engine::verify_peer(const tls_setup& trusted, wall_time now) const {
+    const SSL* const ssl = ssl_.get();
+    verify(trusted, {SSL_get0_peer_certificate(ssl), SSL_get_peer_cert_chain(ssl)}, SSL_is_server(ssl) == 0,
+           now);
+}
+
+void tls_engine::verify(const tls_setup& trusted, tls_setup::chain chain, bool is_server, wall_time now) {
+    if (chain.certificate == nullptr) {
+        throw_error(tls_errc::certificate_missing, "verifying a certificate");
+    }
+    const owned<X509_STORE_CTX> verification = allocated(X509_STORE_CTX_new());
+    X509_STORE_CTX* const raw = verification.get();
+    if (X509_STORE_CTX_init(raw, trusted.authorities(), chain.certificate, chain.intermediates) != 1 ||
+        X509_STORE_CTX_set_default(raw, is_server ? "ssl_server" : "ssl_client") != 1) {
+        throw std::bad_alloc();
+    }
+    X509_STORE_CTX_set_time(raw, 0, std::chrono::floor<std::chrono::seconds>(now).time_since_epoch().count());
+    X509_STORE_CTX_set_verify_cb(raw, &check_certificate);
+    if (X509_verify_cert(raw) != 1) {
+        const X509* const refused = X509_STORE_CTX_get_current_cert(raw);
+        throw certificate_failure(X509_STORE_CTX_get_error(raw),
+                                  *(refused != nullptr ? refused : chain.certificate));
+    }
+}
+
+void tls_engine::export_key(std::string_view label, std::span<std::byte> out) const {
+    if (SSL_export_keying_material(ssl_.get(), reinterpret_cast<unsigned char*>(out.data()), out.size(),
+                                   label.data(), label.size(), nullptr, 0, 0) != 1) {
+        throw_error(errc::invalid_options, "exporting a key from TLS: " + take_openssl_error());
+    }
 }
 
 } // namespace phoenix::net::detail

@@ -20,6 +20,7 @@
 #include <optional>
 #include <span>
 #include <string>
+#include <string_view>
 
 namespace phoenix::net::detail {
 
@@ -42,6 +43,7 @@ public:
         std::string name;
         /// Servers that share a name do not share their sessions.
         std::string address;
+        bool checks_name = true;
     };
 
     /// Acts as a server if `server` is empty. Certificates must be valid at `now`.
@@ -88,6 +90,14 @@ public:
     [[nodiscard]] tls_session session() const;
 
     [[nodiscard]] bool has_partial_record() const noexcept;
+
+    /// Throws if a handshake at `now`, with the authorities and revocations of `trusted`, would refuse the peer.
+    void verify_peer(const tls_setup& trusted, wall_time now) const;
+
+    /// Throws if such a handshake would refuse `chain` as that of a server (`is_server`), or of a client.
+    static void verify(const tls_setup& trusted, tls_setup::chain chain, bool is_server, wall_time now);
+
+    void export_key(std::string_view label, std::span<std::byte> out) const;
 
 private:
     // Key updates and tickets are small, but expensive. So a peer may send 32 at once, and then one for every 16 records.

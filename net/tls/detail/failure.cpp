@@ -80,9 +80,8 @@ namespace {
 
 } // namespace
 
-std::system_error certificate_failure(SSL& ssl, const X509& refused) {
+std::system_error certificate_failure(long result, const X509& refused) {
     ERR_clear_error();
-    const long result = SSL_get_verify_result(&ssl);
     const tls_errc code = code_of_verification(result);
     const tls_certificate found = describe(refused);
     const std::string cause = code == tls_errc::wrong_name ? "it has " + host_names_of(found)

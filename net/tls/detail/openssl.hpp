@@ -37,6 +37,8 @@ struct openssl_deleter {
 
     void operator()(X509_CRL* gone) const noexcept { X509_CRL_free(gone); }
 
+    void operator()(X509_STORE_CTX* gone) const noexcept { X509_STORE_CTX_free(gone); }
+
     void operator()(STACK_OF(X509) * gone) const noexcept { sk_X509_pop_free(gone, X509_free); }
 
     void operator()(STACK_OF(X509_CRL) * gone) const noexcept { sk_X509_CRL_pop_free(gone, X509_CRL_free); }

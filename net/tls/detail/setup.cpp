@@ -149,6 +149,13 @@ tls_setup::identity tls_setup::parse(const tls_identity& texts) {
     return made;
 }
 
+tls_setup::chain tls_setup::first_identity() const {
+    if (identities_.empty()) {
+        throw_error(errc::invalid_options, "expected a certificate in tls_credentials::identities");
+    }
+    return {identities_.front().certificate.get(), identities_.front().intermediates.get()};
+}
+
 // --- Connections.
 
 owned<SSL> tls_setup::make_client() const {

@@ -31,6 +31,18 @@ public:
         return credentials == source_;
     }
 
+    /// A view of a certificate, which may be null, and of the certificates that were presented with it.
+    struct chain {
+        X509* certificate = nullptr;
+        STACK_OF(X509) * intermediates = nullptr;
+    };
+
+    /// Throws errc::invalid_options if there is no identity.
+    [[nodiscard]] chain first_identity() const;
+
+    /// Also contains the revocation lists.
+    [[nodiscard]] X509_STORE* authorities() const noexcept { return SSL_CTX_get_cert_store(context_.get()); }
+
     /// These throw errc::invalid_options if the credentials lack a part that the role needs.
     [[nodiscard]] owned<SSL> make_client() const;
     [[nodiscard]] owned<SSL> make_server() const;
