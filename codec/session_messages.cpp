@@ -97,7 +97,8 @@ frame encode(const hello& message, const limits& bounds) {
     const auto cluster = out.text(message.cluster);
     const auto nonce = out.column(std::span(message.nonce));
     return out.finish(wire::CreateHello(out.flat(), message.wire_min, message.wire_max, cluster,
-                                        message.self.node, message.self.incarnation, message.wall_us, nonce),
+                                        message.self.node, message.self.incarnation, message.wall_us, nonce,
+                                        message.features),
                       wire::HelloIdentifier());
 }
 
@@ -110,7 +111,8 @@ hello decode<hello>(std::span<const std::byte> payload, const limits& bounds) {
             .cluster = std::string(text(flat.cluster())),
             .self = {flat.node(), flat.incarnation()},
             .wall_us = flat.wall_us(),
-            .nonce = exactly<32>("hello.nonce", flat.nonce())};
+            .nonce = exactly<32>("hello.nonce", flat.nonce()),
+            .features = flat.features()};
 }
 
 frame encode(const proof& message, const limits& bounds) {

@@ -17,6 +17,16 @@
 
 namespace phoenix::codec {
 
+/// Bits of hello::features. Unlike those of a welcome, they are covered by the proofs.
+namespace hello_feature {
+
+/// The sender authenticates the frames after its proof, if the peer does so, too. Never set on a connection with TLS.
+inline constexpr std::uint64_t frame_authentication = 1;
+/// The sender has no secret, and relies on its certificate. Only set on a connection with TLS.
+inline constexpr std::uint64_t no_secret = 2;
+
+} // namespace hello_feature
+
 /// The first message of a connection: the sender's identity and the wire versions that it supports.
 struct hello {
     static constexpr frame_kind kind = frame_kind::hello;
@@ -28,6 +38,7 @@ struct hello {
     /// The cluster's time, in microseconds since 1970; 0 while the sender is still loading its state.
     std::uint64_t wall_us = 0;
     std::array<std::byte, 32> nonce{};
+    std::uint64_t features = 0;
 
     friend bool operator==(const hello&, const hello&) = default;
 };

@@ -36,6 +36,7 @@ handshake_options handshake_of(const node_options& how, const type_registry& typ
     made.frames = how.delta.frames;
     made.software = how.software;
     made.accepts_traces = how.tracing.writes_max > 0;
+    made.security = how.security;
     return made;
 }
 
@@ -58,7 +59,9 @@ void node_options::validate() const {
     constexpr std::size_t memory_min = 16UL * 1024 * 1024;
     expect(memory_max == 0 || memory_max >= memory_min, "memory_max", "0, or at least 16 MiB");
     expect(updates_kept <= 100'000, "updates_kept", "at most 100,000");
-    detail::handshake_of(*this, type_registry(), {id, 1}).validate();
+    const handshake_options greeting = detail::handshake_of(*this, type_registry(), {id, 1});
+    greeting.validate();
+    static_cast<void>(credentials_of(greeting));
     session.validate();
     delta.validate();
     repair.validate();
@@ -188,6 +191,10 @@ std::shared_ptr<presence_registry> node::rooms() noexcept {
 
 bool node::is_suspected(std::uint64_t node) const noexcept {
     return impl_->is_suspected(node);
+}
+
+void node::replace_credentials(const net::tls_credentials& credentials) {
+    impl_->sessions().replace_credentials(credentials);
 }
 
 void node::cut(std::uint64_t node) {

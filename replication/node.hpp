@@ -44,6 +44,7 @@
 #include <phoenix/replication/object.hpp>
 #include <phoenix/replication/peer_feed.hpp>
 #include <phoenix/replication/presence/presence_options.hpp>
+#include <phoenix/replication/session/security_options.hpp>
 #include <phoenix/replication/session/session_options.hpp>
 #include <phoenix/replication/store/object_store.hpp>
 #include <phoenix/replication/store/type_registry.hpp>
@@ -107,7 +108,8 @@ struct node_options {
     std::uint64_t incarnation = 0;
     /// Name of the cluster, not empty. Nodes of other clusters are refused.
     std::string cluster = {};
-    /// Secret that all nodes of the cluster share: at least 16 bytes, preferably 32 random ones.
+    /// Secret that all nodes of the cluster share: at least 16 bytes, preferably 32 random ones. May be empty if
+    /// `security` requires TLS.
     std::string secret = {};
     /// Additional secrets, at most 15. Peers may authenticate with them, and this node tries them if a peer rejects
     /// `secret`. To change the secret without an outage, add the new secret here on all nodes, then swap it with
@@ -146,8 +148,10 @@ struct node_options {
     trace_options tracing = {};
     failure_detector_options detector = {};
     presence_options presence = {};
+    security_options security = {};
 
-    /// Throws errc::invalid_options with the name of the invalid field. Does not check addresses and types.
+    /// Throws errc::invalid_options with the name of the invalid field. Does not check addresses and types. Throws
+    /// net::tls_errc::invalid_credentials if the TLS credentials are malformed, or are not those of this node.
     void validate() const;
 };
 
@@ -335,6 +339,11 @@ public:
 
     /// True if the heartbeats of a node are overdue (membership/failure_detector.hpp). False if it was never linked.
     [[nodiscard]] bool is_suspected(std::uint64_t node) const noexcept;
+
+    /// Uses other TLS credentials for new links. Within security_options::check_interval, links whose peers they revoke
+    /// or no longer trust are closed. After a change of the certificate, the links are opened again, one at a time.
+    /// Throws like node_options::validate(), and then changes nothing. Watched files undo this call.
+    void replace_credentials(const net::tls_credentials& credentials);
 
     /// Ends the link to a node and refuses new ones until heal(). Simulates a partition.
     void cut(std::uint64_t node);

@@ -16,6 +16,7 @@
 #include <phoenix/replication/session/link_totals.hpp>
 #include <phoenix/replication/session/mesh_counters.hpp>
 #include <phoenix/replication/session/refusal_status.hpp>
+#include <phoenix/replication/session/security_options.hpp>
 #include <phoenix/replication/session/target_status.hpp>
 
 #include <cstddef>
@@ -49,6 +50,7 @@ struct link_status {
     /// The state transfers to and from the peer; empty if there is none.
     std::optional<transfer_status> outgoing_transfer;
     std::optional<transfer_status> incoming_transfer;
+    link_protection protection = link_protection::none;
 };
 
 struct peer_status {

@@ -5,6 +5,7 @@
 #include <phoenix/net/deadline.hpp>
 #include <phoenix/replication/core/error.hpp>
 #include <phoenix/replication/session/greeter.hpp>
+#include <phoenix/replication/session/link_credentials.hpp>
 #include <phoenix/replication/session/socket_transport.hpp>
 
 #include <array>
@@ -38,6 +39,8 @@ public:
     who.compressions = 0;
     who.software = "phoenix visitor";
     who.is_visitor = true;
+    who.security = how.security;
+    who.validate();
     return who;
 }
 
@@ -45,13 +48,14 @@ public:
 
 struct visitor::connection {
     connection(net::loop& owner, const visitor_options& how)
-        : who(identity_of(owner, how)), deadline(how.deadline), doorman(owner, who, options, view, counters) {
-    }
+        : who(identity_of(owner, how)), deadline(how.deadline), credentials(credentials_of(who)),
+          doorman(owner, who, options, view, counters, credentials.get()) {}
 
     const handshake_options who;
     const session_options options;
     const net::nanoseconds deadline;
     const no_view view;
+    const std::unique_ptr<link_credentials> credentials;
     mesh_counters counters;
     greeter doorman;
     std::optional<frame_stream> frames;
@@ -59,9 +63,7 @@ struct visitor::connection {
 };
 
 visitor::visitor(net::loop& owner, visitor_options how)
-    : connection_(std::make_unique<connection>(owner, how)) {
-    connection_->who.validate();
-}
+    : connection_(std::make_unique<connection>(owner, how)) {}
 
 visitor::visitor(visitor&&) noexcept = default;
 visitor& visitor::operator=(visitor&&) noexcept = default;

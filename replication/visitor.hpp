@@ -15,6 +15,7 @@
 #include <phoenix/net/loop.hpp>
 #include <phoenix/net/task.hpp>
 #include <phoenix/net/time.hpp>
+#include <phoenix/replication/session/security_options.hpp>
 
 #include <chrono>
 #include <cstdint>
@@ -30,11 +31,13 @@ struct visitor_options {
     codec::limits frames = {};
     /// Timeout for connecting, and for each answer.
     net::nanoseconds deadline = std::chrono::seconds(20);
+    /// With TLS, the certificate needs the URI phoenix://CLUSTER/visitor. A visitor watches no files.
+    security_options security = {};
 };
 
 class visitor {
 public:
-    /// Throws errc::invalid_options.
+    /// Throws errc::invalid_options, or net::tls_errc::invalid_credentials.
     visitor(net::loop& owner, visitor_options how);
     visitor(visitor&&) noexcept;
     visitor& operator=(visitor&&) noexcept;

@@ -72,6 +72,7 @@ std::vector<link_status> link_rows(net::monotonic_time now, const delta_machine&
         row.address = connection->address();
         row.dialled = connection->side() == handshake::side::dialer;
         row.round_trip = connection->round_trip();
+        row.protection = connection->connection().protection();
         row.received_bytes = connection->total().received_bytes;
         row.sent_bytes = connection->total().sent_bytes;
         row.queued_bytes = connection->queued_bytes();

@@ -32,6 +32,14 @@ std::string to_text(close_reason reason) {
         return "this link is cut";
     case close_reason::not_member:
         return "not a member";
+    case close_reason::unprotected:
+        return "different protection of the link";
+    case close_reason::tls_failed:
+        return "TLS failed";
+    case close_reason::wrong_certificate:
+        return "a certificate for another identity";
+    case close_reason::altered:
+        return "data was altered on its way";
     }
     return "unknown reason";
 }

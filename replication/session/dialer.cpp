@@ -95,8 +95,10 @@ void dialer::log(const dial_result& result) {
         return;
     }
     // The text of a refusal can differ each time, so refusals are compared by reason and other failures by text.
-    const bool is_news =
-        result.refusal ? result.refusal != last_.refusal : last_.refusal || result.failure != last_.failure;
+    // Only the text tells the failures of TLS apart.
+    const bool is_news = result.refusal && result.refusal != close_reason::tls_failed
+                             ? result.refusal != last_.refusal
+                             : result.refusal != last_.refusal || result.failure != last_.failure;
     const net::log_level level = result.refusal ? net::log_level::warning : net::log_level::info;
     loop_.log(is_news ? level : net::log_level::debug, session_component, "dial_failed",
               "no link to " + where + ", retrying: " + result.failure,

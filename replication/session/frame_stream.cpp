@@ -1,5 +1,7 @@
 #include <phoenix/replication/session/frame_stream.hpp>
 
+#include <phoenix/replication/session/authenticated_transport.hpp>
+
 namespace phoenix::replication {
 
 net::task<std::optional<codec::received_frame>> frame_stream::read() {
@@ -16,6 +18,11 @@ net::task<std::optional<codec::received_frame>> frame_stream::read() {
             co_return std::nullopt;
         }
     }
+}
+
+void frame_stream::authenticate(const record_keys& keys) {
+    transport_ =
+        std::make_unique<authenticated_transport>(std::move(transport_), keys, std::exchange(arrived_, {}));
 }
 
 std::optional<codec::received_frame> frame_stream::next_unpacked() {

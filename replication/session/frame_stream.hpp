@@ -24,6 +24,8 @@
 
 namespace phoenix::replication {
 
+struct record_keys;
+
 class frame_stream {
 public:
     frame_stream(std::unique_ptr<transport> connection, const codec::limits& bounds)
@@ -59,6 +61,12 @@ public:
         bounds_ = bounds;
         reader_.set_limits(bounds);
     }
+
+    /// Sends and expects all further frames in authenticated records. Call between two reads, and between two writes.
+    void authenticate(const record_keys& keys);
+
+    /// Continues on another transport. Precondition: nothing was read yet.
+    void replace(std::unique_ptr<transport> connection) noexcept { transport_ = std::move(connection); }
 
     [[nodiscard]] transport& connection() noexcept { return *transport_; }
 

@@ -3,6 +3,9 @@
 #include <phoenix/config.hpp>
 #include <phoenix/net/deadline.hpp>
 #include <phoenix/net/error.hpp>
+#include <phoenix/net/tls/error.hpp>
+#include <phoenix/net/when_any.hpp>
+#include <phoenix/replication/session/tls_transport.hpp>
 
 #include <algorithm>
 #include <string>
@@ -23,6 +26,24 @@ constexpr std::uint32_t stranger_frame_bytes_max = 4096;
     return bounds;
 }
 
+/// Turns a failure of TLS into a refusal. `is_in_tls` is true during the TLS handshake.
+[[nodiscard]] std::exception_ptr as_refusal(const std::exception_ptr& failure, bool is_in_tls) {
+    const auto error = failure_as<std::system_error>(failure);
+    if (!error) {
+        return failure;
+    }
+    if (is_in_tls && error->code() == net::errc::timed_out) {
+        return std::make_exception_ptr(handshake_refused(
+            close_reason::tls_failed, make_error_code(net::tls_errc::handshake_timed_out).message()));
+    }
+    // With TLS 1.3, a dialer learns only at its first read that its certificate was refused.
+    if (error->code().category() == net::tls_category() ||
+        (is_in_tls && error->code() == net::errc::end_of_stream)) {
+        return std::make_exception_ptr(handshake_refused(close_reason::tls_failed, error->what()));
+    }
+    return failure;
+}
+
 /// Returns the final frames to send after a failed handshake; none if the peer refused this node or has gone.
 [[nodiscard]] std::vector<codec::frame> parting_after(const handshake& state,
                                                       const std::exception_ptr& failure) {
@@ -41,24 +62,43 @@ constexpr std::uint32_t stranger_frame_bytes_max = 4096;
 
 } // namespace
 
+/// The handshake on one connection.
+struct greeter::attempt {
+    attempt(frame_stream& connection, handshake::side which, std::size_t secret_index, admission check)
+        : frames(connection), side(which), secret(secret_index), admit(std::move(check)) {}
+
+    /// Call before each frame is written: the authentication of frames begins after this side's proof.
+    void prepare(const codec::frame& next) {
+        if (std::exchange(follows_proof, next.kind() == codec::frame_kind::proof)) {
+            if (const std::optional<record_keys> keys = state->keys()) {
+                frames.authenticate(*keys);
+            }
+        }
+    }
+
+    frame_stream& frames;
+    const handshake::side side;
+    const std::size_t secret;
+    admission admit;
+    /// Empty until the transport is ready.
+    std::optional<handshake> state;
+    /// The incarnation in this side's hello.
+    std::uint64_t incarnation = 0;
+    bool is_in_tls = false;
+    bool follows_proof = false;
+};
+
 net::task<greeting> greeter::greet(frame_stream& frames, handshake::side side, std::size_t secret,
                                    admission admit) {
-    handshake::moment at;
-    at.time_us = view_.kept_time();
-    at.secret = secret;
-    loop_.random_bytes(at.nonce);
-    const std::uint64_t incarnation = who_.self.incarnation;
-    handshake state(
-        side, who_, at, [this](std::uint64_t node) { return view_.highest_incarnation(node); },
-        std::move(admit));
+    attempt with(frames, side, secret, std::move(admit));
     greeting met;
     try {
-        co_await shake_hands(frames, state, side);
-        met.welcomed = state.peer();
+        co_await shake_hands(with);
+        met.welcomed = with.state->peer();
     } catch (...) {
-        met.failure = std::current_exception();
+        met.failure = as_refusal(std::current_exception(), with.is_in_tls);
     }
-    if (who_.self.incarnation != incarnation && !net::loop::is_cancellation(met.failure) &&
+    if (with.state && who_.self.incarnation != with.incarnation && !net::loop::is_cancellation(met.failure) &&
         !PHOENIX_PLANTED(greeted_in_earlier_life)) {
         // This node changed its incarnation during the handshake. The handshake must fail: otherwise the peer would
         // wait forever for a report from the old incarnation, and send no changes. A refusal by the peer is ignored,
@@ -68,8 +108,9 @@ net::task<greeting> greeter::greet(frame_stream& frames, handshake::side side, s
             handshake_refused(close_reason::replaced, "node " + std::to_string(who_.self.node) +
                                                           " began another incarnation during the handshake"));
     }
-    if (met.failure) {
-        for (const codec::frame& each : parting_after(state, met.failure)) {
+    if (met.failure && with.state) {
+        for (const codec::frame& each : parting_after(*with.state, met.failure)) {
+            with.prepare(each);
             // The frame fits into the send buffer. Buffered data is still sent after the transport is destroyed.
             static_cast<void>(frames.try_write(each));
         }
@@ -77,26 +118,69 @@ net::task<greeting> greeter::greet(frame_stream& frames, handshake::side side, s
     if (net::loop::is_cancellation(met.failure)) {
         std::rethrow_exception(met.failure);
     }
-    met.peer = state.peer().replica;
-    met.is_proven = state.is_authenticated();
+    if (with.state) {
+        met.peer = with.state->peer().replica;
+        met.is_proven = with.state->is_authenticated();
+    }
     met.refusal = failure_as<handshake_refused>(met.failure);
     met.is_self = met.refusal && met.refusal->reason() == close_reason::own_node &&
-                  met.refusal->highest_incarnation() == incarnation;
+                  met.refusal->highest_incarnation() == with.incarnation;
     co_return met;
 }
 
-net::task<> greeter::shake_hands(frame_stream& frames, handshake& state, handshake::side side) {
-    frames.set_limits(stranger_limits(who_.frames));
+net::task<> greeter::shake_hands(attempt& with) {
+    with.frames.set_limits(stranger_limits(who_.frames));
     std::optional<stranger> place;
-    if (side == handshake::side::acceptor) {
+    if (with.side == handshake::side::acceptor) {
         // Peers that this node dials do not count towards the limit for strangers.
-        place.emplace(*this, frames.connection());
+        place.emplace(*this, with.frames);
     }
-    co_await net::with_deadline(exchange_frames(frames, state), options_.handshake_deadline);
+    net::nanoseconds time_left = options_.handshake_deadline;
+    if (credentials_ != nullptr) {
+        const net::monotonic_time began = loop_.now();
+        net::event never;
+        net::event& evicted = place ? place->evicted : never;
+        co_await net::with_deadline(net::when_any(secure(with), evicted.wait()), time_left);
+        if (evicted.is_set()) {
+            with.frames.connection().reset();
+            net::throw_error(net::errc::closed, "too many connections are in their handshakes");
+        }
+        time_left -= std::min(time_left, loop_.now() - began);
+    }
+    co_await net::with_deadline(exchange_frames(with), time_left);
 }
 
-net::task<> greeter::exchange_frames(frame_stream& frames, handshake& state) {
-    co_await frames.write(state.hello());
+net::task<> greeter::secure(attempt& with) {
+    net::stream* const socket = with.frames.connection().plain_socket();
+    PHOENIX_ASSERT(socket != nullptr, "TLS needs a socket");
+    const bool is_dialer = with.side == handshake::side::dialer;
+    if (is_dialer) {
+        with.is_in_tls = who_.security.tls != tls_mode::allowed;
+    } else {
+        with.is_in_tls = co_await begins_with_tls(socket);
+    }
+    if (with.is_in_tls) {
+        std::unique_ptr<transport> secured =
+            co_await tls_transport::start(std::move(*socket), credentials_, is_dialer);
+        with.frames.replace(std::move(secured));
+        with.is_in_tls = false;
+    }
+}
+
+net::task<> greeter::exchange_frames(attempt& with) {
+    frame_stream& frames = with.frames;
+    handshake::moment at;
+    at.time_us = view_.kept_time();
+    at.secret = with.secret;
+    at.channel = frames.connection().channel();
+    loop_.random_bytes(at.nonce);
+    with.incarnation = who_.self.incarnation;
+    handshake& state = with.state.emplace(
+        with.side, who_, at, [this](std::uint64_t node) { return view_.highest_incarnation(node); },
+        std::move(with.admit));
+    if (!state.lacks_tls()) {
+        co_await frames.write(state.hello());
+    }
     while (!state.is_complete()) {
         const std::optional<codec::received_frame> received = co_await frames.read();
         if (!received) {
@@ -107,6 +191,7 @@ net::task<> greeter::exchange_frames(frame_stream& frames, handshake& state) {
             frames.set_limits(who_.frames);
         }
         for (const codec::frame& each : answers) {
+            with.prepare(each);
             co_await frames.write(each);
         }
     }
@@ -114,7 +199,7 @@ net::task<> greeter::exchange_frames(frame_stream& frames, handshake& state) {
 
 // --- Strangers.
 
-greeter::stranger::stranger(greeter& owner, transport& connection) : owner_(owner), connection_(connection) {
+greeter::stranger::stranger(greeter& owner, frame_stream& frames) : owner_(owner), frames_(frames) {
     if (owner_.strangers_.size() >= owner_.options_.strangers_max) {
         owner_.evict_oldest_stranger();
     }
@@ -125,14 +210,14 @@ greeter::stranger::stranger(greeter& owner, transport& connection) : owner_(owne
 }
 
 greeter::stranger::~stranger() {
-    if (!is_evicted_) {
+    if (!evicted.is_set()) {
         owner_.strangers_.erase(place_);
     }
 }
 
 void greeter::stranger::evict() noexcept {
-    is_evicted_ = true;
-    connection_.reset();
+    evicted.set();
+    frames_.connection().reset();
 }
 
 void greeter::evict_oldest_stranger() {

@@ -5,11 +5,13 @@
 //   if (met.welcomed) { ... }                        // `frames` can carry a session with *met.welcomed
 //
 // A stranger can send only small frames, and has to finish the handshake in time. If too many strangers connect to this
-// node, the oldest of their connections is closed. Use only on the loop's thread.
+// node, the oldest of their connections is closed. Both limits include the TLS handshake, which comes first if
+// security_options::tls calls for it. Use only on the loop's thread.
 #pragma once
 
 #include <phoenix/codec/limits.hpp>
 #include <phoenix/crdt/replica.hpp>
+#include <phoenix/net/event.hpp>
 #include <phoenix/net/loop.hpp>
 #include <phoenix/net/task.hpp>
 #include <phoenix/replication/session/close_reason.hpp>
@@ -27,6 +29,8 @@
 #include <optional>
 
 namespace phoenix::replication {
+
+class link_credentials;
 
 /// The facts about the cluster that a handshake needs.
 class cluster_view {
@@ -60,10 +64,13 @@ public:
     /// A check of an authenticated peer. Throws handshake_refused to refuse the peer.
     using admission = std::function<void(const crdt::replica_id& peer)>;
 
-    /// All arguments must outlive the greeter. If `who.self` changes, handshakes in progress fail.
+    /// All arguments must outlive the greeter. If `who.self` changes, handshakes in progress fail. `credentials`
+    /// is null if TLS is off, and must also outlive the connections.
     greeter(net::loop& owner, const handshake_options& who, const session_options& how,
-            const cluster_view& view, mesh_counters& counters) noexcept
-        : loop_(owner), who_(who), options_(how), view_(view), counters_(counters) {}
+            const cluster_view& view, mesh_counters& counters,
+            const link_credentials* credentials = nullptr) noexcept
+        : loop_(owner), who_(who), options_(how), view_(view), counters_(counters),
+          credentials_(credentials) {}
 
     greeter(const greeter&) = delete;
     greeter& operator=(const greeter&) = delete;
@@ -80,7 +87,7 @@ public:
 private:
     class stranger {
     public:
-        stranger(greeter& owner, transport& connection);
+        stranger(greeter& owner, frame_stream& frames);
         stranger(const stranger&) = delete;
         stranger& operator=(const stranger&) = delete;
         ~stranger();
@@ -88,15 +95,21 @@ private:
         /// Closes the connection. Precondition: the greeter has removed this stranger from its list.
         void evict() noexcept;
 
+        /// Ends a TLS handshake, during which the transport does not own the socket.
+        net::event evicted;
+
     private:
         greeter& owner_;
-        transport& connection_;
+        frame_stream& frames_;
         std::list<stranger*>::iterator place_;
-        bool is_evicted_ = false;
     };
 
-    [[nodiscard]] net::task<> shake_hands(frame_stream& frames, handshake& state, handshake::side side);
-    [[nodiscard]] net::task<> exchange_frames(frame_stream& frames, handshake& state);
+    struct attempt;
+
+    [[nodiscard]] net::task<> shake_hands(attempt& with);
+    /// Puts TLS below the frames, if this node's mode and the peer's first bytes call for it.
+    [[nodiscard]] net::task<> secure(attempt& with);
+    [[nodiscard]] net::task<> exchange_frames(attempt& with);
     void evict_oldest_stranger();
 
     net::loop& loop_;
@@ -104,6 +117,7 @@ private:
     const session_options& options_;
     const cluster_view& view_;
     mesh_counters& counters_;
+    const link_credentials* credentials_;
     /// Oldest first; at most session_options::strangers_max.
     std::list<stranger*> strangers_;
 };

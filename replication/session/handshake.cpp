@@ -32,7 +32,10 @@ void handshake_options::validate() const {
     expect(self.incarnation != 0, "self.incarnation", "at least 1");
     expect(!cluster.empty() && cluster.size() <= frames.name_bytes_max, "cluster",
            "a name of 1 to frames.name_bytes_max bytes");
-    expect(secret.size() >= secret_bytes_min, "secret", "at least 16 bytes long");
+    security.validate();
+    const bool needs_secret =
+        security.tls != tls_mode::required || !secret.empty() || !secret_fallbacks.empty();
+    expect(!needs_secret || secret.size() >= secret_bytes_min, "secret", "at least 16 bytes long");
     expect(std::ranges::all_of(secret_fallbacks,
                                [](const std::string& each) { return each.size() >= secret_bytes_min; }),
            "secret_fallbacks", "secrets of at least 16 bytes");
@@ -59,6 +62,7 @@ handshake::handshake(side which, const handshake_options& how, const moment& at,
     mine.self = {how_.self.node, how_.self.incarnation};
     mine.wall_us = at_.time_us;
     mine.nonce = at_.nonce;
+    mine.features = hello_features();
     hello_ = codec::encode(mine, how_.frames);
     check_invariants();
 }
@@ -106,6 +110,7 @@ std::vector<codec::frame> handshake::answer(const codec::frame& frame) {
 std::vector<codec::frame> handshake::take_hello(const codec::frame& frame) {
     const auto theirs = codec::decode<codec::hello>(frame.payload(), how_.frames);
     peer_.replica = {theirs.self.node, theirs.self.incarnation};
+    check_certificate(theirs);
     if (theirs.wire_min > wire_version_max || theirs.wire_max < wire_version_min) {
         throw handshake_refused(close_reason::wire_version, "expected version " +
                                                                 std::to_string(wire_version_min) + " or " +
@@ -134,6 +139,7 @@ std::vector<codec::frame> handshake::take_hello(const codec::frame& frame) {
                                     " found a peer with its own id: give each node an id of its own",
                                 theirs.self.incarnation);
     }
+    agree_on_protection(theirs);
     their_hello_ = frame;
     their_time_us_ = theirs.wall_us;
     expected_ = expected::proof;
@@ -207,6 +213,12 @@ std::vector<codec::frame> handshake::parting(const handshake_refused& why) const
 
 std::vector<codec::frame> handshake::take_welcome(const codec::frame& frame) {
     auto theirs = codec::decode<codec::welcome>(frame.payload(), how_.frames);
+    if (at_.channel != nullptr && peer_.replica.node == codec::visitor_node &&
+        (theirs.features & codec::feature::visitor) == 0) {
+        throw handshake_refused(
+            close_reason::wrong_certificate,
+            "expected the holder of a visitor's certificate to be a visitor, found a node");
+    }
     if (is_previous_release()) {
         check_types(theirs.types);
         for (const codec::type_entry& each : theirs.types) {
@@ -254,40 +266,6 @@ void handshake::check_types(const std::vector<codec::type_entry>& theirs) const 
                                         " runs the previous release: upgrade all nodes together");
         }
     }
-}
-
-const std::string& handshake::secret_at(std::size_t number) const {
-    return number == 0 ? how_.secret : how_.secret_fallbacks[number - 1];
-}
-
-bool handshake::accept_mac(const digest256& theirs) {
-    if (side_ == side::dialer) {
-        // The acceptor must make its proof with the same secret as the dialer.
-        return equal_in_constant_time(theirs, mac_of(side::acceptor, secret_));
-    }
-    bool is_found = false;
-    // All secrets are compared, so that timing does not reveal which one matched.
-    for (std::size_t each = 0; each <= how_.secret_fallbacks.size(); ++each) {
-        if (equal_in_constant_time(theirs, mac_of(side::dialer, each))) {
-            secret_ = each;
-            is_found = true;
-        }
-    }
-    return is_found;
-}
-
-digest256 handshake::mac_of(side which, std::size_t secret) const {
-    const codec::frame& dialers = side_ == side::dialer ? hello_ : their_hello_;
-    const codec::frame& acceptors = side_ == side::dialer ? their_hello_ : hello_;
-    // The labels include their final zero byte.
-    static constexpr std::string_view dialer_label("phoenix dialer\0", 15);
-    static constexpr std::string_view acceptor_label("phoenix acceptor\0", 17);
-    const digest256 both = sha256({dialers.payload(), acceptors.payload()});
-    return hmac_sha256(secret_at(secret), which == side::dialer ? dialer_label : acceptor_label, both);
-}
-
-codec::frame handshake::proof_of(side which) const {
-    return codec::encode(codec::proof{mac_of(which, secret_)}, how_.frames);
 }
 
 codec::frame handshake::welcome(const std::vector<codec::type_entry>& types) const {

@@ -12,6 +12,9 @@
 // The secret is never sent, and a recorded proof is useless on any other connection. Until a peer has proved itself, it
 // is called a stranger, and can neither read nor change objects. codec/WIRE.md specifies the bytes.
 //
+// With TLS, the peer's certificate must name the identity in its hello, and the proofs also cover the TLS connection.
+// Without TLS, the hellos say whether the frames after the proofs are authenticated: see keys().
+//
 // If receive() refuses the peer, send parting() before you close the connection. Not thread-safe.
 #pragma once
 
@@ -21,8 +24,10 @@
 #include <phoenix/codec/member_messages.hpp>
 #include <phoenix/codec/session_messages.hpp>
 #include <phoenix/crdt/replica.hpp>
+#include <phoenix/replication/session/authenticated_transport.hpp>
 #include <phoenix/replication/session/close_reason.hpp>
 #include <phoenix/replication/session/mac.hpp>
+#include <phoenix/replication/session/security_options.hpp>
 
 #include <array>
 #include <chrono>
@@ -43,7 +48,8 @@ struct handshake_options {
     crdt::replica_id self;
     /// Name of the cluster, not empty. Nodes with a different cluster name are refused.
     std::string cluster;
-    /// Secret that all nodes of the cluster share: at least 16 bytes, preferably 32 random ones.
+    /// Secret that all nodes of the cluster share: at least 16 bytes, preferably 32 random ones. May be empty if TLS
+    /// is required.
     std::string secret;
     /// Additional secrets, used while the cluster rotates its secret. Peers may authenticate with them, and this node
     /// tries them if a peer rejects `secret`. The list has at most `secret_fallbacks_max` entries.
@@ -70,6 +76,7 @@ struct handshake_options {
     bool accepts_traces = false;
     /// The bits of codec::feature that optional protocols of this node have added.
     std::uint64_t added_features = 0;
+    security_options security;
 
     /// Throws errc::invalid_options with the name of the invalid field.
     void validate() const;
@@ -102,6 +109,8 @@ public:
         /// Index of the secret that a dialer authenticates with: 0 for `handshake_options::secret`, `n` for
         /// `secret_fallbacks[n - 1]`. A peer that rejects one secret may accept another.
         std::size_t secret = 0;
+        /// Null without TLS. Must outlive the handshake.
+        const certified_channel* channel = nullptr;
     };
 
     /// `highest_incarnation_of(node)` returns the latest known incarnation of a node, or 0. `admit(peer)` may
@@ -128,6 +137,16 @@ public:
         return expected_ == expected::welcome || expected_ == expected::nothing;
     }
 
+    /// True if this side requires TLS, but the connection lacks it. The hello must then not be sent, since it would tell
+    /// a stranger the cluster's name. receive() refuses the peer's hello.
+    [[nodiscard]] bool lacks_tls() const noexcept {
+        return how_.security.tls == tls_mode::required && at_.channel == nullptr;
+    }
+
+    /// Returns the keys that authenticate all frames after the proofs; nothing unless both hellos have announced that.
+    /// Precondition: this side's proof has been returned for sending.
+    [[nodiscard]] std::optional<record_keys> keys() const;
+
     /// The peer's identity is trustworthy once is_authenticated(). The other fields are empty until is_complete().
     [[nodiscard]] const session_peer& peer() const noexcept { return peer_; }
 
@@ -139,12 +158,17 @@ private:
     [[nodiscard]] std::vector<codec::frame> take_hello(const codec::frame& frame);
     [[nodiscard]] std::vector<codec::frame> take_proof(const codec::frame& frame);
     [[nodiscard]] std::vector<codec::frame> take_welcome(const codec::frame& frame);
+    /// These throw handshake_refused.
+    void check_certificate(const codec::hello& theirs) const;
+    void agree_on_protection(const codec::hello& theirs);
     /// Checks the types of a peer that runs the previous release. Throws handshake_refused if one is incompatible.
     void check_types(const std::vector<codec::type_entry>& theirs) const;
 
     [[nodiscard]] bool is_previous_release() const noexcept { return wire_version_ == 1; }
 
-    [[nodiscard]] const std::string& secret_at(std::size_t number) const;
+    [[nodiscard]] std::uint64_t hello_features() const noexcept;
+    [[nodiscard]] digest256 transcript() const;
+    [[nodiscard]] std::string_view secret_at(std::size_t number) const;
     [[nodiscard]] codec::frame proof_of(side which) const;
     [[nodiscard]] digest256 mac_of(side which, std::size_t secret) const;
     /// Returns true if the peer's proof is valid. An acceptor then adopts the secret that the peer used.
@@ -167,6 +191,9 @@ private:
     std::uint64_t their_time_us_ = 0;
     /// The latest version of the wire protocol that both sides know.
     std::uint16_t wire_version_ = 0;
+    bool authenticates_frames_ = false;
+    /// False if one side has no secret. The proofs then use an empty key.
+    bool uses_secret_ = true;
     session_peer peer_;
 };
 

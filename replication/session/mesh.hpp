@@ -12,6 +12,7 @@
 //   session_acceptor       accepts connections
 //   greeter                runs the handshake on dialled and accepted connections
 //   session_host           runs the sessions, and reports them to the mesh_handler
+//   certificate_watch      applies new TLS credentials, also to the sessions that are running
 //
 // session_table.hpp describes which of several connections to a node is kept. Use only on the loop's thread.
 #pragma once
@@ -20,6 +21,7 @@
 #include <phoenix/net/loop.hpp>
 #include <phoenix/net/scope.hpp>
 #include <phoenix/net/task.hpp>
+#include <phoenix/replication/session/certificate_watch.hpp>
 #include <phoenix/replication/session/directory.hpp>
 #include <phoenix/replication/session/greeter.hpp>
 #include <phoenix/replication/session/mesh_handler.hpp>
@@ -105,6 +107,9 @@ public:
         }
     }
 
+    /// See node::replace_credentials().
+    void replace_credentials(const net::tls_credentials& credentials) { certificates_.replace(credentials); }
+
     /// Begins another incarnation of this node. All sessions end and are opened again.
     void set_self(const crdt::replica_id& self);
 
@@ -119,6 +124,7 @@ private:
     session_acceptor acceptor_;
     session_opener opener_;
     directory directory_;
+    certificate_watch certificates_;
 };
 
 } // namespace phoenix::replication

@@ -11,6 +11,7 @@ mesh_state::mesh_state(net::loop& owner, handshake_options identity, session_opt
     : loop(owner), who(std::move(identity)), options(std::move(how)), handler(user), sessions(who.self.node) {
     who.validate();
     options.validate();
+    credentials = credentials_of(who);
 }
 
 void mesh_state::check_overtaken(const session_closed& closed) const {

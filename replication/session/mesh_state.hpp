@@ -4,16 +4,19 @@
 #include <phoenix/net/loop.hpp>
 #include <phoenix/replication/session/close_reason.hpp>
 #include <phoenix/replication/session/handshake.hpp>
+#include <phoenix/replication/session/link_credentials.hpp>
 #include <phoenix/replication/session/mesh_counters.hpp>
 #include <phoenix/replication/session/mesh_handler.hpp>
 #include <phoenix/replication/session/refusal_list.hpp>
 #include <phoenix/replication/session/session_options.hpp>
 #include <phoenix/replication/session/session_table.hpp>
 
+#include <memory>
+
 namespace phoenix::replication {
 
 struct mesh_state {
-    /// `owner` and `user` must outlive the state. Throws errc::invalid_options.
+    /// `owner` and `user` must outlive the state. Throws errc::invalid_options, and like link_credentials.
     mesh_state(net::loop& owner, handshake_options identity, session_options how, mesh_handler& user);
 
     /// Calls mesh_handler::overtaken() if the peer closed the connection because another process has this node's id.
@@ -26,6 +29,8 @@ struct mesh_state {
     session_table sessions;
     refusal_list refusals;
     mesh_counters counters;
+    /// Null if TLS is off.
+    std::unique_ptr<link_credentials> credentials;
 };
 
 } // namespace phoenix::replication

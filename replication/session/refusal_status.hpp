@@ -9,7 +9,7 @@
 namespace phoenix::replication {
 
 struct refusal_status {
-    /// The id that the node claimed.
+    /// The id that the node claimed; 0 if TLS failed before that.
     std::uint64_t node = 0;
     std::string address;
     std::string reason;

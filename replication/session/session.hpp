@@ -86,6 +86,8 @@ public:
 
     [[nodiscard]] const transport& connection() const noexcept { return frames_.connection(); }
 
+    [[nodiscard]] transport& connection() noexcept { return frames_.connection(); }
+
     struct traffic {
         std::uint64_t received_bytes = 0;
         std::uint64_t sent_bytes = 0;

@@ -78,6 +78,10 @@ void session_acceptor::record_refusal(const handshake_refused& refusal, const gr
     if (met.peer.node != 0) {
         is_news = state_.refusals.add({met.peer.node, address, refusal.what(), state_.loop.wall_now()},
                                       refusal.reason(), met.is_proven);
+    } else if (refusal.reason() == close_reason::tls_failed ||
+               refusal.reason() == close_reason::unprotected) {
+        // TLS fails before the peer names itself. Such peers share one row, so each refusal may be news.
+        state_.refusals.add({0, address, refusal.what(), state_.loop.wall_now()}, refusal.reason(), false);
     }
     const std::string reason = to_text(refusal.reason());
     // The log limits the messages per key. Each reason has its own key, so one reason cannot crowd out the others.

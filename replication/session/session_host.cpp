@@ -3,6 +3,7 @@
 #include <phoenix/config.hpp>
 #include <phoenix/net/error.hpp>
 #include <phoenix/net/loop.hpp>
+#include <phoenix/net/tls/error.hpp>
 #include <phoenix/replication/core/identity.hpp>
 
 #include <algorithm>
@@ -10,6 +11,20 @@
 #include <utility>
 
 namespace phoenix::replication {
+
+namespace {
+
+/// True if a session has ended because its data was altered, or because a certificate is no longer accepted.
+[[nodiscard]] bool is_alarming(const std::exception_ptr& end) {
+    if (const auto closed = failure_as<session_closed>(end)) {
+        return closed->reason() == close_reason::altered || closed->reason() == close_reason::tls_failed;
+    }
+    const auto error = failure_as<std::system_error>(end);
+    return error && error->code().category() == net::tls_category() &&
+           error->code() != net::tls_errc::truncated;
+}
+
+} // namespace
 
 /// Owns a session. The destructor removes the session and notifies the mesh_handler, unless run() has done so.
 class session_host::owned_session {
@@ -69,6 +84,8 @@ std::optional<handshake_refused> session_host::admit(session& added) {
     }
     continue_counts(added);
     state_.refusals.erase(peer.node);
+    // This may be the node that failed before it named itself. If not, that node is listed again at its next attempt.
+    state_.refusals.erase(0);
     ++state_.counters.sessions;
     state_.loop.log(added.peer().is_visitor() ? net::log_level::debug : net::log_level::info,
                     session_component, "link_up",
@@ -121,8 +138,10 @@ void session_host::log_end(const session& gone, const std::exception_ptr& end, b
     // A replacement is normal if two nodes dial each other.
     const auto closed = failure_as<session_closed>(end);
     const bool is_usual = gone.peer().is_visitor() || (closed && closed->reason() == close_reason::replaced);
-    state_.loop.log(is_usual ? net::log_level::debug : net::log_level::info, session_component, "link_down",
-                    who + " ended: " + why,
+    const net::log_level level = is_alarming(end) ? net::log_level::warning
+                                 : is_usual       ? net::log_level::debug
+                                                  : net::log_level::info;
+    state_.loop.log(level, session_component, "link_down", who + " ended: " + why,
                     {{"node", state_.who.self.node},
                      {"peer", gone.peer().replica.node},
                      {"address", gone.address()},

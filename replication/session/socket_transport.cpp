@@ -3,7 +3,9 @@
 #include <phoenix/net/connect.hpp>
 #include <phoenix/net/serve.hpp>
 #include <phoenix/net/stream.hpp>
+#include <phoenix/replication/session/close_reason.hpp>
 
+#include <algorithm>
 #include <array>
 #include <chrono>
 #include <cstddef>
@@ -71,14 +73,7 @@ public:
 
     [[nodiscard]] bool is_open() const noexcept override { return stream_.is_open(); }
 
-    [[nodiscard]] std::string peer_address() const override {
-        try {
-            return stream_.peer_endpoint().to_string();
-        } catch (const std::system_error&) {
-            // Once the peer has reset the connection, the kernel no longer knows the peer's address.
-            return "an unknown address";
-        }
-    }
+    [[nodiscard]] std::string peer_address() const override { return peer_address_of(stream_); }
 
     [[nodiscard]] std::uint64_t received_bytes() const noexcept override { return received_bytes_; }
 
@@ -87,27 +82,33 @@ public:
     [[nodiscard]] std::size_t queued_bytes() const noexcept override { return stream_.queued_bytes(); }
 
     [[nodiscard]] transport_progress progress() const noexcept override {
-        tcp_figures found;
-        socklen_t size = sizeof found;
-        // This call fails for simulated streams, which have no descriptor, and for Unix sockets.
-        if (::getsockopt(stream_.native_descriptor(), IPPROTO_TCP, TCP_INFO, &found, &size) != 0 ||
-            size < sizeof found) {
+        std::optional<transport_progress> found = kernel_progress_of(stream_);
+        if (!found) {
             return transport::progress();
         }
-        return {.written_bytes = sent_bytes_,
-                .delivered_bytes = found.acknowledged_bytes,
-                .waiting_bytes = found.unsent_bytes + stream_.queued_bytes(),
-                .bytes_a_second = found.delivery_rate,
-                .held_up_by_peer = std::chrono::microseconds(found.window_limited_us)};
+        found->written_bytes = sent_bytes_;
+        return *found;
     }
 
+    [[nodiscard]] net::stream* plain_socket() noexcept override { return &stream_; }
+
 private:
-    [[nodiscard]] std::span<const std::byte> counted(std::span<const std::byte> data) noexcept {
-        received_bytes_ += data.size();
+    [[nodiscard]] std::span<const std::byte> counted(std::span<const std::byte> data) {
+        const std::uint64_t before = std::exchange(received_bytes_, received_bytes_ + data.size());
+        if (before < opening_.size()) [[unlikely]] {
+            std::ranges::copy(data.first(std::min<std::size_t>(data.size(), opening_.size() - before)),
+                              opening_.begin() + before);
+            if (is_tls_opening(opening_)) {
+                throw handshake_refused(close_reason::unprotected,
+                                        "the peer uses TLS, but TLS is off at this node: allow it here");
+            }
+        }
         return data;
     }
 
     net::stream stream_;
+    /// The first bytes from the peer; zero until they arrive.
+    std::array<std::byte, opening_bytes> opening_{};
     std::uint64_t received_bytes_ = 0;
     std::uint64_t sent_bytes_ = 0;
 };
@@ -120,6 +121,34 @@ private:
 }
 
 } // namespace
+
+bool is_tls_opening(std::span<const std::byte> first) noexcept {
+    // A record of the type `handshake`, version 3.x, with a ClientHello. In a `hello` frame, byte 5 is the lane: 0.
+    return first.size() >= opening_bytes && first[0] == std::byte{22} && first[1] == std::byte{3} &&
+           first[5] == std::byte{1};
+}
+
+std::string peer_address_of(const net::stream& socket) {
+    try {
+        return socket.peer_endpoint().to_string();
+    } catch (const std::system_error&) {
+        // Once the peer has reset the connection, the kernel no longer knows the peer's address.
+        return "an unknown address";
+    }
+}
+
+std::optional<transport_progress> kernel_progress_of(const net::stream& socket) noexcept {
+    tcp_figures found;
+    socklen_t size = sizeof found;
+    if (::getsockopt(socket.native_descriptor(), IPPROTO_TCP, TCP_INFO, &found, &size) != 0 ||
+        size < sizeof found) {
+        return std::nullopt;
+    }
+    return transport_progress{.delivered_bytes = found.acknowledged_bytes,
+                              .waiting_bytes = found.unsent_bytes + socket.queued_bytes(),
+                              .bytes_a_second = found.delivery_rate,
+                              .held_up_by_peer = std::chrono::microseconds(found.window_limited_us)};
+}
 
 net::task<std::unique_ptr<transport>> connect_socket(net::endpoint peer, net::stream_options options) {
     net::stream connected = co_await net::connect(peer, options);

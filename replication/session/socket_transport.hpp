@@ -1,4 +1,4 @@
-// Transports over sockets. No other part of the session layer uses sockets directly.
+// Transports over sockets. No other part of the session layer uses sockets directly, except tls_transport.hpp.
 //
 //   std::unique_ptr<transport> peer = co_await connect_socket(address, options);
 //
@@ -15,10 +15,24 @@
 #include <phoenix/net/task.hpp>
 #include <phoenix/replication/session/transport.hpp>
 
+#include <cstddef>
 #include <functional>
 #include <memory>
+#include <optional>
+#include <span>
+#include <string>
 
 namespace phoenix::replication {
+
+/// The number of bytes that tell whether a dialer uses TLS.
+inline constexpr std::size_t opening_bytes = 6;
+
+[[nodiscard]] bool is_tls_opening(std::span<const std::byte> first) noexcept;
+
+[[nodiscard]] std::string peer_address_of(const net::stream& socket);
+
+/// Returns all figures but `written_bytes` and `write_time`; nothing for simulated streams and Unix sockets.
+[[nodiscard]] std::optional<transport_progress> kernel_progress_of(const net::stream& socket) noexcept;
 
 /// Connects to one address. Throws std::system_error as net::connect does.
 [[nodiscard]] net::task<std::unique_ptr<transport>> connect_socket(net::endpoint peer,

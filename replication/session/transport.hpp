@@ -11,12 +11,19 @@
 
 #include <phoenix/net/task.hpp>
 #include <phoenix/net/time.hpp>
+#include <phoenix/replication/session/security_options.hpp>
 
+#include <array>
 #include <cstddef>
 #include <cstdint>
 #include <optional>
 #include <span>
 #include <string>
+#include <vector>
+
+namespace phoenix::net {
+class stream;
+}
 
 namespace phoenix::replication {
 
@@ -34,6 +41,14 @@ struct transport_progress {
     net::nanoseconds held_up_by_peer{0};
     /// Total time for which the writer had to wait. Measured by the session, not by the transport.
     net::nanoseconds write_time{0};
+};
+
+/// The facts that TLS has established about a connection.
+struct certified_channel {
+    /// The URIs in the peer's certificate.
+    std::vector<std::string> peer_names;
+    /// Known only to the two ends of this connection (RFC 9266).
+    std::array<std::byte, 32> binding{};
 };
 
 class transport {
@@ -83,6 +98,14 @@ public:
                 .delivered_bytes = sent_bytes() - queued_bytes(),
                 .waiting_bytes = queued_bytes()};
     }
+
+    [[nodiscard]] virtual link_protection protection() const noexcept { return link_protection::none; }
+
+    /// Null without TLS.
+    [[nodiscard]] virtual const certified_channel* channel() const noexcept { return nullptr; }
+
+    /// The socket, for TLS to take over; null unless the bytes of this transport are those of a socket.
+    [[nodiscard]] virtual net::stream* plain_socket() noexcept { return nullptr; }
 };
 
 } // namespace phoenix::replication

@@ -130,7 +130,8 @@ inline hello some(random_frames& from) {
             .cluster = from.text(from.below(30)),
             .self = from.some_identity(),
             .wall_us = from.number(),
-            .nonce = from.array<32>()};
+            .nonce = from.array<32>(),
+            .features = low - 1U};
 }
 
 template <>

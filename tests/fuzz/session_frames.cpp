@@ -104,6 +104,8 @@ handshake_options greeting_of(const crdt::replica_id& self) {
     how.self = self;
     how.cluster = "fuzz";
     how.secret = "a secret of some length";
+    // right_proof() makes the proofs of links whose frames are not authenticated.
+    how.security.frames = frame_authentication::off;
     how.types = {{"counter", 1}, {"set", 2}};
     how.frames = bounds;
     how.window_bytes = bounds.frame_bytes_max;

@@ -6,6 +6,7 @@
 #include <phoenix/replication/anti_entropy/anti_entropy.hpp>
 #include <phoenix/replication/session/handshake.hpp>
 
+#include "../session/memory_transport.hpp"
 #include "lab.hpp"
 
 #include <boost/test/unit_test.hpp>
@@ -110,22 +111,44 @@ constexpr std::string_view block_mark = "```hex ";
     how.secret = "sixteen bytes or more";
     how.types = {{"set", types.at<text_set>().fingerprint()}};
     how.compressions = 0b11110;
+    how.security.frames = frame_authentication::off;
     return how;
 }
 
+/// Node 1 dials, and node 2 accepts.
+[[nodiscard]] handshake handshake_of(const handshake_options& how) {
+    handshake::moment fresh{.time_us = 1'000'000};
+    fresh.nonce.fill(static_cast<std::byte>(how.self.node));
+    return {how.self.node == 1 ? handshake::side::dialer : handshake::side::acceptor, how, fresh,
+            [](std::uint64_t /*node*/) -> std::uint64_t {
+                return 0;
+            }};
+}
+
+void authenticate_a_frame(examples& made) {
+    handshake_options dialers = options_of(1, lab_types());
+    handshake_options acceptors = options_of(2, lab_types());
+    dialers.security.frames = frame_authentication::preferred;
+    acceptors.security.frames = frame_authentication::preferred;
+    handshake dialer = handshake_of(dialers);
+    const handshake acceptor = handshake_of(acceptors);
+    made["authenticating-dialer-hello"] = copy_of(dialer.hello().bytes());
+    made["authenticating-acceptor-hello"] = copy_of(acceptor.hello().bytes());
+    made["authenticating-dialer-proof"] = copy_of(dialer.receive(acceptor.hello()).at(0).bytes());
+    auto [near, far] = memory_transport::connect(1024);
+    authenticated_transport records(std::move(near), dialer.keys().value(), {});
+    for (const std::uint64_t token : {6U, 7U}) {
+        BOOST_TEST_REQUIRE(records.try_write(codec::encode(codec::ping{token}).bytes()));
+        made["record"] = copy_of(far->try_read().value());
+    }
+}
+
 void shake_hands(examples& made) {
+    authenticate_a_frame(made);
     const handshake_options dialers = options_of(1, lab_types());
     const handshake_options acceptors = options_of(2, lab_types());
-    const auto at = [](std::uint8_t nonce) {
-        handshake::moment fresh{.time_us = 1'000'000};
-        fresh.nonce.fill(std::byte{nonce});
-        return fresh;
-    };
-    const auto unknown = [](std::uint64_t /*node*/) -> std::uint64_t {
-        return 0;
-    };
-    handshake dialer(handshake::side::dialer, dialers, at(1), unknown);
-    handshake acceptor(handshake::side::acceptor, acceptors, at(2), unknown);
+    handshake dialer = handshake_of(dialers);
+    handshake acceptor = handshake_of(acceptors);
     made["dialer-hello"] = copy_of(dialer.hello().bytes());
     made["acceptor-hello"] = copy_of(acceptor.hello().bytes());
     BOOST_TEST_REQUIRE(acceptor.receive(dialer.hello()).empty());

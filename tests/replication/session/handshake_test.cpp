@@ -302,7 +302,7 @@ BOOST_AUTO_TEST_CASE(an_acceptor_must_prove_that_it_knows_the_offered_secret) {
     // The same hellos, with a proof that was made with the leaked secret.
     handshake once_more(handshake::side::dialer, how, moment_of(1), nothing_known);
     (void)once_more.receive(acceptor.hello());
-    const digest256 both = sha256({dialer.hello().payload(), acceptor.hello().payload()});
+    const digest256 both = sha256({sha256({dialer.hello().payload()}), sha256({acceptor.hello().payload()})});
     const codec::proof forged{hmac_sha256(theirs.secret, std::string_view("phoenix acceptor\0", 17), both)};
     BOOST_TEST((why_refused(once_more, codec::encode(forged)) == close_reason::wrong_proof));
 }
