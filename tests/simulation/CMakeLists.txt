@@ -1,9 +1,9 @@
 # phoenix-sim, and a sample of seeds as tests. The simulated clusters replicate resp::redis_value, a type from
 # the RESP example.
 phoenix_sources(sources)
-add_executable(phoenix_sim ${sources})
+add_executable(phoenix_sim ${sources} ../net/test_authority.cpp)
 set_target_properties(phoenix_sim PROPERTIES OUTPUT_NAME phoenix-sim)
-target_link_libraries(phoenix_sim PRIVATE phoenix_warnings example_resp phoenix::sim_runner)
+target_link_libraries(phoenix_sim PRIVATE phoenix_warnings example_resp phoenix::sim_runner OpenSSL::SSL)
 # phoenix-sim reuses the precompiled header of the examples, and so needs the same flags.
 set_target_properties(phoenix_sim PROPERTIES POSITION_INDEPENDENT_CODE OFF)
 target_precompile_headers(phoenix_sim REUSE_FROM example_resp)
@@ -44,6 +44,8 @@ set(causal 1..10)
 set(placement 1..10)
 set(presence 1..40)
 set(tiers 1..30)
+set(relay 1..30)
+set(relay_tls 1..6 --twice)
 if(PHOENIX_SANITIZE)
   set(delta 1..4)
   set(delta_without_faults 1..2)
@@ -64,9 +66,11 @@ if(PHOENIX_SANITIZE)
   set(placement 1)
   set(presence 1..2)
   set(tiers 1)
+  set(relay 1..2)
+  set(relay_tls 1)
 endif()
 foreach(scenario IN ITEMS delta transfer streams files stop rolling overtaken clocks former repair forgetting sessions raft
-                          causal placement members presence tiers)
+                          causal placement members presence tiers relay relay_tls)
   phoenix_command_test(simulation/${scenario} phoenix_sim --scenario ${scenario} --jobs 2 --seeds ${${scenario}})
 endforeach()
 phoenix_command_test(simulation/delta_without_faults

@@ -133,6 +133,7 @@ replication::node_options cluster_shape::options_of(std::uint64_t id,
     how.id = id;
     how.cluster = "simulated";
     how.secret = "a secret of some length";
+    how.security.frames = replication::frame_authentication::off;
     how.listen = {net::endpoint::any_v4(port)};
     for (const std::size_t other : dialled) {
         // The simulator gives machine 7 the address 10.0.0.7.
@@ -148,6 +149,9 @@ replication::node_options cluster_shape::options_of(std::uint64_t id,
     how.store.key_bytes_max = delta.frames.key_bytes_max;
     // The checks compare whole states, which would differ while nodes are discarding the metadata of removals.
     how.forgetting.is_enabled = false;
+    if (adjust) {
+        adjust(how);
+    }
     return how;
 }
 
@@ -289,6 +293,9 @@ net::task<> cluster::write(net::sim::node& self, member& own) {
 }
 
 void cluster::write_once(net::sim::node& self, replication::node& peer) {
+    if (shape_.may_be_forged) {
+        check_origin(peer);
+    }
     const auto below = [&here = self.here()](std::uint64_t bound) {
         return here.random() % bound;
     };

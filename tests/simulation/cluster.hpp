@@ -53,6 +53,10 @@ struct cluster_shape {
     /// True if the first node's disk damages data. A write may then be lost if no other node has received it.
     bool has_damaged_disk = false;
     net::sim::journal_sink journal;
+    /// Changes the options of a node; may be empty.
+    std::function<void(replication::node_options&)> adjust;
+    /// If true, a node's content is checked before each write. Otherwise, a write would make forged content look genuine.
+    bool may_be_forged = false;
 
     /// Draws 3 to 7 nodes in any topology. Buffers may be so small that a returning node needs a state transfer.
     [[nodiscard]] static cluster_shape drawn_from(net::sim::random_source& random);
@@ -137,6 +141,9 @@ public:
 
     /// Checks the nodes' content. Returns the first error, or an empty string if the content is equal and correct.
     [[nodiscard]] std::string judge();
+
+    /// Records an error if a node holds something that no client has written.
+    void check_origin(const replication::node& peer);
 
     /// Returns an error if a node wrongly believes that a peer has a batch. If `is_complete` is true, each node must
     /// also know of every other node, and of all batches that the other node has.

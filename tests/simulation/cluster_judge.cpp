@@ -149,6 +149,16 @@ std::string cluster::judge() {
     return judge_counters(*all.front()->peer);
 }
 
+void cluster::check_origin(const replication::node& peer) {
+    const replication::object_store& objects = peer.objects();
+    for (std::size_t place = 0; place < objects.places(); ++place) {
+        const std::string key(objects.at(place).key());
+        if (!objects.read<redis_value>(key).leq(all_written_[key])) {
+            return blame("node " + std::to_string(peer.self().node) + " holds something that nobody wrote");
+        }
+    }
+}
+
 std::string cluster::judge_durable_writes(const replication::node& peer) const {
     const std::vector<std::string_view> members = peer.objects().read<redis_value>("durable").members();
     const std::set<std::string_view> kept(members.begin(), members.end());

@@ -237,6 +237,7 @@ private:
         how.id = own.id;
         how.cluster = "members";
         how.secret = "a secret of some length";
+        how.security.frames = replication::frame_authentication::off;
         how.listen = net::endpoint::any_v4(own.port);
         const member_machine& any = machines_[random_.below(machines_.size())];
         const bool has_moved = own.port != first_member_port;

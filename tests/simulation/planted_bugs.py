@@ -71,6 +71,7 @@ BUGS = {
     "lost_disk_votes": ("a member whose disk was emptied votes as before", "raft"),
     "delivered_past_gap": ("an operation is delivered although a dependency from another node is missing", "causal"),
     "presence_outlives_owner": ("a relayed heartbeat counts as new, so presence entries outlive their owner", "presence"),
+    "record_tag_unchecked": ("the MAC of a record is not checked", "relay"),
     "agreed_version_ignored": ("a consensus field accepts a state that was computed from an outdated version", "tiers"),
     "persistent_field_not_awaited": ("an update of a persistent field is done before it is on disk", "tiers"),
     "late_changes_dropped": ("a promotion to consensus drops the changes of the old tier", "tiers"),

@@ -126,6 +126,7 @@ private:
         made.how.id = place + 1;
         made.how.cluster = "presence";
         made.how.secret = "a secret of some length";
+        made.how.security.frames = replication::frame_authentication::off;
         made.how.listen = net::endpoint::any_v4(7000);
         made.how.clock_skew_max = 24h;
         made.how.life.handover_max = 100ms;

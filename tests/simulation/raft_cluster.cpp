@@ -99,6 +99,7 @@ raft_cluster::raft_cluster(std::uint64_t seed, const net::sim::plan& how, raft_s
         made.how.id = index;
         made.how.cluster = "raft";
         made.how.secret = "a secret of some length";
+        made.how.security.frames = replication::frame_authentication::off;
         made.how.listen = net::endpoint::any_v4(7000);
         made.how.peers = addresses;
         made.how.clock_skew_max = 24h;

@@ -55,6 +55,7 @@ struct tiers_shape {
         replication::node_options& node = drawn.node;
         node.cluster = "tiers";
         node.secret = "a secret of some length";
+        node.security.frames = replication::frame_authentication::off;
         node.listen = net::endpoint::any_v4(7000);
         for (std::uint64_t id = 1; id <= drawn.nodes; ++id) {
             node.members.push_back(id);
