@@ -20,6 +20,7 @@
 #include <vector>
 
 #include <CLI/CLI.hpp>
+#include <resp/link_flags.hpp>
 #include <resp/redis_value.hpp>
 #include <resp/secret_file.hpp>
 
@@ -34,6 +35,7 @@ struct diff_options {
     std::string cluster;
     std::string secret_file;
     bool explains = false;
+    replication::security_options security;
 };
 
 enum exit_code : int { equal = 0, different = 1, failed = 2 };
@@ -178,8 +180,9 @@ net::task<> connect(replication::visitor* to, std::string name) {
 }
 
 net::task<> compare(net::loop& here, diff_options how, exit_code* code) {
-    const std::vector<std::string> secrets = resp::read_secrets(how.secret_file);
-    const replication::visitor_options access{.cluster = how.cluster, .secret = secrets.front()};
+    const std::string secret = how.secret_file.empty() ? "" : resp::read_secrets(how.secret_file).front();
+    const replication::visitor_options access{
+        .cluster = how.cluster, .secret = secret, .security = how.security};
     replication::visitor first(here, access);
     replication::visitor second(here, access);
     co_await connect(&first, how.nodes[0]);
@@ -208,12 +211,13 @@ int main(int argc, char** argv) {
         ->required()
         ->expected(2);
     app.add_option("--cluster", how.cluster, "The cluster's name")->required();
-    app.add_option("--secret-file", how.secret_file, "A file whose first line is the secret of the cluster")
-        ->required();
+    app.add_option("--secret-file", how.secret_file, "A file whose first line is the secret of the cluster");
+    resp::link_flags links(app, "--node", "a certificate with the URI phoenix://CLUSTER/visitor");
     app.add_flag("--explain", how.explains, "Print the reason for each difference, and both values");
     exit_code code = failed;
     try {
         app.parse(argc, argv);
+        how.security = links.read(!how.secret_file.empty(), "--secret-file");
         net::loop here({.log = {.level = net::log_level::off}});
         here.run(compare(here, how, &code));
     } catch (const CLI::ParseError& e) {

@@ -101,6 +101,7 @@ void write(reply_writer& reply, const replication::link_status& link) {
         .add("address", std::string_view(link.address))
         .add("software", std::string_view(link.software))
         .add("dialled", link.dialled)
+        .add("protection", replication::to_text(link.protection))
         .add("round_trip_us", static_cast<std::uint64_t>(link.round_trip.count() / 1000))
         .add("received_bytes", link.received_bytes)
         .add("sent_bytes", link.sent_bytes)

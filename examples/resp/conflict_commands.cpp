@@ -31,8 +31,13 @@ template <class Number>
 [[nodiscard]] net::task<replication::conflict_client> visit_endpoint(const agents_cluster& agents,
                                                                      net::endpoint where) {
     net::loop& here = co_await net::this_loop();
+    replication::security_options security = agents.security;
+    if (!security.watched_files.identities.empty()) {
+        security.credentials = co_await net::read_credentials(security.watched_files);
+    }
     for (const std::string& secret : agents.secrets) {
-        replication::conflict_client client(here, {.cluster = agents.name, .secret = secret});
+        replication::conflict_client client(here,
+                                            {.cluster = agents.name, .secret = secret, .security = security});
         try {
             co_await client.connect(where);
             co_return client;

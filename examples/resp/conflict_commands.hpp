@@ -2,6 +2,7 @@
 #pragma once
 
 #include <phoenix/net/task.hpp>
+#include <phoenix/replication/session/security_options.hpp>
 
 #include "executor.hpp"
 
@@ -16,8 +17,10 @@ namespace resp {
 /// The cluster whose nodes PHOENIX.CONFLICTS may visit.
 struct agents_cluster {
     std::string name;
-    /// Tried in this order; not empty.
+    /// Tried in this order; not empty. An empty text stands for no secret.
     std::vector<std::string> secrets;
+    /// The watched files are read for each visit.
+    phoenix::replication::security_options security = {};
 };
 
 /// Visits the node that the request names, and writes the reply or an error. All arguments must stay valid until the

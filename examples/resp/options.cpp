@@ -6,6 +6,7 @@
 #include <phoenix/replication/telemetry/json_log.hpp>
 
 #include "access_flags.hpp"
+#include "link_flags.hpp"
 #include "metrics_server.hpp"
 #include "secret_file.hpp"
 
@@ -105,6 +106,7 @@ phoenix::replication::node_options peer_options::to_node_options() const {
         how.secret = secrets.front();
         how.secret_fallbacks.assign(secrets.begin() + 1, secrets.end());
     }
+    how.security = security;
     how.listen = listen;
     how.peers = peers;
     how.members = members;
@@ -203,18 +205,22 @@ parsed_options parse_options(int argc, char** argv) {
         ->check(CLI::Range(0, 1023));
     app.add_option("--cluster", made.cluster, "The cluster's name; nodes of other clusters are refused")
         ->required();
-    app.add_option(
-           "--secret-file", secret_file,
-           "A file with the secrets of the cluster, one per line. This node prefers the first, but accepts "
-           "peers that use any of them")
-        ->required();
+    const CLI::Option* const secret = app.add_option(
+        "--secret-file", secret_file,
+        "A file with the secrets of the cluster, one per line. This node prefers the first, but accepts "
+        "peers that use any of them. Required, unless TLS is");
+    link_flags links(app, "--node", "this node's certificate, which needs the URI phoenix://CLUSTER/node/ID");
+    links.add_modes(app);
     agents_cluster agents;
     std::string agents_secret_file;
     CLI::Option* const visited = app.add_option(
         "--agents-cluster", agents.name, "The name of the cluster whose nodes PHOENIX.CONFLICTS may visit");
-    visited->needs(app.add_option("--agents-secret-file", agents_secret_file,
-                                  "A file with the secrets of that cluster, one per line")
-                       ->needs(visited));
+    const CLI::Option* const agents_secret =
+        app.add_option("--agents-secret-file", agents_secret_file,
+                       "A file with the secrets of that cluster, one per line")
+            ->needs(visited);
+    link_flags visits(app, "--agents", "a certificate with the URI phoenix://AGENTS-CLUSTER/visitor");
+    app.get_option("--agents-certificate")->needs(visited);
     app.add_option("--log", level,
                    "The lowest level that is logged: trace, debug, info, warning, error or off")
         ->check(CLI::IsMember(levels))
@@ -333,15 +339,23 @@ parsed_options parse_options(int argc, char** argv) {
         made.durability = durabilities.at(kept);
         made.clients.commits_writes = !made.data.empty() && made.durability == durability::disk;
         made.compression = phoenix::replication::link_compression_of(compression).value();
-        made.secrets = load_secrets(secret_file, made);
+        made.security = links.read(secret->count() > 0, "--secret-file");
+        if (secret->count() > 0) {
+            made.secrets = load_secrets(secret_file, made);
+        }
         if (visited->count() > 0) {
             if (agents.name.empty()) {
                 throw std::invalid_argument("--agents-cluster: expected a name, found an empty text");
             }
-            agents.secrets = load_secrets(agents_secret_file, made);
+            agents.security = visits.read(agents_secret->count() > 0, "--agents-secret-file");
+            agents.secrets = agents_secret->count() > 0 ? load_secrets(agents_secret_file, made)
+                                                        : std::vector<std::string>(1);
             made.clients.agents = std::move(agents);
         }
         made.to_node_options().validate();
+        if (only_checks) {
+            verify_own_certificate(made.security);
+        }
     } catch (const CLI::ConfigError& e) {
         std::cerr << "phoenix-peer: --config: expected names of options and their values: " << e.what()
                   << '\n';

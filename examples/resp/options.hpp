@@ -34,6 +34,7 @@ struct peer_options {
     std::string cluster;
     /// Peers may use any of these secrets. This node tries the first one, and then the others if a peer rejects it.
     std::vector<std::string> secrets;
+    phoenix::replication::security_options security;
     phoenix::net::log_level log = phoenix::net::log_level::info;
     bool logs_json = false;
     phoenix::replication::link_compression compression = phoenix::replication::link_compression::automatic;
