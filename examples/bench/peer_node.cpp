@@ -24,6 +24,8 @@ replication::node_options node_with(std::uint64_t id, std::string secret) {
     how.id = id;
     how.cluster = "phoenix-bench";
     how.secret = std::move(secret);
+    // The figures describe the protocols themselves. `scripts/bench tls` measures the cost of protecting links.
+    how.security.frames = replication::frame_authentication::off;
     how.software = "phoenix-bench " PHOENIX_VERSION_STRING;
     // The data is not needed after the test, so the node does not wait for a peer to take it over.
     how.life.handover_max = std::chrono::milliseconds(1);

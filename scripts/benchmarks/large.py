@@ -11,7 +11,7 @@ from contextlib import ExitStack
 from benchmarks.programs import ProgramFailed, progress
 from benchmarks.resp import PEER, PeerPair, RedisPair, cpu_seconds, tools
 from benchmarks.result import Measured, Result, of_ratios, of_values
-from peers.processes import Cluster, Failed, within
+from peers.processes import Failed, UnprotectedCluster, within
 from peers.resp import Client, ReplyError, encode
 
 VALUE_BYTES = 16 << 20
@@ -148,7 +148,7 @@ def play(scene, pair, value):
 
 
 def play_peers(program, scene, value):
-    with Cluster(program, "bench") as cluster:
+    with UnprotectedCluster(program) as cluster:
         pair = PeerPair(cluster)
         for peer in cluster.peers if scene.has_disk else ():
             peer.command += ["--data", str(cluster.folder / f"data-{peer.number}")]
@@ -157,7 +157,7 @@ def play_peers(program, scene, value):
 
 
 def play_redis(program, scene, value):
-    with Cluster(program, "bench") as cluster:
+    with UnprotectedCluster(program) as cluster:
         pair = RedisPair(cluster.folder)
         cluster.others += [pair.server, pair.other]
         pair.start()

@@ -18,7 +18,7 @@ from benchmarks.durable import BARE_DISK
 from benchmarks.programs import ProgramFailed, Programs, progress
 from benchmarks.resp import PEER
 from benchmarks.result import Measured, of_ratios, of_values
-from peers.processes import HOST, Cluster, Failed, Process, free_ports, within
+from peers.processes import HOST, Failed, Process, UnprotectedCluster, free_ports, within
 
 PROGRAM = "phoenix_bench_raft"
 CLIENTS = (1, 16, 64, 256, 1024)
@@ -176,7 +176,7 @@ def measure(_, given, find_programs):
     rounds = []
     try:
         # The programs keep their data in the current directory.
-        with Cluster(programs.folder / PEER, "bench") as cluster, contextlib.chdir(cluster.folder):
+        with UnprotectedCluster(programs.folder / PEER) as cluster, contextlib.chdir(cluster.folder):
             idle = programs.lines(PROGRAM, "--only", "idle", "--seconds", str(5 * given.seconds))[0]["value"]
             etcd, peers = Etcd(cluster), Peers(cluster)
             for number in range(given.repeat):

@@ -11,7 +11,7 @@ from benchmarks.against import Step
 from benchmarks.programs import ProgramFailed, Programs, by_measure, measure_lines, progress
 from benchmarks.resp import OTHER_CPU, PEER, SERVER_CPU, cpu_seconds, on, pinned, tools
 from benchmarks.result import Measured, of_ratios, of_values
-from peers.processes import Cluster, free_ports
+from peers.processes import UnprotectedCluster, free_ports
 
 PROGRAM = "phoenix_bench_repair"
 
@@ -61,7 +61,7 @@ def sample_times(server, seconds):
 def time_writes(program, command, different, seconds):
     """Returns sample_times() of a peer to which clients write."""
     first, second = free_ports(2)
-    with Cluster(program) as cluster:
+    with UnprotectedCluster(program) as cluster:
         server = on(SERVER_CPU, cluster.add(1, first, [second], level="warning"))
         on(OTHER_CPU, cluster.add(2, second, [first], level="warning"))
         cluster.start()

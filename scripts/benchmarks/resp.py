@@ -17,7 +17,7 @@ from dataclasses import dataclass
 from benchmarks.against import Step, in_one_call
 from benchmarks.programs import ProgramFailed, progress
 from benchmarks.result import Measured, of_ratios
-from peers.processes import HOST, Cluster, Failed, Process, free_ports, within
+from peers.processes import HOST, Failed, Process, UnprotectedCluster, free_ports, within
 
 WRITES = ("set", "incr", "sadd", "hset")
 # The tests that redis-benchmark runs by default, without those on lists and sorted sets, and without SPOP.
@@ -185,7 +185,7 @@ def play_in_turns(pairs, scene, command, requests, slices):
 def compare_builds(folders, scene, command, requests):
     try:
         with ExitStack() as clusters:
-            pairs = [PeerPair(clusters.enter_context(Cluster(folder / PEER, "bench"))) for folder in folders]
+            pairs = [PeerPair(clusters.enter_context(UnprotectedCluster(folder / PEER))) for folder in folders]
             results = play_in_turns(pairs, scene, command, requests, 2 * (requests // scene.quick_requests))
     except (Failed, OSError) as failure:
         raise ProgramFailed(str(failure)) from None
@@ -225,7 +225,7 @@ def measure(_, given, find_programs):
                              "-P is the number of commands in flight on each connection.")
     found = {}
     try:
-        with Cluster(program, "bench") as cluster:
+        with UnprotectedCluster(program) as cluster:
             pairs = [PeerPair(cluster), RedisPair(cluster.folder)]
             cluster.others += [pairs[1].server, pairs[1].other]
             for pair in pairs:

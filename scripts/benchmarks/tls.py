@@ -1,6 +1,7 @@
 """The suite `tls`: throughput and round trips of tls_stream against a plain OpenSSL loop, and the memory of idle connections."""
 
 from benchmarks.programs import Programs, measure_lines
+from benchmarks.protection import measure_links
 from benchmarks.result import Measured, of_ratios, of_values
 
 PROGRAM = "phoenix_bench_tls"
@@ -20,4 +21,5 @@ def measure(_, given, find_programs):
                                               label="tls_stream", aim=">= 0.95"))
         elif label != "openssl":
             measured.results.append(of_values(f"{scene}: {label}", own, unit, scene=scene, label=label, aim="< 24"))
+    measure_links(programs, given, measured)
     return measured

@@ -218,3 +218,16 @@ class Cluster:
         for peer in self.peers:
             peer.ready()
         return self.peers
+
+
+class UnprotectedCluster(Cluster):
+    """A cluster whose frames are not authenticated, for benchmarks and recordings."""
+
+    def __init__(self, program, name="bench", secret=None):
+        super().__init__(program, name, secret)
+        # The program may be from an earlier release.
+        usage = subprocess.run([self.program, "--help"], capture_output=True, text=True).stdout
+        self.common = ("--frame-authentication", "off") if "--frame-authentication" in usage else ()
+
+    def add(self, *arguments, options=(), **more):
+        return super().add(*arguments, options=(*self.common, *options), **more)

@@ -30,7 +30,7 @@ phoenix_bench_program(phoenix_bench_tls "phoenix_bench_tls.cpp;../net/test_autho
 phoenix_bench_program(phoenix_bench_codec "phoenix_bench_codec.cpp;crdt/measure.cpp" phoenix::codec)
 set(crdt_parts crdt/measure.cpp crdt/or_set.cpp crdt/or_set_flatness.cpp crdt/maps.cpp crdt/sequence.cpp crdt/digest.cpp)
 phoenix_bench_program(phoenix_bench_crdt "phoenix_bench_crdt.cpp;${crdt_parts}" phoenix::crdt)
-phoenix_bench_program(phoenix_bench_delta "phoenix_bench_delta.cpp;crdt/measure.cpp" phoenix::replication)
+phoenix_bench_program(phoenix_bench_delta "phoenix_bench_delta.cpp;crdt/measure.cpp;../net/test_authority.cpp" phoenix::replication OpenSSL::SSL)
 phoenix_bench_program(phoenix_bench_repair "phoenix_bench_repair.cpp;range_reconciliation.cpp;crdt/measure.cpp" phoenix::replication)
 phoenix_bench_program(phoenix_bench_raft "phoenix_bench_raft.cpp;crdt/measure.cpp" phoenix::replication)
 phoenix_bench_program(phoenix_bench_latency "phoenix_bench_latency.cpp;round_trip.cpp;crdt/measure.cpp" phoenix::replication)

@@ -2,7 +2,7 @@
 // JSON for each result.
 //
 //   phoenix_bench_delta [--cpu N] [--far-cpu N] [--driver auto|uring|asio] [--seconds S] [--only WORDS]
-//                       [--scrapes PER_SECOND]
+//                       [--scrapes PER_SECOND] [--protection none|authenticated|tls]
 //
 // - Changes per second: the near side increments counters, and pauses whenever it is about 17,000 increments ahead
 //   of the far side. Each increment counts as one change, even if several increments of a counter are sent as one
@@ -20,6 +20,7 @@
 #include <phoenix/replication/node.hpp>
 #include <phoenix/replication/telemetry/registry.hpp>
 
+#include "../net/test_authority.hpp"
 #include "crdt/measure.hpp"
 #include "far_process.hpp"
 #include "program_options.hpp"
@@ -63,6 +64,9 @@ struct options {
     std::string only;
     /// Scrapes per second at each node.
     double scrapes = 0;
+    replication::link_protection protection = replication::link_protection::none;
+    /// With TLS, those of nodes 1 and 2.
+    std::vector<net::tls_credentials> credentials;
 };
 
 [[nodiscard]] std::uint64_t clock_ns(clockid_t clock = CLOCK_MONOTONIC) {
@@ -96,11 +100,19 @@ struct scene {
     return made.insert(0, 6 - std::min<std::size_t>(6, made.size()), '0');
 }
 
-[[nodiscard]] replication::node_options node_of(std::uint64_t id) {
+[[nodiscard]] replication::node_options node_of(std::uint64_t id, const options& given) {
     replication::node_options how;
     how.id = id;
     how.cluster = "bench";
     how.secret = "the secret of a benchmark on loopback";
+    how.security.frames = given.protection == replication::link_protection::none
+                              ? replication::frame_authentication::off
+                              : replication::frame_authentication::required;
+    if (given.protection == replication::link_protection::tls) {
+        how.security.tls = replication::tls_mode::required;
+        how.security.credentials = given.credentials.at(id - 1);
+        how.security.expiry_warning = 0h;
+    }
     return how;
 }
 
@@ -146,8 +158,8 @@ public:
 
 class far_side {
 public:
-    far_side(blackboard& board, const scene& what, net::driver_kind driver)
-        : board_(board), what_(what), loop_(quiet(driver)), node_(loop_, types(), dialling(board)),
+    far_side(blackboard& board, const scene& what, const options& how)
+        : board_(board), what_(what), loop_(quiet(how.driver)), node_(loop_, types(), dialling(board, how)),
           begun_ns_(clock_ns()), visible_(what.keys, 1) {
         waits_us_.reserve(what.writes);
     }
@@ -166,8 +178,8 @@ public:
     }
 
 private:
-    static replication::node_options dialling(const blackboard& board) {
-        replication::node_options how = node_of(2);
+    static replication::node_options dialling(const blackboard& board, const options& given) {
+        replication::node_options how = node_of(2, given);
         how.peers = {"127.0.0.1:" + std::to_string(board.port.load())};
         return how;
     }
@@ -220,7 +232,7 @@ void run_far_side(blackboard& board, const scene& what, const options& how) {
     while (board.port == 0) {
         usleep(100);
     }
-    far_side(board, what, how.driver).run(how.scrapes);
+    far_side(board, what, how).run(how.scrapes);
 }
 
 // --- The near side, in this process.
@@ -229,7 +241,7 @@ class near_side {
 public:
     near_side(const scene& what, const options& how)
         : what_(what), how_(how), far_([&](blackboard& board) { run_far_side(board, what, how); }),
-          loop_(quiet(how.driver)), node_(loop_, types(), listening()) {
+          loop_(quiet(how.driver)), node_(loop_, types(), listening(how)) {
         for (std::size_t number = 0; number < what.keys; ++number) {
             objects_.push_back(node_.open<counter>(key_name(number)));
             increment(number);
@@ -255,8 +267,8 @@ public:
     [[nodiscard]] std::uint64_t writing_cpu_ns() const noexcept { return writing_cpu_ns_; }
 
 private:
-    static replication::node_options listening() {
-        replication::node_options made = node_of(1);
+    static replication::node_options listening(const options& how) {
+        replication::node_options made = node_of(1, how);
         made.listen = {net::endpoint::loopback_v4(0)};
         return made;
     }
@@ -434,6 +446,14 @@ void measure_newcomer(std::size_t entries, const options& how) {
             made.seconds = std::atof(value.c_str());
         } else if (name == "--scrapes") {
             made.scrapes = std::atof(value.c_str());
+        } else if (name == "--protection" && value == "tls") {
+            made.protection = replication::link_protection::tls;
+            const net::testing::test_authority root("root", std::chrono::system_clock::now());
+            made.credentials = {root.credentials_for({"URI:phoenix://bench/node/1"}),
+                                root.credentials_for({"URI:phoenix://bench/node/2"})};
+        } else if (name == "--protection" && (value == "none" || value == "authenticated")) {
+            made.protection = value == "none" ? replication::link_protection::none
+                                              : replication::link_protection::authenticated;
         } else if (name == "--only") {
             made.only = value;
         } else if (name == "--driver" && (value == "auto" || value == "uring" || value == "asio")) {
@@ -456,7 +476,7 @@ int main(int count, char** words) try {
         std::fprintf(
             stderr,
             "usage: phoenix_bench_delta [--cpu N] [--far-cpu N] [--driver auto|uring|asio] [--seconds S] "
-            "[--only WORDS] [--scrapes PER_SECOND]\n");
+            "[--only WORDS] [--scrapes PER_SECOND] [--protection none|authenticated|tls]\n");
         return 2;
     }
     bench::pin_to(how->cpu);

@@ -249,6 +249,7 @@ void run_node(const run_plan& how) {
     options.id = how.id;
     options.cluster = "bench";
     options.secret = "a secret for benchmarks only";
+    options.security.frames = replication::frame_authentication::off;
     options.life.handover_max = 10ms;
     for (std::uint64_t id = 1; id <= nodes; ++id) {
         options.peers.push_back("127.0.0.1:" + std::to_string(how.first_port + id));

@@ -22,7 +22,7 @@ from pathlib import Path
 import release
 from judge import expect, say
 from peers.contents import read_all, until_equal
-from peers.processes import HOST, Cluster, Failed, free_ports, within
+from peers.processes import HOST, Failed, UnprotectedCluster, free_ports, within
 from wire import crc32c, first_frame
 
 RECORDING = release.HERE / "recording.txt"
@@ -142,7 +142,7 @@ def hexadecimal(data):
 
 def record(program):
     """Returns the frames between two peers, and the content that both have in the end."""
-    with Cluster(program, CLUSTER, SECRET) as cluster:
+    with UnprotectedCluster(program, CLUSTER, SECRET) as cluster:
         listen, also_listen = free_ports(2)
         recorder = Recorder(listen)
         options = ("--delta-buffer-bytes", BUFFER_BYTES)
