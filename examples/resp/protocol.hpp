@@ -38,7 +38,7 @@ struct request_limits {
 };
 
 /// The limits for a client that has not authenticated. The first three are those of Redis.
-inline constexpr request_limits anonymous_request_limits{10, 64UL * 1024, 16UL * 1024, 192UL * 1024};
+inline constexpr request_limits anonymous_request_limits{10, 64UL * 1024, 16UL * 1024, 64UL * 1024};
 
 /// Parses an integer as Redis does: leading zeros, a plus sign and spaces are errors.
 [[nodiscard]] std::optional<std::int64_t> parse_integer(std::string_view text) noexcept;

@@ -89,7 +89,7 @@ struct service {
     /// Limits the connections that PHOENIX.CONFLICTS has open, since the descriptors are needed for clients.
     net::semaphore visits{4};
     backlog_pool backlogs{options.total_backlog_bytes_max};
-    /// The size of the incomplete requests of all clients.
+    /// The size of the incomplete requests of all clients that have logged in.
     std::size_t request_bytes = 0;
     admission entrance{run, options};
     /// Held during ACL LOAD and ACL SAVE.
@@ -423,8 +423,11 @@ net::task<bool> connection::use_acl_file() {
 bool connection::count_request() {
     // Clients with small requests are always served.
     constexpr std::size_t small = 64UL * 1024;
-    all_.request_bytes += requests_.held_bytes() - request_bytes_;
-    request_bytes_ = requests_.held_bytes();
+    static_assert(anonymous_request_limits.request_bytes_max <= small);
+    // The requests of strangers do not count, since they could otherwise get other clients disconnected.
+    const std::size_t held = state_.login.user->is_anonymous() ? 0 : requests_.held_bytes();
+    all_.request_bytes += held - request_bytes_;
+    request_bytes_ = held;
     return request_bytes_ <= small || all_.request_bytes <= all_.options.total_request_bytes_max;
 }
 

@@ -223,6 +223,23 @@ BOOST_AUTO_TEST_CASE(a_stranger_cannot_pile_up_replies) {
     BOOST_TEST(at.has_logged("it has not authenticated, and leaves its replies unread"));
 }
 
+BOOST_AUTO_TEST_CASE(strangers_cannot_use_up_the_memory_for_large_requests) {
+    server_options limits;
+    limits.total_request_bytes_max = 400'000;
+    site at(with_password(), limits);
+    const std::string argument = "$16000\r\n" + std::string(16'000, 'v') + "\r\n";
+    const std::string incomplete = "*10\r\n" + argument + argument + argument + argument;
+    for (int number = 0; number < 7; ++number) {
+        BOOST_TEST(at.ask(at.connect(at.elsewhere), incomplete).empty());
+    }
+    BOOST_TEST(at.ask(at.connect(at.elsewhere), incomplete + argument) ==
+               "-ERR Protocol error: too big request\r\n<end>");
+    visitor& admin = at.connect(at.elsewhere);
+    const std::string request = set_request(300'000);
+    BOOST_TEST(at.ask(admin, "AUTH pw\r\n" + request.substr(0, 200'000)) == "+OK\r\n");
+    BOOST_TEST(at.ask(admin, request.substr(200'000)) == "+OK\r\n");
+}
+
 BOOST_AUTO_TEST_CASE(the_connections_of_a_deleted_user_are_closed_even_while_they_wait) {
     site at(with_password());
     visitor& admin = at.connect(at.elsewhere);
