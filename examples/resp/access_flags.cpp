@@ -103,8 +103,10 @@ void access_flags::add_to(CLI::App& app) {
         },
         "SECONDS");
     add("--requirepass-file", password_file_, "A file whose only line is the password of the default user");
+    // The parser of --config would silently cut a password at its first "#", even within quotes.
     add("--requirepass", password_,
-        "That password itself. On the command line, all users of the machine can see it");
+        "That password itself, for experiments: all users of the machine can see it. Not allowed in --config")
+        ->configurable(false);
     add("--aclfile", acl_file_, "A file with users and their permissions, in Redis's format");
     add("--protected-mode", protected_mode_,
         "While the default user needs no password, accept clients only over loopback and Unix sockets")

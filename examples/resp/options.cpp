@@ -18,6 +18,7 @@
 #include <limits>
 #include <map>
 #include <stdexcept>
+#include <string_view>
 
 #include <CLI/CLI.hpp>
 
@@ -26,6 +27,12 @@ namespace resp {
 namespace {
 
 namespace net = phoenix::net;
+
+/// Cuts an unknown line of --config after its first word. In Redis's format, the rest may be a password.
+std::string_view without_value(std::string_view error) {
+    constexpr std::string_view unknown = "INI was not able to parse ";
+    return error.starts_with(unknown) ? error.substr(0, error.find_first_of(" \t", unknown.size())) : error;
+}
 
 /// Accepts only decimal digits without a leading zero, since other parsers read 010 as 8.
 std::uint64_t read_id(const std::string& text) {
@@ -357,8 +364,8 @@ parsed_options parse_options(int argc, char** argv) {
             verify_own_certificate(made.security);
         }
     } catch (const CLI::ConfigError& e) {
-        std::cerr << "phoenix-peer: --config: expected names of options and their values: " << e.what()
-                  << '\n';
+        std::cerr << "phoenix-peer: --config: expected names of options and their values: "
+                  << without_value(e.what()) << '\n';
         return {{}, 2};
     } catch (const CLI::ParseError& e) {
         return {{}, app.exit(e) == 0 ? 0 : 2};

@@ -294,6 +294,10 @@ def compare_with_redis(cluster, peer):
 
 def check_options(base):
     tls = ("--tls-port", 1, *TLS_FILES)
+    for name, line in (("cut.toml", 'requirepass = "o#sesame"'), ("password.conf", "requirepass sesame"),
+                       ("user.conf", "user ann on >sesame"), ("valid.toml", 'requirepass-file = "password"')):
+        with open(name, "w") as file:
+            file.write(line + "\n")
     for options, words in (
             ((*tls, "--aclfile", "users.acl", "--unixsocket", "s"), "the options are valid"),
             (("--tls-port", 1), "expected --tls-cert-file"),
@@ -307,6 +311,10 @@ def check_options(base):
             (("--aclfile", "."), "--aclfile: expected a file that can be read"),
             (("--aclfile", "users.acl", "--requirepass", "sesame"), "expected only one of"),
             (("--requirepass-file", "/dev/null"), "expected a password"),
+            (("--config", "cut.toml"), "requirepass: This option is not allowed"),
+            (("--config", "password.conf"), "not able to parse requirepass\n"),
+            (("--config", "user.conf"), "not able to parse user\n"),
+            (("--config", "valid.toml"), "the options are valid"),
             (("--unixsocket", "password"), "found another file"),
             (("--unixsocket", "s", "--unixsocketperm", 800), "expected an octal number")):
         text = output_of(*base, "--check-config", *options)
