@@ -34,15 +34,12 @@ inline constexpr std::size_t users_max = 10'000;
 
 /// The reply to a client that protected mode refuses. Clients recognize it by its first sentence.
 inline constexpr std::string_view protected_mode_error =
-    "DENIED Redis is running in protected mode because protected mode is enabled and no password is set for "
-    "the "
-    "default user. In this mode connections are only accepted from the loopback interface and Unix sockets. "
-    "To "
-    "accept others, do one of these: 1) Restart phoenix-peer with --requirepass-file, or with an --aclfile "
-    "that "
-    "gives the default user a password or turns it off. 2) Send 'ACL SETUSER default >password' from the "
-    "peer's "
-    "machine. 3) If only trusted clients can connect, restart it with '--protected-mode no'.";
+    "DENIED Redis is running in protected mode because protected mode is enabled and no password is set "
+    "for the default user. In this mode connections are only accepted from the loopback interface and Unix "
+    "sockets. To accept others, do one of these: 1) Restart phoenix-peer with --requirepass-file, or with "
+    "an --aclfile that gives the default user a password or turns it off. 2) Send 'ACL SETUSER default "
+    ">password' from the peer's machine. 3) If only trusted clients can connect, restart it with "
+    "'--protected-mode no'.";
 
 struct access_options {
     /// Replace the initial users. If "default" is not among them, it keeps all permissions and needs no password.

@@ -142,9 +142,8 @@ void run_hello(call& c) {
     }
     if (c.client.login.user->is_anonymous()) {
         refuse("NOAUTH HELLO must be called with the client already authenticated, otherwise the HELLO AUTH "
-               "<user> "
-               "<pass> option can be used to authenticate the client and select the RESP protocol version at "
-               "the same time");
+               "<user> <pass> option can be used to authenticate the client and select the RESP protocol "
+               "version at the same time");
     }
     c.client.name = std::move(name);
     c.client.protocol = protocol;
