@@ -86,8 +86,8 @@ void handshake::check_invariants() const {
 std::vector<codec::frame> handshake::answer(const codec::frame& frame) {
     if (frame.kind() == codec::frame_kind::bye) {
         auto told = codec::decode<codec::bye>(frame.payload(), how_.frames);
-        if (!is_authenticated()) {
-            // An unauthenticated peer could invent an incarnation, so the value is ignored.
+        if (!is_authenticated() || peer_.replica.node == codec::visitor_node) {
+            // A stranger or a visitor could invent an incarnation, so the value is ignored.
             told.highest_incarnation = 0;
         }
         throw handshake_refused(told);
@@ -138,6 +138,10 @@ std::vector<codec::frame> handshake::take_hello(const codec::frame& frame) {
                                 "node " + std::to_string(how_.self.node) +
                                     " found a peer with its own id: give each node an id of its own",
                                 theirs.self.incarnation);
+    }
+    if (side_ == side::dialer && theirs.self.node == codec::visitor_node) {
+        throw handshake_refused(close_reason::protocol_violation,
+                                "expected a node at the dialled address, found a visitor");
     }
     agree_on_protection(theirs);
     their_hello_ = frame;

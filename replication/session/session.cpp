@@ -171,7 +171,13 @@ void session::handle(session_receiver& receiver, const codec::received_frame& fr
             round_trip_ = loop_.now() - pinged_;
         }
     } else if (frame.kind() == codec::frame_kind::bye) {
-        throw session_closed(codec::decode<codec::bye>(frame.payload(), {}));
+        auto told = codec::decode<codec::bye>(frame.payload(), {});
+        if (peer_.is_visitor()) {
+            // Only a node may tell this node that it is overtaken, or not a member.
+            told.code = static_cast<std::uint16_t>(close_reason::leaving);
+            told.highest_incarnation = 0;
+        }
+        throw session_closed(told);
     } else {
         receiver.received(*this, frame);
     }
