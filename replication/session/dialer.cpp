@@ -21,21 +21,29 @@ dialer::dialer(net::loop& owner, std::string name, const net::endpoint& where, s
 net::task<> dialer::run() {
     backoff pauses(loop_, options_.first_pause, options_.longest_pause);
     net::monotonic_time hurried_until = loop_.now();
+    net::nanoseconds recheck = options_.recheck_interval;
     for (;;) {
         net::task<dial_result> attempt = loop_.now() < hurried_until
                                              ? connect_in_hurry()
                                              : connector_.connect(address_, options_.connect_deadline);
         const dial_result result = co_await std::move(attempt);
+        const std::uint64_t earlier = peer_.node;
         apply(result);
+        if (earlier != 0 && peer_.node != earlier && sessions_.find(earlier) == nullptr) {
+            // The node that was at this address is missing, and the connection may have been misdirected.
+            recheck = std::min(options_.first_pause, options_.recheck_interval);
+        } else if (is_settled()) {
+            recheck += std::min(recheck, options_.recheck_interval - recheck);
+        }
         if (is_dropped_ && !is_linked()) {
             co_return;
         }
         if (last_.is_self) {
-            co_await net::sleep_for(options_.recheck_interval);
+            co_await net::sleep_for(recheck);
         } else if (is_linked() || sessions_.is_cut(peer_.node)) {
             const net::monotonic_time began = loop_.now();
             const std::uint64_t heals = sessions_.heals(peer_.node);
-            co_await while_linked();
+            co_await while_linked(recheck);
             if (sessions_.heals(peer_.node) != heals || loop_.now() - began > options_.longest_pause) {
                 // Reset the backoff after a cut link was healed, or after a long session.
                 pauses.reset();
@@ -118,16 +126,17 @@ bool dialer::carries_session() const {
            current->address() == address_.to_string();
 }
 
-net::task<> dialer::while_linked() {
+net::task<> dialer::while_linked(net::nanoseconds recheck) {
     do {
         try {
-            co_await net::with_deadline(sessions_.until_missing(peer_), options_.recheck_interval);
+            co_await net::with_deadline(sessions_.until_missing(peer_), recheck);
             co_return;
         } catch (const std::system_error& e) {
             if (e.code() != net::errc::timed_out) {
                 throw;
             }
         }
+        recheck = options_.recheck_interval;
     } while (carries_session());
 }
 

@@ -76,8 +76,8 @@ private:
     [[nodiscard]] bool is_linked() const noexcept;
     [[nodiscard]] bool carries_session() const;
     /// Waits until the session with the peer ends. If another connection carries the session, waits at most
-    /// `recheck_interval`, since the peer may no longer be at this address.
-    [[nodiscard]] net::task<> while_linked();
+    /// `recheck`, since the peer may no longer be at this address.
+    [[nodiscard]] net::task<> while_linked(net::nanoseconds recheck);
 
     net::loop& loop_;
     const std::string name_;

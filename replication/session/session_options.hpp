@@ -52,7 +52,8 @@ struct session_options {
     net::nanoseconds longest_pause = std::chrono::seconds(2);
 
     /// Interval at which an address is dialled again if it led to this node itself, or to a node that is already linked
-    /// over another connection. The address may have been reassigned to another node.
+    /// over another connection. The address may have been reassigned to another node. If the node that was there before
+    /// is missing, the interval starts at `first_pause` and doubles, since a connection may have been misdirected.
     net::nanoseconds recheck_interval = std::chrono::minutes(1);
 
     /// Interval at which a name is resolved again, as long as the peers at all its addresses are linked. Otherwise, the
