@@ -1,6 +1,7 @@
 // The protection of links: authenticated frames, and TLS with certificates that are bound to node ids.
 #include <phoenix/net/connect.hpp>
 #include <phoenix/net/listener.hpp>
+#include <phoenix/net/serve.hpp>
 #include <phoenix/net/sleep.hpp>
 #include <phoenix/net/tls/stream.hpp>
 #include <phoenix/net/when_any.hpp>
@@ -265,7 +266,8 @@ net::task<> begin_tls(std::size_t connections, net::nanoseconds time) {
     co_await net::sleep_for(time);
 }
 
-net::task<> pass_on(net::tls_stream* from, net::tls_stream* to) {
+template <class Stream>
+net::task<> pass_on(Stream* from, Stream* to) {
     for (;;) {
         const std::span<const std::byte> data = co_await from->read_some();
         if (data.empty()) {
@@ -286,11 +288,30 @@ net::task<> intercept(net::loop& here, net::tls_credentials credentials) {
     co_await net::when_any(pass_on(&dialer, &acceptor), pass_on(&acceptor, &dialer));
 }
 
-net::task<> visit_first_node(net::loop& here, net::tls_credentials credentials) {
+net::task<> relay_one(net::stream dialer, net::endpoint target) {
+    net::stream acceptor = co_await net::connect(target);
+    co_await net::when_any(pass_on(&dialer, &acceptor), pass_on(&acceptor, &dialer));
+}
+
+/// Passes all connections on to `target`, unchanged.
+net::task<> relay_all(net::loop& here, net::endpoint target) {
+    net::listener door(here, net::endpoint::any_v4(7000));
+    const auto handler = [target](net::stream dialer) {
+        return relay_one(std::move(dialer), target);
+    };
+    co_await net::serve(door, handler);
+}
+
+/// Ends the visit with `bye`, if there is one.
+net::task<> visit_first_node(net::loop& here, net::tls_credentials credentials,
+                             std::optional<codec::frame> bye = {}) {
     visitor guest(here, {.cluster = "lab",
                          .secret = {},
                          .security = {.tls = tls_mode::required, .credentials = std::move(credentials)}});
     co_await guest.connect(first_node());
+    if (bye) {
+        [[maybe_unused]] const codec::frame answer = co_await guest.ask(*bye, codec::frame_kind::pong);
+    }
 }
 
 } // namespace
@@ -402,7 +423,73 @@ BOOST_AUTO_TEST_CASE(a_dialer_checks_the_certificate_of_its_acceptor_and_a_visit
     dialer.how.is_visitor = true;
     BOOST_TEST(!meet(dialer, acceptor));
 
+    // A node would take the visitor for the peer at the address that it has dialled.
+    std::swap(dialer.how, acceptor.how);
+    std::swap(dialer.channel, acceptor.channel);
+    BOOST_TEST((meet(dialer, acceptor) == close_reason::protocol_violation));
+
     BOOST_TEST(certified_name("a/node/1 ü", 2) == "phoenix://a%2Fnode%2F1%20%C3%BC/node/2");
+}
+
+BOOST_AUTO_TEST_CASE(a_visitor_cannot_tell_a_node_in_the_handshake_that_it_is_overtaken) {
+    shaking_side guest(1);
+    shaking_side acceptor(2);
+    guest.how.self.node = codec::visitor_node;
+    guest.start();
+    BOOST_TEST_REQUIRE(!guest.take({acceptor.start().hello()}));
+    BOOST_TEST_REQUIRE(!acceptor.take({guest.state->hello(), guest.answers.at(0)}));
+    const codec::frame bye = handshake_refused(close_reason::overtaken, "", 7).bye();
+    BOOST_CHECK_EXCEPTION(static_cast<void>(acceptor.state->receive(bye)), handshake_refused,
+                          [](const handshake_refused& told) { return told.highest_incarnation() == 0; });
+}
+
+BOOST_AUTO_TEST_CASE(a_visitor_cannot_tell_a_node_that_it_is_overtaken_or_no_member) {
+    for (const close_reason reason : {close_reason::overtaken, close_reason::not_member}) {
+        tls_lab here;
+        sim_peer& one = here.add(here.certified(1));
+        // The node keeps loading for a while, since this peer is missing.
+        one.how.peers = {"10.0.0.9:7000"};
+        here.all.run_for(10ms);
+        const codec::frame bye = session_closed(reason, "", one->status().self.incarnation + 1).bye();
+        const net::tls_credentials guests = here.root.credentials_for(order_for(codec::visitor_node));
+        here.run_beside([&](net::sim::node& self) { return visit_first_node(self.here(), guests, bye); });
+        here.all.run_for(1min);
+        BOOST_TEST(one->status().sessions.sessions == 1U);
+        BOOST_TEST((!one.has_event("new_incarnation") && !one.has_event("loading_blocked")), to_text(reason));
+    }
+}
+
+BOOST_AUTO_TEST_CASE(a_link_returns_soon_after_a_relay_has_stopped_misdirecting_it) {
+    // Node 2 reaches node 1 only through the relay, which leads it to itself or to node 3 for a second.
+    for (const char* const wrong : {"10.0.0.2:7000", "10.0.0.3:7000"}) {
+        tls_lab here;
+        here.add(here.certified(1));
+        sim_peer& two = here.add(here.certified(2));
+        two.how.peers = {"10.0.0.4:7000", "10.0.0.3:7000"};
+        here.add(here.certified(3)).how.peers = {};
+        net::endpoint target = first_node();
+        net::sim::node& relay =
+            here.all.add_node([&target](net::sim::node& self) { return relay_all(self.here(), target); });
+        const auto lead_to = [&](const net::endpoint& next, net::nanoseconds time) {
+            here.all.stop(relay);
+            here.all.run_for(10ms);
+            target = next;
+            here.all.start(relay);
+            here.all.run_for(time);
+        };
+        here.all.run_for(5s);
+        BOOST_TEST(two.is_linked(1));
+        lead_to(net::endpoint::parse(wrong), 1s);
+        BOOST_TEST(!two.is_linked(1));
+        lead_to(first_node(), 5s);
+        BOOST_TEST(two.is_linked(1), wrong);
+
+        // If the address keeps its new meaning, the node returns to one check in a minute.
+        lead_to(net::endpoint::parse(wrong), 3min);
+        const std::uint64_t dialled = two->status().sessions.dialled;
+        here.all.run_for(3min);
+        BOOST_TEST(two->status().sessions.dialled - dialled <= 3U);
+    }
 }
 
 BOOST_AUTO_TEST_CASE(a_certificate_proves_only_its_own_cluster_and_node_id) {
@@ -491,6 +578,10 @@ BOOST_AUTO_TEST_CASE(a_bad_certificate_is_refused_in_both_directions_with_its_ca
         }
     };
     check("self-signed", [&](const certificate_order& order, auto&) { return root.self_signed(order); });
+    // A stranger chooses the subject. Each of these letters takes six bytes in a message.
+    check("...\" (self-signed", [&](const certificate_order& order, auto&) {
+        return root.self_signed({.names = order.names, .common_name = std::string(64, '\xe9')});
+    });
     check("not trusted", [&](const certificate_order& order, auto&) { return other.issue(order); });
     check("has expired", [&](const certificate_order& order, auto&) {
         return root.issue({.names = order.names, .until = -1min});
