@@ -22,6 +22,17 @@ namespace {
 /// Bytes of records to visit between two yields.
 constexpr std::size_t visited_bytes_a_turn = 64UL * 1024;
 
+[[nodiscard]] constexpr std::uint32_t first_generation(journal_series series) noexcept {
+    return series == journal_series::first ? 1U << 24 : 1U << 31;
+}
+
+/// Generations below both series can belong to any journal. Restored backups have them.
+[[nodiscard]] constexpr bool is_foreign(std::uint32_t generation, journal_series own) noexcept {
+    const bool is_second = generation >= first_generation(journal_series::second);
+    return generation >= first_generation(journal_series::first) &&
+           is_second != (own == journal_series::second);
+}
+
 struct segment_file {
     journal_file file;
     segment_begin begin;
@@ -46,11 +57,12 @@ struct segment_file {
 /// Reconstructs the damaged first record of a segment from the later records. Returns nothing if the segment's records
 /// are older than `from` or were not written completely; such a segment is not needed.
 [[nodiscard]] std::optional<segment_begin> find_damaged_begin(std::span<const std::byte> content,
-                                                              std::uint64_t from) {
+                                                              std::uint64_t from, journal_series series) {
     std::optional<segment_begin> guess;
     for (std::size_t at = 0; at + record_header_bytes <= content.size(); at += 8) {
         const std::optional<record> each = read_record(content, at);
-        if (!each || each->kind == record_kind::segment_begin || each->number < from) {
+        if (!each || each->kind == record_kind::segment_begin || each->number < from ||
+            is_foreign(each->generation, series)) {
             continue;
         }
         if (!guess) {
@@ -69,12 +81,13 @@ struct segment_file {
 }
 
 /// True if the first record of a segment was written completely, but nothing in the segment can be read.
-[[nodiscard]] bool is_unreadable(std::span<const std::byte> content) noexcept {
+[[nodiscard]] bool is_unreadable(std::span<const std::byte> content, journal_series series) noexcept {
     if (!has_begin(content)) {
         return false;
     }
     for (std::size_t at = 0; at + record_header_bytes <= content.size(); at += 8) {
-        if (read_record(content, at)) {
+        const std::optional<record> each = read_record(content, at);
+        if (each && !is_foreign(each->generation, series)) {
             return false;
         }
     }
@@ -157,8 +170,8 @@ void put_in_order(std::vector<segment_file>& all, std::vector<journal_file>& fre
 }
 
 /// Finds the segments in a folder, and their first records.
-[[nodiscard]] net::task<std::vector<segment_file>> find_segments(std::string folder, std::uint64_t from,
-                                                                 journal_content& found) {
+[[nodiscard]] net::task<std::vector<segment_file>>
+find_segments(std::string folder, std::uint64_t from, journal_series series, journal_content& found) {
     std::vector<segment_file> all;
     // An earlier process may have ended before the names of its last files were durable.
     co_await net::sync_directory(folder);
@@ -173,10 +186,10 @@ void put_in_order(std::vector<segment_file>& all, std::vector<journal_file>& fre
         const std::vector<std::byte> head = co_await read_file(opened, segment_begin_bytes);
         std::optional<segment_begin> begin = read_segment_begin(head);
         bool has_failed = false;
-        if (!begin) {
+        if (!begin || is_foreign(begin->generation, series)) {
             const std::vector<std::byte> whole = co_await read_file(opened, bytes);
-            begin = find_damaged_begin(whole, from);
-            has_failed = !begin && is_unreadable(whole);
+            begin = find_damaged_begin(whole, from, series);
+            has_failed = !begin && is_unreadable(whole, series);
             if (has_failed) {
                 found.damaged.push_back({from, from});
             }
@@ -193,6 +206,7 @@ void put_in_order(std::vector<segment_file>& all, std::vector<journal_file>& fre
             found.owner = each.begin.owner;
         }
     }
+    found.generation = std::max(found.generation, first_generation(series));
     put_in_order(all, found.free);
     co_await remove_repeated(all, found);
     co_return all;
@@ -312,9 +326,9 @@ std::uint64_t last_segment_number(const journal_content& found) noexcept {
 
 net::task<journal_content> read_journal(std::string folder, std::uint64_t from,
                                         std::function<void(const record&)> visit,
-                                        std::function<net::task<>()> pause) {
+                                        std::function<net::task<>()> pause, journal_series series) {
     journal_content found;
-    const std::vector<segment_file> all = co_await find_segments(folder, from, found);
+    const std::vector<segment_file> all = co_await find_segments(folder, from, series, found);
     tail_keeper tail(from - 1, all.empty() ? nullptr : &all.back());
     found.next = from;
     for (std::size_t index = 0; index < all.size(); ++index) {

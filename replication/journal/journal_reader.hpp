@@ -21,6 +21,10 @@
 
 namespace phoenix::replication {
 
+/// Tells the two journals on one disk apart. Each series has its own range of generations. So if the disk writes a
+/// record to a file of the other journal, the record counts as damage there, although its checksums are right.
+enum class journal_series : std::uint8_t { first, second };
+
 /// A file of a journal.
 struct journal_file {
     std::string path;
@@ -56,6 +60,7 @@ struct journal_content {
     bool is_tail_contiguous = true;
     /// True if an interruption of the journal has left a gap just before the tail.
     bool does_tail_follow_gap = false;
+    /// The latest generation, and at least the first one of the journal's series.
     std::uint32_t generation = 0;
     /// The last process that wrote the journal; all fields are 0 if there was none.
     journal_owner owner;
@@ -79,6 +84,7 @@ struct journal_content {
 /// and errc::unsupported_format.
 [[nodiscard]] net::task<journal_content> read_journal(std::string folder, std::uint64_t from,
                                                       std::function<void(const record&)> visit,
-                                                      std::function<net::task<>()> pause = {});
+                                                      std::function<net::task<>()> pause = {},
+                                                      journal_series series = journal_series::first);
 
 } // namespace phoenix::replication

@@ -99,7 +99,8 @@ net::task<directory_content> read_directory(std::string folder) {
             found.journal_bytes += each.payload.size();
         }
     };
-    found.journal = co_await read_journal(folder, first_record, visit);
+    // The first series is that of the node's objects.
+    found.journal = co_await read_journal(folder, first_record, visit, nullptr, journal_series::second);
     // The checkpoint file refers to records of the journal, and is written only after they are durable.
     const bool lacks_checkpoint = found.has_checkpoint && found.journal.next <= first_record;
     if (!found.journal.damaged.empty() || lacks_checkpoint) {

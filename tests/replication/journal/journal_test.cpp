@@ -80,6 +80,9 @@ public:
     [[nodiscard]] net::sim::node& machine() noexcept { return *machine_; }
 
     journal_options options;
+    journal_series series = journal_series::first;
+    /// The next process awaits this before it reads the journal.
+    std::function<net::task<>()> before_reading;
     std::uint64_t from = 1;
     std::vector<std::string> found;
     journal_content content;
@@ -101,8 +104,8 @@ private:
     }
 
     static net::task<> run(net::sim::node& self, journal_lab& lab) {
-        if (!lab.next_) {
-            lab.found.clear();
+        if (const auto prepare = std::exchange(lab.before_reading, nullptr)) {
+            co_await prepare();
         }
         lab.found.clear();
         const auto visit = [&lab](const record& each) {
@@ -110,7 +113,7 @@ private:
                 lab.found.push_back(text_of(each));
             }
         };
-        lab.content = co_await read_journal("/", lab.from, visit);
+        lab.content = co_await read_journal("/", lab.from, visit, nullptr, lab.series);
         if (!lab.next_) {
             co_return;
         }
@@ -211,7 +214,66 @@ net::task<> append_backlog(journal& log, const std::string* text, std::vector<st
     co_await log.until_durable(log.last());
 }
 
+net::task<> commit_one_by_one(journal& log, texts all) {
+    for (const std::string& each : all) {
+        co_await log.until_durable(append(log, each));
+    }
+}
+
+net::task<> read_first_segment(std::vector<std::byte>* content) {
+    const net::file from = co_await net::file::open("/segment-1");
+    const std::size_t bytes = co_await from.read_at(0, *content);
+    content->resize(bytes);
+}
+
+net::task<> write_first_segment(std::uint64_t at, std::span<const std::byte> data) {
+    net::file_options how;
+    how.access = net::file_access::read_write;
+    net::file to = co_await net::file::open("/segment-1", how);
+    co_await to.write_at(at, data);
+}
+
+/// Fills a journal of each series, and copies a range of the other journal's segment to the position `at` in this one.
+void misdirect(journal_lab& here, journal_series series, std::size_t from, std::size_t bytes,
+               std::uint64_t at) {
+    journal_lab other;
+    here.series = series;
+    other.series = series == journal_series::first ? journal_series::second : journal_series::first;
+    here.start([](journal& log) { return commit_one_by_one(log, {"one", "two", "three"}); });
+    here.lose_power();
+    other.start([](journal& log) { return commit_one_by_one(log, {"a", "b", "c", "d", "e"}); });
+    other.lose_power();
+    std::vector<std::byte> content(1024);
+    other.before_reading = [&] {
+        return read_first_segment(&content);
+    };
+    other.read();
+    here.before_reading = [&] {
+        return write_first_segment(at, std::span(content).subspan(from, bytes));
+    };
+    here.read();
+}
+
 } // namespace
+
+BOOST_AUTO_TEST_CASE(records_that_the_disk_has_misdirected_from_another_journal_are_ignored) {
+    for (const journal_series series : {journal_series::first, journal_series::second}) {
+        journal_lab here;
+        misdirect(here, series, segment_begin_bytes, 512, 2048);
+        BOOST_TEST(here.found == (texts{"one", "two", "three"}), boost::test_tools::per_element());
+        BOOST_TEST(here.content.damaged.empty());
+    }
+}
+
+BOOST_AUTO_TEST_CASE(the_beginning_of_a_segment_of_another_journal_counts_as_damage) {
+    for (const journal_series series : {journal_series::first, journal_series::second}) {
+        journal_lab here;
+        misdirect(here, series, 0, segment_begin_bytes + record_bytes(1), 0);
+        BOOST_TEST(std::ranges::count(here.found, "a") == 0);
+        BOOST_TEST(std::ranges::count(here.found, "three") == 1);
+        BOOST_TEST((!here.content.damaged.empty() && here.content.damaged.front().first == 1));
+    }
+}
 
 BOOST_AUTO_TEST_CASE(durable_records_survive_a_loss_of_power) {
     journal_lab here;
