@@ -27,12 +27,13 @@ int main(int argc, char** argv) try {
     types.add<counter>("counter");
     types.add<names>("names");
 
-    replication::node_options how;
-    how.id = std::stoull(argv[1]);
-    how.cluster = "hello";
-    how.secret = "a real cluster reads this from a file";
-    how.listen = {net::endpoint::parse(std::string("127.0.0.1:") + argv[2])};
-    how.peers = {std::string("127.0.0.1:") + argv[3]};
+    const replication::node_options how{
+        .id = std::stoull(argv[1]),
+        .cluster = "hello",
+        .secret = "a real cluster reads this from a file",
+        .listen = net::endpoint::parse(std::string("127.0.0.1:") + argv[2]),
+        .peers = {std::string("127.0.0.1:") + argv[3]},
+    };
 
     net::loop loop;
     replication::node self(loop, std::move(types), how);
