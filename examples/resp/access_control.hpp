@@ -32,12 +32,11 @@ struct client_state;
 inline constexpr std::string_view default_user_name = "default";
 inline constexpr std::size_t users_max = 10'000;
 
-/// The reply to a client that protected mode refuses. Clients recognize it by its first sentence.
+/// The reply to a client that protected mode refuses. Clients recognize it by the words before the colon.
 inline constexpr std::string_view protected_mode_error =
-    "DENIED Redis is running in protected mode because protected mode is enabled and no password is set "
-    "for the default user. In this mode connections are only accepted from the loopback interface and Unix "
-    "sockets. To accept others, do one of these: 1) Restart phoenix-peer with --requirepass-file, or with "
-    "an --aclfile that gives the default user a password or turns it off. 2) Send 'ACL SETUSER default "
+    "DENIED Redis is running in protected mode: the default user has no password, so this peer serves only "
+    "its own machine. To serve others, do one of these: 1) Restart phoenix-peer with --requirepass-file, or "
+    "with an --aclfile that gives the default user a password or turns it off. 2) Send 'ACL SETUSER default "
     ">password' from the peer's machine. 3) If only trusted clients can connect, restart it with "
     "'--protected-mode no'.";
 
