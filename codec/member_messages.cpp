@@ -2,6 +2,7 @@
 
 #include <phoenix/codec/detail/flat.hpp>
 
+#include <algorithm>
 #include <cstddef>
 #include <span>
 #include <string_view>
@@ -65,6 +66,29 @@ void check_members(std::span<const flat_member> members, const lists& types, con
     check_lists("members.skipped", "members.skipped_ends", skipped, members.size(), bounds);
 }
 
+void check_uncovered(const member& row) {
+    require_at_most("members.uncovered", member::uncovered_max, row.uncovered.size());
+    const identity* previous = nullptr;
+    for (const vector_entry& each : row.uncovered) {
+        if (each.origin.node != row.node || (previous != nullptr && each.origin <= *previous)) {
+            refuse("members.uncovered", "the incarnations of a row's node in ascending order, each once",
+                   each.origin.incarnation);
+        }
+        previous = &each.origin;
+    }
+}
+
+void add_uncovered(std::span<const vector_entry> entries, std::vector<member>& to) {
+    for (const vector_entry& each : entries) {
+        const auto row = std::ranges::lower_bound(to, each.origin.node, {}, &member::node);
+        if (row == to.end() || row->node != each.origin.node) {
+            refuse("members.uncovered", "a node that has a row", each.origin.node);
+        }
+        row->uncovered.push_back(each);
+        check_uncovered(*row);
+    }
+}
+
 } // namespace
 
 frame encode(const members& message, const limits& bounds) {
@@ -73,6 +97,7 @@ frame encode(const members& message, const limits& bounds) {
     std::vector<std::uint64_t> types;
     std::vector<std::uint32_t> skipped_ends;
     std::vector<std::uint64_t> skipped;
+    std::vector<vector_entry> uncovered;
     for (const member& each : message.rows) {
         flat.push_back({each.node, each.incarnation, each.listing, each.object_bytes_max,
                         each.frame_bytes_max, each.entries_max, each.key_bytes_max,
@@ -81,17 +106,21 @@ frame encode(const members& message, const limits& bounds) {
         type_ends.push_back(static_cast<std::uint32_t>(types.size()));
         skipped.insert(skipped.end(), each.skipped.begin(), each.skipped.end());
         skipped_ends.push_back(static_cast<std::uint32_t>(skipped.size()));
+        check_uncovered(each);
+        uncovered.insert(uncovered.end(), each.uncovered.begin(), each.uncovered.end());
     }
     check_members(flat, {type_ends, types}, {skipped_ends, skipped}, bounds);
     message_builder out(members::kind, bounds,
-                        (sizeof(flat_member) + 8) * flat.size() + 8 * (types.size() + skipped.size()));
+                        (sizeof(flat_member) + 8) * flat.size() + 8 * (types.size() + skipped.size()) +
+                            sizeof(vector_entry) * uncovered.size());
     const auto flat_rows = out.rows<wire::Member>(std::span<const flat_member>(flat));
     const auto flat_type_ends = out.column(std::span<const std::uint32_t>(type_ends));
     const auto flat_types = out.column(std::span<const std::uint64_t>(types));
     const auto flat_skipped_ends = out.column(std::span<const std::uint32_t>(skipped_ends));
     const auto flat_skipped = out.column(std::span<const std::uint64_t>(skipped));
+    const auto flat_uncovered = out.rows<wire::UncoveredEntry>(std::span<const vector_entry>(uncovered));
     return out.finish(wire::CreateMembers(out.flat(), flat_rows, flat_type_ends, flat_types,
-                                          flat_skipped_ends, flat_skipped));
+                                          flat_skipped_ends, flat_skipped, flat_uncovered));
 }
 
 template <>
@@ -118,6 +147,7 @@ members decode<members>(std::span<const std::byte> payload, const limits& bounds
         made.skipped.assign(skipped.at(row).begin(), skipped.at(row).end());
         made.is_dismissed = (each.flags & dismissed_flag) != 0;
     }
+    add_uncovered(rows<vector_entry>("members.uncovered", flat.uncovered()), message.rows);
     return message;
 }
 

@@ -7,14 +7,18 @@
 // Send this message only to peers that support codec::feature::members.
 #pragma once
 
+#include <phoenix/codec/identity.hpp>
 #include <phoenix/codec/message.hpp>
 
+#include <cstddef>
 #include <cstdint>
 #include <vector>
 
 namespace phoenix::codec {
 
 struct member {
+    static constexpr std::size_t uncovered_max = 8;
+
     std::uint64_t node = 0;
     /// The latest known incarnation.
     std::uint64_t incarnation = 0;
@@ -32,6 +36,9 @@ struct member {
     std::vector<std::uint64_t> skipped = {};
     /// True if the node was removed for good. Other nodes then no longer wait for it before folding counters (WIRE.md).
     bool is_dismissed = false;
+    /// Batches of this node whose changes may have reached another node without the batches, for example in an
+    /// interrupted state transfer. One entry for each of at most `uncovered_max` incarnations, ascending.
+    std::vector<vector_entry> uncovered = {};
 
     friend bool operator==(const member&, const member&) = default;
 };

@@ -102,6 +102,10 @@ public:
 
     [[nodiscard]] bool has_garbage() const;
 
+    [[nodiscard]] bool has_writes_of(const replica_id& writer) const noexcept {
+        return context_.max(writer) > 0;
+    }
+
     /// Drops from the context each replica that has no live dots in the earlier state `stable`, and no later writes.
     void forget(const Derived& stable, const replica_id& here);
 

@@ -94,6 +94,12 @@ public:
 
     [[nodiscard]] bool has_garbage() const { return value_.has_garbage() || deadline_.has_garbage(); }
 
+    [[nodiscard]] bool has_writes_of(const replica_id& writer) const
+        requires attributable<T>
+    {
+        return value_.has_writes_of(writer) || deadline_.has_writes_of(writer);
+    }
+
     void forget(const expiring& stable, const replica_id& here) {
         value_.forget(stable.value_, here);
         deadline_.forget(stable.deadline_, here);

@@ -49,6 +49,10 @@ public:
 
     [[nodiscard]] bool has_garbage() const noexcept { return shares_.has_garbage(); }
 
+    [[nodiscard]] bool has_writes_of(const replica_id& writer) const noexcept {
+        return shares_.has_writes_of(writer);
+    }
+
     void forget(const folding_counter& stable, const replica_id& here);
 
     void keep_only(std::span<const replica_id> writers) { shares_.keep_only(writers); }

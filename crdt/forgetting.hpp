@@ -45,6 +45,13 @@ concept forgetful = delta_crdt<T> && requires(T& mine, const T& stable, const re
     mine.forget(stable, here);
 };
 
+/// `has_writes_of(writer)` is true if the state contains data from that replica, or the record that such data was
+/// removed. A node keeps these records for as long as a former member may return with the removed write.
+template <class T>
+concept attributable = forgetful<T> && requires(const T& value, const replica_id& writer) {
+    { value.has_writes_of(writer) } -> std::same_as<bool>;
+};
+
 /// Some data is invisible, but still affects later writes: the deadline of a removed object, for example. All replicas
 /// must drop such data, so `retire(here, stable)` removes it with an ordinary write and returns the delta.
 template <class T>

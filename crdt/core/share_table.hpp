@@ -88,6 +88,10 @@ public:
 
     [[nodiscard]] bool has_garbage() const noexcept { return std::ranges::any_of(shares_, is_reset); }
 
+    [[nodiscard]] bool has_writes_of(const replica_id& writer) const noexcept {
+        return std::ranges::any_of(shares_, [&](const share& each) { return writer_of(each.key) == writer; });
+    }
+
     /// Drops each share that is reset in `stable` and has not changed since. New shares of `here` start counting from
     /// `above` (see add()). Returns the highest total in the dropped share of `here`, or 0 if none was dropped.
     std::uint64_t forget(const share_table& stable, const replica_id& here, std::uint64_t above);

@@ -160,6 +160,10 @@ bool field_counters::has_garbage() const noexcept {
     return std::ranges::any_of(all(), [](const auto& each) { return each.second.has_garbage(); });
 }
 
+bool field_counters::has_writes_of(const crdt::replica_id& writer) const noexcept {
+    return std::ranges::any_of(all(), [&](const auto& each) { return each.second.has_writes_of(writer); });
+}
+
 std::uint64_t field_counters::forget(const field_counters& stable, const crdt::replica_id& here,
                                      std::uint64_t above) {
     std::uint64_t used = 0;

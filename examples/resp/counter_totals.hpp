@@ -76,6 +76,10 @@ public:
 
     [[nodiscard]] bool has_garbage() const noexcept { return shares_.has_garbage(); }
 
+    [[nodiscard]] bool has_writes_of(const crdt::replica_id& writer) const noexcept {
+        return shares_.has_writes_of(writer);
+    }
+
     std::uint64_t forget(const counter_totals& stable, const crdt::replica_id& here, std::uint64_t above) {
         return is_bottom() ? 0 : shares_.forget(stable.shares_, here, above);
     }
@@ -153,6 +157,7 @@ public:
     // --- As in counter_totals, for each field.
 
     [[nodiscard]] bool has_garbage() const noexcept;
+    [[nodiscard]] bool has_writes_of(const crdt::replica_id& writer) const noexcept;
     std::uint64_t forget(const field_counters& stable, const crdt::replica_id& here, std::uint64_t above);
     void keep_only(std::span<const crdt::replica_id> writers);
     void prepare_fold(const crdt::replica_id& here, field_counters& delta);

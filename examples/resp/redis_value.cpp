@@ -169,6 +169,11 @@ bool redis_value::has_garbage() const {
                                 [&](const auto& each) { return needs_deadlines_of(each); });
 }
 
+bool redis_value::has_writes_of(const crdt::replica_id& writer) const noexcept {
+    return content_.has_writes_of(writer) || counted_.has_writes_of(writer) ||
+           fields_counted_.has_writes_of(writer);
+}
+
 void redis_value::forget(const redis_value& stable, const crdt::replica_id& here) {
     for (const crdt::replica_id& each : deadlines_.writers()) {
         if (!needs_deadlines_of(each) && !stable.needs_deadlines_of(each)) {

@@ -159,6 +159,7 @@ public:
 
     void start_above(const crdt::used_numbers& used) noexcept;
     [[nodiscard]] bool has_garbage() const;
+    [[nodiscard]] bool has_writes_of(const crdt::replica_id& writer) const noexcept;
     void forget(const redis_value& stable, const crdt::replica_id& here);
     /// Removes a deleted key's deadline, and the incomplete folds of its counters (crdt/core/share_table.hpp).
     redis_value retire(const crdt::replica_id& here, const redis_value& stable);
@@ -261,7 +262,8 @@ void redis_value::edit(const crdt::replica_id& here, redis_value& delta, Edit&& 
     std::forward<Edit>(edit)(mutators);
 }
 
-static_assert(crdt::decomposable<redis_value> && crdt::foldable<redis_value> && crdt::retiring<redis_value>);
+static_assert(crdt::decomposable<redis_value> && crdt::foldable<redis_value> && crdt::retiring<redis_value> &&
+              crdt::attributable<redis_value>);
 
 /// Registers redis_value, in both versions of its encoding. Version 1 is described in redis_value.cpp.
 void add_redis_value(phoenix::replication::type_registry& types,

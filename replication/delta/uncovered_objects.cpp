@@ -27,6 +27,11 @@ void uncovered_objects::add(const std::vector<std::size_t>& places) {
 void uncovered_objects::cover_by(const crdt::version_vector& has, net::monotonic_time now) {
     covered_by_.merge(has);
     with_.joined.sources.add_leftovers(has);
+    for (const auto& [origin, number] : has) {
+        if (number > with_.joined.vector.at(origin)) {
+            with_.reports.members().add_uncovered(origin, number);
+        }
+    }
     if (publish_due_ == net::no_deadline) {
         publish_due_ = net::later(now, 3 * with_.options.stall_max);
     }

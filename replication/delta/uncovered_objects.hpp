@@ -40,7 +40,8 @@ public:
     /// The batch with the most recently published objects, or the first such batch if the objects filled several.
     [[nodiscard]] const crdt::version_vector& last_batch() const noexcept { return last_batch_; }
 
-    /// Records that the batches in `has` contain all changes of the tracked objects.
+    /// Records that the batches in `has` contain all changes of the tracked objects. Enters the missing batches in the
+    /// member list, since all nodes must consider them before they forget removals (forgetting/collector.hpp).
     void cover_by(const crdt::version_vector& has, net::monotonic_time now);
 
     /// Batches that contain all changes of the tracked objects.

@@ -96,7 +96,7 @@ void persistence::append_members() {
     members_seen_ = all.changes().count();
     codec::members page;
     const auto append = [&] {
-        const codec::frame encoded = codec::encode(page, delta_.options().frames);
+        const codec::frame encoded = codec::encode(page, any_limits());
         const std::array pieces{encoded.bytes()};
         journal_->append(members_record, pieces);
         page.rows.clear();

@@ -47,9 +47,7 @@ net::monotonic_time collector::serve(net::monotonic_time now) {
             ask_first();
             return now;
         }
-        with_.delta.marks().raise(std::move(stable_));
-        erased_until_ = 0;
-        step_ = step::erasing;
+        begin_erasing();
         return now;
     case step::erasing:
         if (!may_erase()) {
@@ -71,6 +69,7 @@ net::monotonic_time collector::removals_due() const noexcept {
 
 net::monotonic_time collector::begin_if_due(net::monotonic_time now) {
     const object_store& objects = with_.objects;
+    const net::monotonic_time unpin_due = unpin_if_due(now);
     if (search_place_ == no_place && folds_seen_ != with_.barrier.folds_heard()) {
         folds_seen_ = with_.barrier.folds_heard();
         search_due_ = now;
@@ -81,7 +80,7 @@ net::monotonic_time collector::begin_if_due(net::monotonic_time now) {
     const net::monotonic_time search_due = std::max(search_due_, rest_until_);
     const net::monotonic_time due = std::min(search_due, removals_due());
     if (due > now) {
-        return due;
+        return std::min(due, unpin_due);
     }
     began_ = now;
     if (search_due > now) {
@@ -142,6 +141,7 @@ void collector::ask(net::monotonic_time now) {
 
 void collector::ask_first() {
     list_ = with_.delta.reports().members().number();
+    arrivals_ = with_.delta.reports().members().arrivals();
     stable_ = with_.delta.joined();
     request_ = with_.barrier.ask();
     step_ = step::first_barrier;
@@ -160,6 +160,44 @@ bool collector::may_erase() const {
     return !with_.delta.is_transferring() && !with_.is_copying();
 }
 
+void collector::begin_erasing() {
+    const member_list& members = with_.delta.reports().members();
+    // A node that has returned during the barriers may have missed them, and may not have handed over its batches yet.
+    const bool may_return = members.find_absent() != 0 || members.arrivals() != arrivals_;
+    pinning_ = may_return ? members.find_uncovered(stable_) : std::vector<crdt::replica_id>();
+    with_.delta.marks().raise(std::move(stable_));
+    erased_until_ = 0;
+    step_ = step::erasing;
+}
+
+bool collector::skip_if_pinned(std::size_t place) {
+    const auto pins = [&](const crdt::replica_id& writer) {
+        return with_.objects.at(place).has_writes_of(writer);
+    };
+    const auto found = std::ranges::find_if(pinning_, pins);
+    if (found == pinning_.end()) {
+        return false;
+    }
+    pinned_by_.insert(*found);
+    return true;
+}
+
+net::monotonic_time collector::unpin_if_due(net::monotonic_time now) {
+    if (pinned_by_.empty() || search_place_ != no_place) {
+        return net::no_deadline;
+    }
+    if (unpin_due_ <= now) {
+        unpin_due_ = net::later(now, with_.options.interval);
+        const member_list& members = with_.delta.reports().members();
+        if (members.find_absent() == 0 ||
+            !std::ranges::includes(members.find_uncovered(with_.delta.joined()), pinned_by_)) {
+            pinned_by_.clear();
+            searched_ = collected_ = 0;
+        }
+    }
+    return unpin_due_;
+}
+
 bool collector::erase(net::monotonic_time now) {
     object_store& objects = with_.objects;
     const bool retires = with_.is_first_member();
@@ -169,6 +207,9 @@ bool collector::erase(net::monotonic_time now) {
         }
         const auto& [place, state] = copies_.back();
         bytes += sizeof(copied_state) + state.size();
+        if (skip_if_pinned(place)) {
+            continue;
+        }
         objects.forget(place, state);
         if (retires) {
             objects.retire(place, state);
@@ -185,7 +226,7 @@ bool collector::erase(net::monotonic_time now) {
             return true;
         }
         const std::uint64_t changed = objects.at(erased_until_).changed();
-        if (changed > changes_) {
+        if (changed > changes_ || skip_if_pinned(erased_until_)) {
             continue;
         }
         if (objects.forget(erased_until_)) {
@@ -220,6 +261,7 @@ void collector::reset() {
 void collector::describe(net::monotonic_time now, forgetting_status& status) const {
     status.forgotten_objects = forgotten_;
     if (step_ == step::idle || step_ == step::searching) {
+        status.blocked_by = pinned_by_.empty() ? 0 : with_.delta.reports().members().find_absent();
         return;
     }
     status.waiting = now - began_;

@@ -7,7 +7,11 @@
 // changed since the collection began.
 //
 // An object that still exists may change at any time. The collector therefore copies the object's state before the
-// first barrier, and later forgets only the removal records that are in the copy. Not thread-safe.
+// first barrier, and later forgets only the removal records that are in the copy.
+//
+// A removed write may have arrived without its batch (delta/uncovered_objects.hpp). The watermark then lacks that
+// batch, and a former member that returns with it would undo the removal. So the objects with writes of that batch's
+// origin are pinned while a former member may return: nothing in them is forgotten. Not thread-safe.
 #pragma once
 
 #include <phoenix/crdt/byte_rope.hpp>
@@ -18,6 +22,7 @@
 
 #include <cstddef>
 #include <cstdint>
+#include <set>
 #include <vector>
 
 namespace phoenix::replication {
@@ -52,6 +57,11 @@ private:
     void ask_first();
     /// True once the first barrier has passed: all members have the removals.
     [[nodiscard]] bool is_known_to_all() const;
+    void begin_erasing();
+    /// Returns true if the object is pinned, and notes the cause in `pinned_by_`.
+    bool skip_if_pinned(std::size_t place);
+    /// Has all objects visited again if some are no longer pinned. Returns the latest time for the next call.
+    net::monotonic_time unpin_if_due(net::monotonic_time now);
     /// Returns true once all copies were used and all removed objects were visited.
     bool erase(net::monotonic_time now);
     void end_erasing(net::monotonic_time now);
@@ -66,6 +76,13 @@ private:
     std::uint64_t request_ = 0;
     /// The number of the agreed member list at the first barrier. Both barriers must pass under the same list.
     std::uint64_t list_ = 0;
+    /// The value of member_list::arrivals() at the first barrier.
+    std::uint64_t arrivals_ = 0;
+    /// The replicas whose writes pin an object in this collection.
+    std::vector<crdt::replica_id> pinning_;
+    /// The replicas that have made a collection skip an object, and the time to check whether they still pin it.
+    std::set<crdt::replica_id> pinned_by_;
+    net::monotonic_time unpin_due_{};
     /// The number of the last change covered by this collection (`changes_`) and by the previous one (`collected_`).
     std::uint64_t changes_ = 0;
     std::uint64_t collected_ = 0;

@@ -18,7 +18,8 @@ struct forgetting_status {
     std::size_t pinned_bytes = 0;
     /// The node for which the present collection waits; 0 if there is none. This is the local node's own id in three
     /// cases: the node is sending or receiving a state transfer, its disk lags behind, or changes are too large for the
-    /// node to send or receive.
+    /// node to send or receive. Between collections, this is a former member for which some objects are pinned
+    /// (collector.hpp), until it returns or is removed for good.
     std::uint64_t blocked_by = 0;
     /// The time since the present collection began. A collection usually takes some milliseconds.
     net::nanoseconds waiting{0};

@@ -17,7 +17,7 @@ namespace {
 constexpr std::size_t page_words = 64;
 
 [[nodiscard]] std::size_t size_of(const codec::member& row) noexcept {
-    return 8 + row.types.size() + row.skipped.size();
+    return 8 + row.types.size() + row.skipped.size() + 3 * row.uncovered.size();
 }
 
 /// Returns the limits that a row specifies. A limit of 0 is replaced by its default.

@@ -1,6 +1,7 @@
 #include <phoenix/replication/membership/member_list.hpp>
 
 #include <phoenix/config.hpp>
+#include <phoenix/replication/core/identity.hpp>
 
 #include <algorithm>
 #include <iterator>
@@ -21,10 +22,22 @@ void merge_into(std::vector<std::uint64_t>& list, const std::vector<std::uint64_
     list = std::move(both);
 }
 
-/// Joins two rows of one node. A later incarnation replaces the types and limits, but not the membership status.
+/// Joins two values of codec::member::uncovered.
+[[nodiscard]] std::vector<codec::vector_entry> join_uncovered(const std::vector<codec::vector_entry>& a,
+                                                              const std::vector<codec::vector_entry>& b) {
+    crdt::version_vector both = from_wire(a);
+    both.merge(from_wire(b));
+    std::vector<codec::vector_entry> latest = to_wire(both);
+    const auto kept = static_cast<std::ptrdiff_t>(std::min(latest.size(), codec::member::uncovered_max));
+    latest.erase(latest.begin(), latest.end() - kept);
+    return latest;
+}
+
+/// Joins two rows of one node. A later incarnation replaces only the types and the limits.
 void join(codec::member& known, const codec::member& row) {
     const auto listing =
         std::max(std::pair(known.listing, known.is_dismissed), std::pair(row.listing, row.is_dismissed));
+    std::vector<codec::vector_entry> uncovered = join_uncovered(known.uncovered, row.uncovered);
     if (row.incarnation > known.incarnation) {
         known = row;
     } else if (row.incarnation == known.incarnation) {
@@ -38,6 +51,7 @@ void join(codec::member& known, const codec::member& row) {
         }
     }
     std::tie(known.listing, known.is_dismissed) = listing;
+    known.uncovered = std::move(uncovered);
 }
 
 template <class Limit>
@@ -79,6 +93,13 @@ bool member_list::merge(const codec::member& row) {
     }
     check();
     return has_changed;
+}
+
+void member_list::add_uncovered(const crdt::replica_id& origin, std::uint64_t number) {
+    // A row for an unknown node would make that node a member.
+    if (rows_.contains(origin.node)) {
+        merge({.node = origin.node, .uncovered = {{to_wire(origin), number}}});
+    }
 }
 
 bool member_list::forget(std::uint64_t node, bool is_for_good) {
@@ -154,6 +175,18 @@ std::uint64_t member_list::find_absent() const noexcept {
     const auto found = std::ranges::find_if(
         rows_, [](const auto& each) { return is_forgotten(each.second) && !each.second.is_dismissed; });
     return (configured_.empty() || number_ != 0) && found != rows_.end() ? found->first : 0;
+}
+
+std::vector<crdt::replica_id> member_list::find_uncovered(const crdt::version_vector& joined) const {
+    std::vector<crdt::replica_id> found;
+    for (const auto& [node, row] : rows_) {
+        for (const codec::vector_entry& each : row.uncovered) {
+            if (const crdt::replica_id origin = from_wire(each.origin); each.number > joined.at(origin)) {
+                found.push_back(origin);
+            }
+        }
+    }
+    return found;
 }
 
 codec::limits member_list::lowest_limits(const codec::limits& own) const noexcept {

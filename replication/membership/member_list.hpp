@@ -16,6 +16,8 @@
 #include <phoenix/codec/limits.hpp>
 #include <phoenix/codec/list_messages.hpp>
 #include <phoenix/codec/member_messages.hpp>
+#include <phoenix/crdt/replica.hpp>
+#include <phoenix/crdt/version_vector.hpp>
 #include <phoenix/replication/membership/change_log.hpp>
 
 #include <cstddef>
@@ -35,6 +37,9 @@ public:
 
     /// Joins a row. Returns true if it contained anything new.
     bool merge(const codec::member& row);
+
+    /// Records that changes from the batches of `origin` up to `number` may have arrived without these batches.
+    void add_uncovered(const crdt::replica_id& origin, std::uint64_t number);
 
     /// Removes a node from the list until it returns. Returns false if the members are configured or agreed, or if the
     /// node is the local one, is unknown, or was already removed with the same `is_for_good`.
@@ -61,6 +66,9 @@ public:
 
     /// Returns a node that was removed, but not for good; 0 if there is none.
     [[nodiscard]] std::uint64_t find_absent() const noexcept;
+
+    /// Returns the replicas, sorted, for which any node has called add_uncovered() with a batch beyond `joined`.
+    [[nodiscard]] std::vector<crdt::replica_id> find_uncovered(const crdt::version_vector& joined) const;
 
     /// The number of times that a node was added, removed or restored, or got a later incarnation.
     [[nodiscard]] std::uint64_t arrivals() const noexcept { return arrivals_; }

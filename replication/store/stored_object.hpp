@@ -90,6 +90,7 @@ public:
     [[nodiscard]] virtual crdt::used_numbers start() const noexcept = 0;
     virtual void start_above(const crdt::used_numbers& used) noexcept = 0;
     [[nodiscard]] virtual bool has_garbage() const = 0;
+    [[nodiscard]] virtual bool has_writes_of(const crdt::replica_id& writer) const = 0;
 
     /// Returns true if the state is bottom afterwards.
     virtual bool forget(const crdt::byte_source& stable, const crdt::replica_id& here) = 0;

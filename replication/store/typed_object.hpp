@@ -184,6 +184,13 @@ public:
         return false;
     }
 
+    [[nodiscard, gnu::cold]] bool has_writes_of(const crdt::replica_id& writer) const override {
+        if constexpr (crdt::attributable<T>) {
+            return state_.has_writes_of(writer);
+        }
+        return false;
+    }
+
     bool forget(const crdt::byte_source& stable, const crdt::replica_id& here) override {
         if constexpr (crdt::forgetful<T>) {
             with_state(stable, [&](const T& earlier) { state_.forget(earlier, here); });

@@ -488,6 +488,9 @@ inline members some(random_frames& from) {
                       .types = from.some_types(),
                       .skipped = from.some_types(),
                       .is_dismissed = from.below(2) == 0};
+        for (std::uint64_t life = from.below(member::uncovered_max + 1); life > 0; --life) {
+            rows[node].uncovered.push_back({{node, 100 - life}, from.number()});
+        }
     }
     members made;
     for (const auto& [node, row] : rows) {

@@ -237,6 +237,22 @@ BOOST_AUTO_TEST_CASE(restricting_a_state_to_some_writers_keeps_their_data_and_al
     BOOST_TEST((theirs.size() == 1U && theirs.contains("new")));
 }
 
+BOOST_AUTO_TEST_CASE(a_state_names_the_writers_of_removed_data_until_it_forgets_the_removal) {
+    expiring<names> set;
+    set.change(first, 0, [](names& value) { return value.add(first, "tea"); });
+    folding_counter hits;
+    hits.increment(first, 2);
+    const auto check = [](auto state) {
+        state.remove_all(other);
+        BOOST_TEST(state.has_writes_of(first));
+        BOOST_TEST(!state.has_writes_of(second));
+        state.forget(decltype(state)(state), other);
+        BOOST_TEST(!state.has_writes_of(first));
+    };
+    check(set);
+    check(hits);
+}
+
 BOOST_AUTO_TEST_CASE(the_latest_concurrent_deadline_wins_and_a_change_after_expiry_starts_from_zero) {
     expiring<folding_counter> mine;
     const auto count = [](folding_counter& counter) {

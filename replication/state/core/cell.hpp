@@ -144,6 +144,12 @@ public:
         return !mark_ && body_.has_garbage();
     }
 
+    [[nodiscard]] bool has_writes_of(const crdt::replica_id& writer) const
+        requires crdt::attributable<body>
+    {
+        return body_.has_writes_of(writer);
+    }
+
     void forget(const cell& stable, const crdt::replica_id& here)
         requires crdt::forgetful<body>
     {

@@ -137,6 +137,27 @@ void interrupt_transfer(trio& here) {
     BOOST_TEST_REQUIRE(here[3]->status().has.empty());
 }
 
+/// Node 1 is isolated and taken off the member list while it sends the other nodes their first objects. They then remove
+/// the objects "0" and "hits", although only node 1 has the batches that added them.
+void remove_objects_of_absent_batches(trio& here) {
+    here.all.kill(here[2].machine());
+    count(here[1], 5);
+    here.all.kill(here[3].machine());
+    add_large_objects(here);
+    here.all.start(here[3].machine());
+    BOOST_TEST_REQUIRE(
+        here.all.run_until([&] { return here[3].is_running() && here[3]->status().objects > 1; }, 1s));
+    here.all.isolate(here[1].machine());
+    here.all.start(here[2].machine());
+    here.all.run_for(60s);
+    // The node that took the transfer is not the only one that must know of the missing batches.
+    here.restart(3);
+    BOOST_TEST_REQUIRE(here[2]->forget(1));
+    BOOST_TEST_REQUIRE(here[2]->open<names>("0").remove());
+    BOOST_TEST_REQUIRE(here[2]->open<tally>("hits").remove());
+    here.all.run_for(20s);
+}
+
 void with_slow_transfers(node_options& how) {
     how.delta.buffer_batches_max = 2;
     how.delta.transfer_window_bytes = 1;
@@ -342,6 +363,34 @@ BOOST_AUTO_TEST_CASE(a_returning_node_restores_all_objects_of_an_interrupted_tra
 
     here.let_return();
     BOOST_TEST(here.all_have(20));
+}
+
+BOOST_AUTO_TEST_CASE(
+    a_returning_node_does_not_restore_removed_objects_that_had_arrived_without_their_batches) {
+    trio here(with_slow_transfers);
+    remove_objects_of_absent_batches(here);
+    here.all.rejoin(here[1].machine());
+    here.all.run_for(20s);
+    for (const sim_peer* const each : here.peers) {
+        BOOST_TEST((*each)->status().objects == 19U);
+        BOOST_TEST((*each)->status().forgetting.removed_objects == 0U);
+        BOOST_TEST((*each)->open<names>("0")->size() == 0U);
+        BOOST_TEST(counted(*each) == 0);
+    }
+}
+
+BOOST_AUTO_TEST_CASE(missing_batches_pin_only_their_objects_and_only_until_the_absent_node_is_dismissed) {
+    trio here(with_slow_transfers);
+    remove_objects_of_absent_batches(here);
+    add(here[2], "basket");
+    BOOST_TEST(here[2]->open<names>("basket").remove());
+    here.all.run_for(5s);
+    BOOST_TEST(here[3]->status().forgetting.removed_objects == 2U);
+    BOOST_TEST(here[3]->status().forgetting.blocked_by == 1U);
+    BOOST_TEST(here[2]->forget(1, departure::for_good));
+    here.all.run_for(5s);
+    BOOST_TEST(here[3]->status().forgetting.removed_objects == 0U);
+    BOOST_TEST(here[3]->status().forgetting.blocked_by == 0U);
 }
 
 BOOST_AUTO_TEST_CASE(a_node_whose_peers_die_during_its_reload_asks_for_a_restart) {
