@@ -54,7 +54,11 @@ public:
     }
 
     [[nodiscard]] net::task<> write(std::string_view text) {
-        return plain() != nullptr ? write_plain(text) : secure().write(text);
+        if (plain() != nullptr) {
+            co_await plain()->write(text);
+        } else {
+            co_await secure().write(text);
+        }
     }
 
     [[nodiscard]] net::task<> shutdown_send() {
@@ -68,8 +72,6 @@ public:
     void reset() noexcept { plain() != nullptr ? plain()->reset() : secure().reset(); }
 
 private:
-    [[nodiscard]] net::task<> write_plain(std::string_view text) { co_await plain()->write(text); }
-
     /// Precondition: the connection uses TLS.
     [[nodiscard]] net::tls_stream& secure() noexcept { return *std::get_if<net::tls_stream>(&stream_); }
 

@@ -25,19 +25,18 @@ constexpr std::size_t cancelled_bytes_max = std::size_t{16} << 20;
 constexpr std::size_t lingering_max = 256;
 constexpr std::size_t lingering_refused_max = 32;
 
-tls_connection& opened(const shared_connection& connection) {
+tls_connection& opened(tls_connection* connection) {
     if (connection == nullptr || !connection->socket.is_open()) {
         throw_error(errc::closed, "the stream was closed or moved from");
     }
     return *connection;
 }
 
-// --- Reading.
-
-[[nodiscard]] task<> await_input(tls_connection* from) {
-    const std::span<const std::byte> bytes = co_await from->socket.read_some();
-    from->engine.receive(bytes);
+tls_connection& opened(const shared_connection& connection) {
+    return opened(connection.get());
 }
+
+// --- Reading.
 
 /// Keeps a task that goes on reading after the end of the stream from blocking the loop.
 [[nodiscard]] task<> share_turn(tls_connection* from) {
@@ -48,7 +47,8 @@ tls_connection& opened(const shared_connection& connection) {
 
 [[nodiscard]] task<> complete_handshake(tls_connection* with) {
     while (!with->engine.shake_hands()) {
-        co_await await_input(with);
+        const std::span<const std::byte> bytes = co_await with->socket.read_some();
+        with->engine.receive(bytes);
     }
 }
 
@@ -60,7 +60,8 @@ tls_connection& opened(const shared_connection& connection) {
             }
             co_return *data;
         }
-        co_await await_input(from.get());
+        const std::span<const std::byte> bytes = co_await from->socket.read_some();
+        from->engine.receive(bytes);
     }
 }
 
@@ -72,7 +73,8 @@ tls_connection& opened(const shared_connection& connection) {
             }
             co_return *filled;
         }
-        co_await await_input(from.get());
+        const std::span<const std::byte> bytes = co_await from->socket.read_some();
+        from->engine.receive(bytes);
     }
     co_return 0;
 }
@@ -98,15 +100,6 @@ tls_connection& opened(const shared_connection& connection) {
 
 // --- Writing.
 
-[[nodiscard]] bool append_if_room(tls_connection& to, std::span<const std::byte> data) {
-    to.check_writable();
-    if (to.writing.available() == 0 || data.size() > to.room()) {
-        return false;
-    }
-    to.append(data);
-    return true;
-}
-
 /// Queues `data` as room becomes free, and removes the queued part from it.
 [[nodiscard]] task<> append_in_parts(tls_connection* to, std::span<const std::byte>* data) {
     for (;;) {
@@ -127,9 +120,6 @@ tls_connection& opened(const shared_connection& connection) {
 }
 
 [[nodiscard]] task<> write_all(shared_connection to, std::span<const std::byte> data) {
-    if (append_if_room(opened(to), data)) {
-        co_return;
-    }
     const semaphore::permit turn = co_await to->writing.acquire();
     try {
         try {
@@ -338,12 +328,16 @@ std::optional<std::span<const std::byte>> tls_stream::try_read_some() {
     }
 }
 
-task<> tls_stream::write(std::span<const std::byte> data) {
-    return write_all(connection_, data);
+bool tls_stream::write_awaiter::await_ready() {
+    return opened(to_).try_append(data_);
+}
+
+task<> tls_stream::write_awaiter::write_later() const {
+    return write_all(to_->shared_from_this(), data_);
 }
 
 bool tls_stream::try_write(std::span<const std::byte> data) {
-    return append_if_room(opened(connection_), data);
+    return opened(connection_).try_append(data);
 }
 
 task<> tls_stream::flush() {

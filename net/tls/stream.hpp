@@ -17,6 +17,7 @@
 #include <phoenix/net/tls/error.hpp>
 #include <phoenix/net/tls/session.hpp>
 
+#include <coroutine>
 #include <cstddef>
 #include <memory>
 #include <optional>
@@ -33,6 +34,8 @@ class tls_connection;
 
 class tls_stream {
 public:
+    class write_awaiter;
+
     /// Performs the handshake as the client. The server's certificate must have `server_name`, a DNS name or an IP address, among
     /// its alternative names. With TLS 1.3, a server checks the client's certificate only after this call has returned.
     /// If it refuses, the first read throws tls_errc::refused_by_peer.
@@ -74,9 +77,8 @@ public:
 
     /// The small writes of one turn of the loop share a record. A write that would exceed
     /// stream_options::write_limit_bytes waits until the queue is empty, and again after each part of that size.
-    [[nodiscard]] task<> write(std::span<const std::byte> data);
-
-    [[nodiscard]] task<> write(std::string_view text) { return write(std::as_bytes(std::span(text))); }
+    [[nodiscard]] write_awaiter write(std::span<const std::byte> data) noexcept;
+    [[nodiscard]] write_awaiter write(std::string_view text) noexcept;
 
     /// Like write(), but returns false, without any effect, instead of waiting.
     [[nodiscard]] bool try_write(std::span<const std::byte> data);
@@ -112,5 +114,51 @@ private:
     /// Shared with waiting tasks, so that they can outlive the stream.
     std::shared_ptr<detail::tls_connection> connection_;
 };
+
+/// Starts a coroutine only if the write must wait.
+class tls_stream::write_awaiter {
+public:
+    write_awaiter(detail::tls_connection* to, std::span<const std::byte> data) noexcept
+        : to_(to), data_(data) {}
+
+    write_awaiter(const write_awaiter&) = delete;
+    write_awaiter& operator=(const write_awaiter&) = delete;
+
+    [[nodiscard]] bool await_ready();
+
+    template <class Promise>
+    [[nodiscard]] bool await_suspend(std::coroutine_handle<Promise> awaiting) {
+        return waiting_.emplace(write_later()).awaiter.await_suspend(awaiting);
+    }
+
+    void await_resume() {
+        if (waiting_) [[unlikely]] {
+            waiting_->awaiter.await_resume();
+        }
+    }
+
+private:
+    struct awaited_task {
+        explicit awaited_task(task<> made) noexcept
+            : work(std::move(made)), awaiter(std::move(work).operator co_await()) {}
+
+        task<> work;
+        task<>::awaiter awaiter;
+    };
+
+    [[nodiscard]] task<> write_later() const;
+
+    detail::tls_connection* to_;
+    std::span<const std::byte> data_;
+    std::optional<awaited_task> waiting_;
+};
+
+inline tls_stream::write_awaiter tls_stream::write(std::span<const std::byte> data) noexcept {
+    return write_awaiter(connection_.get(), data);
+}
+
+inline tls_stream::write_awaiter tls_stream::write(std::string_view text) noexcept {
+    return write(std::as_bytes(std::span(text)));
+}
 
 } // namespace phoenix::net

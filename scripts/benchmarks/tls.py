@@ -19,6 +19,9 @@ def measure(_, given, find_programs):
         if label == "phoenix":
             measured.results.append(of_ratios(scene, own, unit, "OpenSSL", values[scene, "openssl", unit], scene=scene,
                                               label="tls_stream", aim=">= 0.95"))
+        elif label == "openssl over a stream":
+            measured.results.append(of_ratios(f"{scene}, same driver", values[scene, "phoenix", unit], unit, "OpenSSL over net::stream",
+                                              own, scene=f"{scene}, same driver", label="tls_stream", aim=">= 0.95"))
         elif label != "openssl":
             measured.results.append(of_values(f"{scene}: {label}", own, unit, scene=scene, label=label, aim="< 24"))
     measure_links(programs, given, measured)

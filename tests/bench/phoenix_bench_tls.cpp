@@ -5,6 +5,9 @@
 // The client and the server are pinned threads, with a TCP connection over loopback. Both variants use TLS 1.3 with the
 // same cipher, and the handshake is not measured. The plain loop keeps its buffers, reads ahead, and gathers the small
 // messages of a one-way stream into full records.
+//
+// A round trip mostly measures the system calls, which differ between a blocking socket and the loop's driver. So for
+// ping-pong, the plain loop also runs over a net::stream, the socket that tls_stream uses.
 #include <phoenix/net/connect.hpp>
 #include <phoenix/net/listener.hpp>
 #include <phoenix/net/loop.hpp>
@@ -16,6 +19,7 @@
 #include "../net/heap_in_use.hpp"
 #include "../net/test_authority.hpp"
 
+#include <algorithm>
 #include <array>
 #include <cerrno>
 #include <chrono>
@@ -153,29 +157,29 @@ net::task<double> run_side(const trial* how, net::stream socket, bool is_client)
     co_return per_second(sent, began);
 }
 
-[[nodiscard]] double with_phoenix(const trial& how, int socket, bool is_client) {
-    checked(::fcntl(socket, F_SETFL, O_NONBLOCK), "fcntl");
-    net::loop loop;
-    return loop.run(run_side(&how, net::stream(loop, loop.backend().attach(socket), {}), is_client));
-}
-
 void require(bool holds) {
     if (!holds) {
         throw std::runtime_error("OpenSSL has failed: " + net::detail::take_openssl_error());
     }
 }
 
-[[nodiscard]] double with_openssl(const trial& how, int socket, bool is_client) {
+[[nodiscard]] net::detail::owned<SSL> make_ssl(const trial& how) {
     using net::detail::allocated;
     const net::tls_identity& own = how.credentials.identities.front();
     const std::string texts = own.certificates + own.key;
     const auto in = allocated(BIO_new_mem_buf(texts.data(), static_cast<int>(texts.size())));
-    const auto owner = allocated(SSL_new(allocated(SSL_CTX_new(TLS_method())).get()));
-    SSL* const ssl = owner.get();
-    SSL_use_certificate(ssl, allocated(PEM_read_bio_X509(in.get(), nullptr, nullptr, nullptr)).get());
-    SSL_use_PrivateKey(ssl, allocated(PEM_read_bio_PrivateKey(in.get(), nullptr, nullptr, nullptr)).get());
+    auto made = allocated(SSL_new(allocated(SSL_CTX_new(TLS_method())).get()));
+    SSL_use_certificate(made.get(), allocated(PEM_read_bio_X509(in.get(), nullptr, nullptr, nullptr)).get());
+    SSL_use_PrivateKey(made.get(),
+                       allocated(PEM_read_bio_PrivateKey(in.get(), nullptr, nullptr, nullptr)).get());
     // A larger buffer would be slower: see findings/openssl-read-ahead-moves-its-buffer.sh.
-    SSL_set_read_ahead(ssl, 1);
+    SSL_set_read_ahead(made.get(), 1);
+    return made;
+}
+
+[[nodiscard]] double with_openssl(const trial& how, int socket, bool is_client) {
+    const auto owner = make_ssl(how);
+    SSL* const ssl = owner.get();
     BIO* const channel = BIO_new_socket(socket, BIO_CLOSE);
     SSL_set_bio(ssl, channel, channel);
     require((is_client ? SSL_connect(ssl) : SSL_accept(ssl)) == 1);
@@ -211,21 +215,77 @@ void require(bool holds) {
     return per_second(sent, began);
 }
 
+/// Plays ping-pong with OpenSSL's memory BIOs. The client ends the game by closing its socket.
+net::task<double> echo_over_stream(const trial* how, net::stream socket, bool is_client) {
+    const auto owner = make_ssl(*how);
+    SSL* const ssl = owner.get();
+    BIO* const input = BIO_new(BIO_s_mem());
+    BIO* const output = BIO_new(BIO_s_mem());
+    SSL_set_bio(ssl, input, output);
+    is_client ? SSL_set_connect_state(ssl) : SSL_set_accept_state(ssl);
+    std::vector<char> message(how->what.message_bytes);
+    const int size = static_cast<int>(message.size());
+    std::array<char, 4096> record{};
+    steady::time_point began;
+    for (std::size_t sent = 0;;) {
+        const bool has_message = SSL_read(ssl, message.data(), size) > 0;
+        if (is_client && sent == 0) {
+            began = steady::now();
+        } else if (is_client && sent % how->burst() == 0 && has_message &&
+                   steady::now() - began >= how->time) {
+            co_return per_second(sent, began);
+        }
+        if (has_message || (is_client && sent == 0 && SSL_is_init_finished(ssl) == 1)) {
+            require(SSL_write(ssl, message.data(), size) > 0);
+            ++sent;
+        }
+        if (const int count = BIO_read(output, record.data(), record.size()); count > 0) {
+            co_await socket.write(std::string_view(record.data(), count));
+        }
+        const std::span<const std::byte> bytes = co_await socket.read_some();
+        if (bytes.empty()) {
+            co_return 0;
+        }
+        BIO_write(input, bytes.data(), static_cast<int>(bytes.size()));
+    }
+}
+
+using side_function = double (*)(const trial& how, int socket, bool is_client);
+
+template <net::task<double> (*Side)(const trial*, net::stream, bool)>
+[[nodiscard]] double on_loop(const trial& how, int socket, bool is_client) {
+    checked(::fcntl(socket, F_SETFL, O_NONBLOCK), "fcntl");
+    net::loop loop;
+    return loop.run(Side(&how, net::stream(loop, loop.backend().attach(socket), {}), is_client));
+}
+
+struct variant {
+    const char* label;
+    side_function side;
+    bool needs_echo = false;
+};
+
+constexpr std::array variants{variant{"phoenix", &on_loop<&run_side>},
+                              variant{"openssl over a stream", &on_loop<&echo_over_stream>, true},
+                              variant{"openssl", &with_openssl}};
+
 void print_line(std::string_view name, const char* label, const char* unit, double value) {
     std::printf("{\"name\": \"%s: %s\", \"value\": %.5g, \"unit\": \"%s\"}\n", std::string(name).c_str(),
                 label, value, unit);
 }
 
-void measure(const std::string& name, const trial& how, bool is_phoenix) {
-    const auto side = is_phoenix ? &with_phoenix : &with_openssl;
+void measure(const std::string& name, const trial& how, const variant& with) {
+    if (with.needs_echo && !how.what.is_echoed) {
+        return;
+    }
     const std::array<int, 2> ends = connected_sockets();
     // A new thread inherits the CPU.
     pin_thread(how.server_cpu);
-    std::future<double> server = std::async(std::launch::async, side, how, ends[1], false);
+    std::future<double> server = std::async(std::launch::async, with.side, how, ends[1], false);
     pin_thread(how.client_cpu);
-    const double rate = side(how, ends[0], true);
+    const double rate = with.side(how, ends[0], true);
     server.get();
-    print_line(name, is_phoenix ? "phoenix" : "openssl", how.what.unit,
+    print_line(name, with.label, how.what.unit,
                how.what.is_echoed ? rate : rate * static_cast<double>(how.what.message_bytes) / 1e6);
 }
 
@@ -290,14 +350,19 @@ int main(int count, char** words) try {
     const std::vector<int> cpus = cpus_from(std::stoi(given["--cpu"]));
     const net::testing::test_authority root("root", std::chrono::system_clock::now());
     const net::tls_credentials credentials = root.credentials_for({std::string("DNS:") + server_name});
+    auto in_order = variants;
+    if (given["--first"] != "phoenix") {
+        std::ranges::reverse(in_order);
+    }
     for (const scene& each : scenes) {
         for (const int server_cpu : cpus) {
             const std::string name =
                 std::string(each.name) + (server_cpu == cpus[0] ? ", one core" : ", two cores");
             if (is_selected(name)) {
                 const trial how{each, credentials, time, cpus[0], server_cpu};
-                measure(name, how, given["--first"] == "phoenix");
-                measure(name, how, given["--first"] != "phoenix");
+                for (const variant& with : in_order) {
+                    measure(name, how, with);
+                }
             }
         }
     }

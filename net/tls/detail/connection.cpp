@@ -61,19 +61,12 @@ void tls_connection::put_back(std::span<const std::byte> data) noexcept {
 
 // --- Writing.
 
-void tls_connection::check_writable() const {
+void tls_connection::throw_write_error() const {
     if (!socket.is_open() || has_output_ended_) {
         throw_error(errc::closed, "write");
     }
     engine.throw_if_failed();
-    if (const std::error_code error = socket.write_error()) {
-        throw_error(error, "write");
-    }
-}
-
-std::size_t tls_connection::room() const noexcept {
-    const std::size_t limit = std::max(socket.write_limit_bytes(), tls_engine::record_bytes_max);
-    return limit - std::min(limit, queued_bytes());
+    throw_error(socket.write_error(), "write");
 }
 
 void tls_connection::append(std::span<const std::byte> data) {
@@ -93,8 +86,7 @@ void tls_connection::append(std::span<const std::byte> data) {
             engine.write(part);
             continue;
         }
-        copy_message(gathered_->data() + gathered_bytes_, part.data(), part.size());
-        gathered_bytes_ += part.size();
+        gather(part);
         if (gathered_bytes_ == full) {
             seal();
         }

@@ -9,6 +9,7 @@
 #include <phoenix/net/stream.hpp>
 #include <phoenix/net/tls/detail/engine.hpp>
 
+#include <algorithm>
 #include <cstddef>
 #include <memory>
 #include <optional>
@@ -36,14 +37,37 @@ public:
     // --- Writing.
 
     /// Throws the error that keeps the connection from sending, if there is one.
-    void check_writable() const;
+    void check_writable() const {
+        if (!socket.is_open() || has_output_ended_ || engine.has_failed() || socket.write_error())
+            [[unlikely]] {
+            throw_write_error();
+        }
+    }
 
     [[nodiscard]] std::size_t queued_bytes() const noexcept {
         return socket.queued_bytes() + gathered_bytes_;
     }
 
     /// The number of bytes that a writer may append now. At least one record fits into an empty queue.
-    [[nodiscard]] std::size_t room() const noexcept;
+    [[nodiscard]] std::size_t room() const noexcept {
+        const std::size_t limit = std::max(socket.write_limit_bytes(), tls_engine::record_bytes_max);
+        return limit - std::min(limit, queued_bytes());
+    }
+
+    /// Queues data, unless it exceeds room() or another writer waits. Throws like check_writable().
+    [[nodiscard]] bool try_append(std::span<const std::byte> data) {
+        check_writable();
+        if (writing.available() == 0 || data.size() > room()) {
+            return false;
+        }
+        if (gathered_bytes_ > 0 && !data.empty() &&
+            data.size() < tls_engine::record_bytes_max - gathered_bytes_) {
+            gather(data);
+        } else {
+            append(data);
+        }
+        return true;
+    }
 
     /// Queues data, even beyond room(). A remainder that does not fill a record is encrypted at the end of the loop's turn.
     void append(std::span<const std::byte> data);
@@ -75,10 +99,18 @@ private:
     static void seal_at_end_of_turn(runnable& self) noexcept;
 
     void send(std::span<const std::byte> bytes) override;
+    [[noreturn]] void throw_write_error() const;
+
+    /// Precondition: `gathered_` has room for the data.
+    void gather(std::span<const std::byte> data) noexcept {
+        copy_message(gathered_->data() + gathered_bytes_, data.data(), data.size());
+        gathered_bytes_ += data.size();
+    }
 
     // An idle connection has neither buffer.
     std::unique_ptr<record_pool::buffer> decrypted_;
     std::unique_ptr<record_pool::buffer> gathered_;
+    /// Above 0 only while `scheduled_` is set.
     std::size_t gathered_bytes_ = 0;
     /// Data from put_back(), and its part that was not read again.
     std::vector<std::byte> returned_;

@@ -17,6 +17,10 @@ namespace {
 
 using namespace std::chrono_literals;
 
+task<> write_encrypted(tls_stream& to, std::string_view text) {
+    co_await to.write(text);
+}
+
 task<> send_and_end(tls_stream& to, const std::string& text) {
     // Sizes around that of a record, so that gathered and whole records alternate.
     constexpr std::size_t sizes[] = {1, 0, 100, 16'383, 16'384, 16'385, 7, 32'768, 200'000};
@@ -44,7 +48,7 @@ task<> both_send_much() {
                       read_to_end(*lab.server, arrived_up), read_to_end(*lab.client, arrived_down));
     BOOST_TEST((arrived_up == up));
     BOOST_TEST((arrived_down == down));
-    const std::error_code late = co_await code_of(lab.client->write("late"));
+    const std::error_code late = co_await code_of(write_encrypted(*lab.client, "late"));
     check_code(late, errc::closed);
 }
 
@@ -218,7 +222,7 @@ task<> abandoned_write_fails_the_stream() {
     const std::string text(20'000'000, 'x');
     const std::error_code writing = co_await code_of(write_within(*lab.client, text, 1ms));
     check_code(writing, errc::timed_out);
-    const std::error_code next = co_await code_of(lab.client->write("more"));
+    const std::error_code next = co_await code_of(write_encrypted(*lab.client, "more"));
     check_code(next, errc::closed);
     const std::error_code closing = co_await code_of(lab.client->close());
     check_code(closing, errc::closed);
@@ -238,9 +242,9 @@ task<> interrupted_write_is_no_clean_end() {
     const std::string text = text_of(pattern(4'000'000, 5));
     std::string unused;
     std::string arrived;
-    const auto results =
-        co_await when_all(code_of(lab.client->write(text)), code_of(read_to_end(*lab.client, unused)),
-                          destroy_soon(lab.client), code_of(read_to_end(*lab.server, arrived)));
+    const auto results = co_await when_all(
+        code_of(write_encrypted(*lab.client, text)), code_of(read_to_end(*lab.client, unused)),
+        destroy_soon(lab.client), code_of(read_to_end(*lab.server, arrived)));
     const auto& [writing, reading, ending, other_end] = results;
     check_code(writing, errc::closed);
     check_code(reading, errc::closed);
