@@ -11,11 +11,13 @@
 namespace phoenix::replication {
 
 std::vector<std::size_t>& uncovered_objects::changed_by(const peer_link& from) noexcept {
+    has_new_objects_ = true;
     return from.has.leq(with_.joined.vector.entries()) ? unnumbered_ : places_;
 }
 
 void uncovered_objects::add(const std::vector<std::size_t>& places) {
     places_.insert(places_.end(), places.begin(), places.end());
+    has_new_objects_ = has_new_objects_ || !places.empty();
     // Removes duplicates: the same objects are added again whenever a peer repeats a malformed batch.
     if (places_.size() > 2 * distinct_ + with_.options.batch_changes_max) {
         std::ranges::sort(places_);
@@ -28,10 +30,11 @@ void uncovered_objects::cover_by(const crdt::version_vector& has, net::monotonic
     covered_by_.merge(has);
     with_.joined.sources.add_leftovers(has);
     for (const auto& [origin, number] : has) {
-        if (number > with_.joined.vector.at(origin)) {
+        if (has_new_objects_ && number > with_.joined.vector.at(origin)) {
             with_.reports.members().add_uncovered(origin, number);
         }
     }
+    has_new_objects_ = false;
     if (publish_due_ == net::no_deadline) {
         publish_due_ = net::later(now, 3 * with_.options.stall_max);
     }

@@ -40,7 +40,7 @@ public:
     /// The batch with the most recently published objects, or the first such batch if the objects filled several.
     [[nodiscard]] const crdt::version_vector& last_batch() const noexcept { return last_batch_; }
 
-    /// Records that the batches in `has` contain all changes of the tracked objects. Enters the missing batches in the
+    /// Records that the batches in `has` contain all changes of the tracked objects. Notes the missing batches in the
     /// member list, since all nodes must consider them before they forget removals (forgetting/collector.hpp).
     void cover_by(const crdt::version_vector& has, net::monotonic_time now);
 
@@ -90,6 +90,8 @@ private:
     std::vector<std::size_t> places_;
     /// The size of `places_` when duplicates were last removed.
     std::size_t distinct_ = 0;
+    /// True if objects have arrived since the last call of cover_by().
+    bool has_new_objects_ = false;
     crdt::version_vector last_batch_;
     /// Batches that contain all changes of the objects in `places_`.
     crdt::version_vector covered_by_;

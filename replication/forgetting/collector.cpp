@@ -178,6 +178,7 @@ bool collector::skip_if_pinned(std::size_t place) {
     if (found == pinning_.end()) {
         return false;
     }
+    pinned_since_ = pinned_by_.empty() ? began_ : pinned_since_;
     pinned_by_.insert(*found);
     return true;
 }
@@ -260,14 +261,19 @@ void collector::reset() {
 
 void collector::describe(net::monotonic_time now, forgetting_status& status) const {
     status.forgotten_objects = forgotten_;
-    if (step_ == step::idle || step_ == step::searching) {
-        status.blocked_by = pinned_by_.empty() ? 0 : with_.delta.reports().members().find_absent();
-        return;
+    const bool is_collecting = step_ != step::idle && step_ != step::searching;
+    if (is_collecting) {
+        status.waiting = now - began_;
+        status.blocked_by = with_.barrier.find_blocker(request_);
+        if (status.blocked_by == 0 && !may_erase()) {
+            status.blocked_by = with_.objects.self().node;
+        }
     }
-    status.waiting = now - began_;
-    status.blocked_by = with_.barrier.find_blocker(request_);
-    if (status.blocked_by == 0 && !may_erase()) {
-        status.blocked_by = with_.objects.self().node;
+    // A collection that is not overdue says less than the pinned objects do.
+    const std::uint64_t absent = with_.delta.reports().members().find_absent();
+    if (!pinned_by_.empty() && absent != 0 && status.waiting <= with_.options.interval) {
+        status.waiting = now - pinned_since_;
+        status.blocked_by = absent;
     }
 }
 

@@ -60,7 +60,7 @@ private:
     void begin_erasing();
     /// Returns true if the object is pinned, and notes the cause in `pinned_by_`.
     bool skip_if_pinned(std::size_t place);
-    /// Has all objects visited again if some are no longer pinned. Returns the latest time for the next call.
+    /// Schedules a new visit of all objects if some are no longer pinned. Returns the latest time for the next call.
     net::monotonic_time unpin_if_due(net::monotonic_time now);
     /// Returns true once all copies were used and all removed objects were visited.
     bool erase(net::monotonic_time now);
@@ -80,8 +80,10 @@ private:
     std::uint64_t arrivals_ = 0;
     /// The replicas whose writes pin an object in this collection.
     std::vector<crdt::replica_id> pinning_;
-    /// The replicas that have made a collection skip an object, and the time to check whether they still pin it.
+    /// The replicas that have caused a collection to skip an object, the time of the first skip, and the time to check
+    /// whether they still pin the object.
     std::set<crdt::replica_id> pinned_by_;
+    net::monotonic_time pinned_since_{};
     net::monotonic_time unpin_due_{};
     /// The number of the last change covered by this collection (`changes_`) and by the previous one (`collected_`).
     std::uint64_t changes_ = 0;

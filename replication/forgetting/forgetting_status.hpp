@@ -18,10 +18,11 @@ struct forgetting_status {
     std::size_t pinned_bytes = 0;
     /// The node for which the present collection waits; 0 if there is none. This is the local node's own id in three
     /// cases: the node is sending or receiving a state transfer, its disk lags behind, or changes are too large for the
-    /// node to send or receive. Between collections, this is a former member for which some objects are pinned
-    /// (collector.hpp), until it returns or is removed for good.
+    /// node to send or receive. If objects are pinned (collector.hpp) and no collection is overdue, this is one of the
+    /// former members that may return.
     std::uint64_t blocked_by = 0;
-    /// The time since the present collection began. A collection usually takes some milliseconds.
+    /// The time since the present collection began, or since objects were pinned. A collection usually takes some
+    /// milliseconds.
     net::nanoseconds waiting{0};
     /// The node that delays the folding of counters (folder.hpp); 0 if there is none. This may be a former member that
     /// has not been removed permanently with node::forget.

@@ -19,6 +19,7 @@ Known gaps of the implementation. The model has rules that prevent the following
     UNEVEN, fold 0, send_own 0 2, reset 2, restart 2, PASS 0, poll 0, fold 0
 
 Simplifications:
+- The library's pinned objects (replication/forgetting/collector.hpp) are not modelled. They are unrelated to the gap `pin`.
 - Logs are unbounded, all nodes see the same list, nodes have no disks, and a counter has one lane.
 - Two nodes that lack each other's watermarks exchange batches here. In the library, they use state transfers.
 - A node that lacks a watermark of the receiver sends no transfer here. In the library, a stale node sends a filtered one.

@@ -338,9 +338,8 @@ BOOST_AUTO_TEST_CASE(a_stopping_node_waits_for_a_peer_to_publish_the_objects_of_
     BOOST_TEST(!here[3].has_said("no linked peer has"));
 }
 
-/// A limit in BEHAVIOUR.md. Once the removals are forgotten, nothing distinguishes the objects that were removed from
-/// those that never arrived. The latter must not be lost, so the former reappear.
-BOOST_AUTO_TEST_CASE(a_returning_node_restores_all_objects_of_an_interrupted_transfer_even_removed_ones) {
+/// The returning node has received the batches from their author, and is the only one that still has them.
+BOOST_AUTO_TEST_CASE(a_returning_node_restores_only_the_objects_that_an_interrupted_transfer_had_missed) {
     trio here([](node_options& how) {
         if (how.id == 1) {
             with_slow_transfers(how);
@@ -354,15 +353,14 @@ BOOST_AUTO_TEST_CASE(a_returning_node_restores_all_objects_of_an_interrupted_tra
         here.all.run_until([&] { return here[2].is_running() && here[2]->status().objects > 0; }, 1s));
     here.restart(1);
     here.all.run_for(40s);
-    BOOST_TEST_REQUIRE((here[1]->status().objects > 0U && here[1]->status().objects < 20U));
+    const std::size_t arrived = here[1]->status().objects;
+    BOOST_TEST_REQUIRE((arrived > 0U && arrived < 20U));
     for (int i = 0; i < 20; ++i) {
         here[1]->open<names>(std::to_string(i)).remove();
     }
     here.all.run_for(5s);
-    BOOST_TEST_REQUIRE(here[2]->status().objects == 0U);
-
     here.let_return();
-    BOOST_TEST(here.all_have(20));
+    BOOST_TEST(here.all_have(20 - arrived));
 }
 
 BOOST_AUTO_TEST_CASE(
@@ -387,6 +385,7 @@ BOOST_AUTO_TEST_CASE(missing_batches_pin_only_their_objects_and_only_until_the_a
     here.all.run_for(5s);
     BOOST_TEST(here[3]->status().forgetting.removed_objects == 2U);
     BOOST_TEST(here[3]->status().forgetting.blocked_by == 1U);
+    BOOST_TEST((here[3]->status().forgetting.waiting > 20s));
     BOOST_TEST(here[2]->forget(1, departure::for_good));
     here.all.run_for(5s);
     BOOST_TEST(here[3]->status().forgetting.removed_objects == 0U);
