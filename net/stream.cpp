@@ -3,6 +3,8 @@
 #include <phoenix/net/detail/op_awaiter.hpp>
 #include <phoenix/net/error.hpp>
 
+#include <system_error>
+
 namespace phoenix::net {
 
 namespace {
@@ -80,6 +82,15 @@ endpoint stream::local_endpoint() const {
 endpoint stream::peer_endpoint() const {
     detail::stream_core& core = opened(core_);
     return core.owner().backend().peer_endpoint(core.connection());
+}
+
+std::string stream::peer_address() const {
+    try {
+        return peer_endpoint().to_string();
+    } catch (const std::system_error&) {
+        // The kernel forgets the address once the peer has reset the connection.
+        return "an unknown address";
+    }
 }
 
 int stream::native_descriptor() const noexcept {

@@ -228,15 +228,6 @@ void close_in_background(const shared_connection& gone) noexcept {
     }
 }
 
-[[nodiscard]] std::string address_of_peer(const stream& socket) {
-    try {
-        return socket.peer_endpoint().to_string();
-    } catch (const std::system_error&) {
-        // The kernel forgets the address once the peer has reset the connection.
-        return "an unknown address";
-    }
-}
-
 } // namespace
 
 task<tls_stream> tls_stream::connect(stream socket, const tls_context& context, std::string server_name) {
@@ -256,7 +247,7 @@ task<tls_stream> tls_stream::shake_hands(stream socket, std::shared_ptr<detail::
     if (!socket.is_open()) {
         throw_error(errc::closed, "TLS handshake");
     }
-    const std::string address = address_of_peer(socket);
+    const std::string address = socket.peer_address();
     std::optional<detail::tls_engine::target> server;
     if (server_name) {
         server = detail::tls_engine::target{*server_name, address, checks_name};

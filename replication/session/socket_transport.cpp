@@ -10,7 +10,6 @@
 #include <chrono>
 #include <cstddef>
 #include <cstdint>
-#include <system_error>
 #include <utility>
 
 #include <netinet/in.h>
@@ -73,7 +72,7 @@ public:
 
     [[nodiscard]] bool is_open() const noexcept override { return stream_.is_open(); }
 
-    [[nodiscard]] std::string peer_address() const override { return peer_address_of(stream_); }
+    [[nodiscard]] std::string peer_address() const override { return stream_.peer_address(); }
 
     [[nodiscard]] std::uint64_t received_bytes() const noexcept override { return received_bytes_; }
 
@@ -126,15 +125,6 @@ bool is_tls_opening(std::span<const std::byte> first) noexcept {
     // A record of the type `handshake`, version 3.x, with a ClientHello. In a `hello` frame, byte 5 is the lane: 0.
     return first.size() >= opening_bytes && first[0] == std::byte{22} && first[1] == std::byte{3} &&
            first[5] == std::byte{1};
-}
-
-std::string peer_address_of(const net::stream& socket) {
-    try {
-        return socket.peer_endpoint().to_string();
-    } catch (const std::system_error&) {
-        // Once the peer has reset the connection, the kernel no longer knows the peer's address.
-        return "an unknown address";
-    }
 }
 
 std::optional<transport_progress> kernel_progress_of(const net::stream& socket) noexcept {

@@ -20,7 +20,6 @@
 #include <memory>
 #include <optional>
 #include <span>
-#include <string>
 
 namespace phoenix::replication {
 
@@ -28,8 +27,6 @@ namespace phoenix::replication {
 inline constexpr std::size_t opening_bytes = 6;
 
 [[nodiscard]] bool is_tls_opening(std::span<const std::byte> first) noexcept;
-
-[[nodiscard]] std::string peer_address_of(const net::stream& socket);
 
 /// Returns all figures but `written_bytes` and `write_time`; nothing for simulated streams and Unix sockets.
 [[nodiscard]] std::optional<transport_progress> kernel_progress_of(const net::stream& socket) noexcept;

@@ -53,7 +53,7 @@ net::task<std::unique_ptr<transport>> tls_transport::start(net::stream socket, c
 
 tls_transport::tls_transport(net::tls_stream secured, const link_credentials& own, std::uint64_t generation)
     : stream_(std::move(secured)), loop_(stream_.socket().owner()), own_(own),
-      address_(peer_address_of(stream_.socket())), generation_(generation), verified_generation_(generation),
+      address_(stream_.socket().peer_address()), generation_(generation), verified_generation_(generation),
       verified_at_(loop_.now()) {
     if (std::optional<net::tls_certificate> peer = stream_.session().peer) {
         channel_.peer_names = std::move(peer->uris);
