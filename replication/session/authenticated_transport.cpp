@@ -12,14 +12,8 @@
 
 namespace phoenix::replication {
 
-namespace {
-
 static_assert(std::endian::native == std::endian::little, "the header of a record is copied as a number");
-
-/// The most data that a write seals in one turn of the loop: a frame of the default maximum size, with its header.
-constexpr std::size_t sealed_bytes_max = 65 * authenticated_transport::data_bytes_max;
-
-} // namespace
+static_assert(sealed_bytes_max % authenticated_transport::data_bytes_max == 0, "write() seals whole records");
 
 authenticated_transport::authenticated_transport(std::unique_ptr<transport>&& inner, const record_keys& keys,
                                                  std::span<const std::byte> arrived)
@@ -94,9 +88,10 @@ std::size_t authenticated_transport::checked_size(std::span<const std::byte> rec
     std::uint64_t length = 0;
     std::memcpy(&length, record.data(), header_bytes);
     if (length == 0 || length > data_bytes_max) {
-        throw session_closed(close_reason::altered,
-                             "expected 1 to 16384 bytes in record " + std::to_string(next_received_) +
-                                 ", found " + std::to_string(length) + ": check the network and any proxy");
+        throw session_closed(close_reason::altered, "expected 1 to " + std::to_string(data_bytes_max) +
+                                                        " bytes in record " + std::to_string(next_received_) +
+                                                        ", found " + std::to_string(length) +
+                                                        ": check the network and any proxy");
     }
     return length + overhead_bytes;
 }

@@ -1,5 +1,6 @@
 #include <phoenix/replication/session/tls_transport.hpp>
 
+#include <phoenix/net/error.hpp>
 #include <phoenix/net/loop.hpp>
 #include <phoenix/net/turn_budget.hpp>
 #include <phoenix/replication/session/socket_transport.hpp>
@@ -16,9 +17,6 @@
 namespace phoenix::replication {
 
 namespace {
-
-/// The most data that a write encrypts in one turn of the loop: a frame of the default maximum size, with its header.
-constexpr std::size_t encrypted_bytes_max = 65UL * 16 * 1024;
 
 /// An authority or a revocation list can expire before the peer's certificate does.
 constexpr net::nanoseconds verification_interval = std::chrono::minutes(1);
@@ -89,7 +87,7 @@ net::task<std::span<const std::byte>> tls_transport::read() {
 
 bool tls_transport::try_write(std::span<const std::byte> data) {
     try {
-        if (data.size() > encrypted_bytes_max || !stream_.try_write(data)) {
+        if (is_within_write_ || data.size() > sealed_bytes_max || !stream_.try_write(data)) {
             return false;
         }
     } catch (const std::system_error&) {
@@ -101,11 +99,15 @@ bool tls_transport::try_write(std::span<const std::byte> data) {
 }
 
 net::task<> tls_transport::write(std::span<const std::byte> data) {
+    if (is_within_write_) {
+        net::throw_error(net::errc::closed, "write: an earlier write has failed halfway");
+    }
     for (;;) {
-        const std::span<const std::byte> part = data.first(std::min(data.size(), encrypted_bytes_max));
+        const std::span<const std::byte> part = data.first(std::min(data.size(), sealed_bytes_max));
         co_await stream_.write(part);
         sent_bytes_ += part.size();
         data = data.subspan(part.size());
+        is_within_write_ = !data.empty();
         if (data.empty()) {
             co_return;
         }
@@ -114,16 +116,13 @@ net::task<> tls_transport::write(std::span<const std::byte> data) {
 }
 
 transport_progress tls_transport::progress() const noexcept {
-    const std::size_t queued = queued_bytes();
     std::optional<transport_progress> found = is_open() ? kernel_progress_of(stream_.socket()) : std::nullopt;
     int in_kernel = 0;
     if (!found || ::ioctl(stream_.socket().native_descriptor(), SIOCOUTQ, &in_kernel) != 0) {
-        return {.written_bytes = sent_bytes_,
-                .delivered_bytes = sent_bytes_ - std::min<std::uint64_t>(sent_bytes_, queued),
-                .waiting_bytes = queued};
+        return transport::progress();
     }
     // The kernel counts encrypted bytes, so `sent_bytes_` cannot be compared with its figures.
-    found->written_bytes = found->delivered_bytes + static_cast<std::uint64_t>(in_kernel) + queued;
+    found->written_bytes = found->delivered_bytes + static_cast<std::uint64_t>(in_kernel) + queued_bytes();
     return *found;
 }
 

@@ -87,6 +87,8 @@ private:
 
     std::uint64_t received_bytes_ = 0;
     std::uint64_t sent_bytes_ = 0;
+    /// True if only some parts of a large write were sent. `stream_` sends each part completely or not at all.
+    bool is_within_write_ = false;
 };
 
 } // namespace phoenix::replication

@@ -27,6 +27,10 @@ class stream;
 
 namespace phoenix::replication {
 
+/// The most data that a write encrypts or authenticates in one turn of the loop. A frame of the default maximum size
+/// fits, with its header.
+inline constexpr std::size_t sealed_bytes_max = 65UL * 16 * 1024;
+
 /// The progress of written data on its way to the peer.
 struct transport_progress {
     /// Total of bytes that were written.
@@ -71,7 +75,8 @@ public:
     [[nodiscard]] virtual bool try_write(std::span<const std::byte> data) = 0;
 
     /// Waits until `data` was sent or copied. `data` must live until then. Throws std::system_error if the connection
-    /// failed.
+    /// failed. If a write ends halfway, for example because it is cancelled, all later writes fail: the peer would take
+    /// their data for the missing part.
     [[nodiscard]] virtual net::task<> write(std::span<const std::byte> data) = 0;
 
     /// Waits until the kernel has taken all written data.
@@ -94,9 +99,12 @@ public:
     /// Returns the progress of the written data. For a socket, this costs a system call. The default implementation
     /// counts data as delivered once the kernel has taken it.
     [[nodiscard]] virtual transport_progress progress() const noexcept {
-        return {.written_bytes = sent_bytes(),
-                .delivered_bytes = sent_bytes() - queued_bytes(),
-                .waiting_bytes = queued_bytes()};
+        // With TLS, the queue also holds the overhead of records, and so can exceed the written data.
+        const std::uint64_t written = sent_bytes();
+        const std::uint64_t queued = queued_bytes();
+        return {.written_bytes = written,
+                .delivered_bytes = written > queued ? written - queued : 0,
+                .waiting_bytes = queued};
     }
 
     [[nodiscard]] virtual link_protection protection() const noexcept { return link_protection::none; }
