@@ -33,6 +33,8 @@ struct dial_result {
     std::optional<close_reason> refusal{};
     /// Reason why there is no session with the peer; empty if there is one, or if `is_self` is set.
     std::string failure{};
+    /// True if the refusal is harmless: another connection is used instead.
+    bool is_duplicate = false;
 };
 
 class session_connector {

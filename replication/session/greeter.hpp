@@ -57,6 +57,13 @@ struct greeting {
     std::optional<handshake_refused> refusal{};
     /// The exception that ended the handshake; null if it succeeded.
     std::exception_ptr failure{};
+
+    /// True if the handshake was refused only because another connection is used instead. A stranger's claim of that
+    /// does not count: it would hide a failure from the log.
+    [[nodiscard]] bool is_duplicate() const noexcept {
+        return refusal && refusal->reason() == close_reason::replaced &&
+               (is_proven || !refusal->is_by_peer());
+    }
 };
 
 class greeter {

@@ -35,14 +35,14 @@ net::task<> session_acceptor::accept(std::unique_ptr<transport> connection) {
     const greeter::admission admit = [this](const crdt::replica_id& peer) {
         state_.sessions.check(peer, handshake::side::acceptor);
     };
-    const greeting met = co_await greeter_.greet(frames, handshake::side::acceptor, 0, admit);
-    if (met.refusal) {
-        record_refusal(*met.refusal, met, address);
-    } else if (met.failure) {
+    greeting met = co_await greeter_.greet(frames, handshake::side::acceptor, 0, admit);
+    if (met.welcomed) {
+        met.refusal = host_.start(std::move(frames), *met.welcomed, handshake::side::acceptor, address);
+    } else if (!met.refusal) {
         log_failure(met, frames.connection(), address);
-    } else if (const auto refusal =
-                   host_.start(std::move(frames), *met.welcomed, handshake::side::acceptor, address)) {
-        record_refusal(*refusal, met, address);
+    }
+    if (met.refusal) {
+        record_refusal(met, address);
     }
 }
 
@@ -65,10 +65,10 @@ void session_acceptor::log_failure(const greeting& met, const transport& connect
     }
 }
 
-void session_acceptor::record_refusal(const handshake_refused& refusal, const greeting& met,
-                                      const std::string& address) {
+void session_acceptor::record_refusal(const greeting& met, const std::string& address) {
+    const handshake_refused& refusal = met.refusal.value();
     const std::string text = "no session with " + address + ": " + refusal.what();
-    if (met.is_self || refusal.reason() == close_reason::replaced) {
+    if (met.is_self || met.is_duplicate()) {
         state_.loop.log(net::log_level::debug, session_component, "link_duplicate", text,
                         {{"node", state_.who.self.node}, {"address", address}, {"reason", refusal.what()}});
         return;

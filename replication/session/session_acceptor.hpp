@@ -42,7 +42,7 @@ public:
 private:
     [[nodiscard]] net::task<> accept(std::unique_ptr<transport> connection);
     void log_failure(const greeting& met, const transport& connection, const std::string& address);
-    void record_refusal(const handshake_refused& refusal, const greeting& met, const std::string& address);
+    void record_refusal(const greeting& met, const std::string& address);
 
     mesh_state& state_;
     greeter& greeter_;

@@ -97,13 +97,13 @@ net::task<dial_result> session_opener::open(frame_stream frames, net::endpoint w
         state_.sessions.check(peer, handshake::side::dialer);
         own.take(peer);
     };
-    const greeting met = co_await greeter_.greet(frames, handshake::side::dialer, secret, admit);
-    std::optional<handshake_refused> refusal = met.refusal;
+    greeting met = co_await greeter_.greet(frames, handshake::side::dialer, secret, admit);
     if (met.welcomed) {
-        refusal = host_.start(std::move(frames), *met.welcomed, handshake::side::dialer, where.to_string());
+        met.refusal =
+            host_.start(std::move(frames), *met.welcomed, handshake::side::dialer, where.to_string());
     }
-    if (refusal) {
-        state_.check_overtaken(*refusal);
+    if (met.refusal) {
+        state_.check_overtaken(*met.refusal);
     }
     dial_result result;
     result.is_self = met.is_self;
@@ -113,13 +113,14 @@ net::task<dial_result> session_opener::open(frame_stream frames, net::endpoint w
     if (result.is_self || state_.sessions.find(result.peer) != nullptr) {
         co_return result;
     }
-    if (refusal) {
-        result.refusal = refusal->reason();
-        result.failure = refusal->what();
+    if (met.refusal) {
+        result.refusal = met.refusal->reason();
+        result.failure = met.refusal->what();
+        result.is_duplicate = met.is_duplicate();
     } else if (met.failure) {
         result.failure = net::message_of(met.failure);
     }
-    if (!result.failure.empty() && result.refusal != close_reason::replaced) {
+    if (!result.failure.empty() && !result.is_duplicate) {
         ++state_.counters.refused;
     }
     co_return result;
