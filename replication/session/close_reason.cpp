@@ -40,6 +40,8 @@ std::string to_text(close_reason reason) {
         return "a certificate for another identity";
     case close_reason::altered:
         return "data was altered on its way";
+    case close_reason::too_many_visitors:
+        return "too many visitors";
     }
     return "unknown reason";
 }

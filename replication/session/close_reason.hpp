@@ -38,6 +38,7 @@ enum class close_reason : std::uint16_t {
     tls_failed,        ///< the TLS handshake has failed, or a certificate is no longer accepted
     wrong_certificate, ///< a certificate is not for the cluster and the node id that its holder claims
     altered,           ///< bytes were changed, dropped, repeated or reordered on their way
+    too_many_visitors, ///< the node has reached its limit on sessions with visitors
 };
 
 /// Returns a short text; "unknown reason" for values that later releases have added.

@@ -18,6 +18,7 @@
 #include <phoenix/replication/session/handshake.hpp>
 #include <phoenix/replication/session/link_totals.hpp>
 
+#include <cstddef>
 #include <cstdint>
 #include <map>
 #include <optional>
@@ -30,6 +31,9 @@ class session;
 
 class session_table {
 public:
+    /// Maximum number of sessions with visitors. Further visitors are refused.
+    static constexpr std::size_t visitors_max = 32;
+
     /// The ended sessions with a node.
     struct history {
         link_totals ended;
@@ -94,6 +98,7 @@ private:
         net::event changed;
     };
 
+    [[nodiscard]] std::size_t visitors() const noexcept;
     void check_invariants() const;
 
     const std::uint64_t self_;
