@@ -15,6 +15,12 @@
 
 namespace phoenix::replication {
 
+/// Returns twice `interval`, but at most `longest`. Does not overflow.
+[[nodiscard]] constexpr net::nanoseconds doubled(net::nanoseconds interval,
+                                                 net::nanoseconds longest) noexcept {
+    return interval + std::min(interval, longest - interval);
+}
+
 class backoff {
 public:
     /// Precondition: 0 < first <= longest.
@@ -23,7 +29,7 @@ public:
 
     [[nodiscard]] net::nanoseconds next() noexcept {
         const net::nanoseconds whole = pause_;
-        pause_ = std::min(2 * pause_, longest_);
+        pause_ = doubled(pause_, longest_);
         const auto half = static_cast<std::uint64_t>(whole.count() / 2);
         return whole - net::nanoseconds(static_cast<std::int64_t>(loop_.random() % (half + 1)));
     }

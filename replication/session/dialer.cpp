@@ -4,7 +4,6 @@
 #include <phoenix/net/error.hpp>
 #include <phoenix/net/sleep.hpp>
 #include <phoenix/replication/session/backoff.hpp>
-#include <phoenix/replication/session/session.hpp>
 
 #include <algorithm>
 #include <chrono>
@@ -21,7 +20,7 @@ dialer::dialer(net::loop& owner, std::string name, const net::endpoint& where, s
 net::task<> dialer::run() {
     backoff pauses(loop_, options_.first_pause, options_.longest_pause);
     net::monotonic_time hurried_until = loop_.now();
-    net::nanoseconds recheck = options_.recheck_interval;
+    net::nanoseconds recheck = std::min(first_recheck, options_.recheck_interval);
     for (;;) {
         net::task<dial_result> attempt = loop_.now() < hurried_until
                                              ? connect_in_hurry()
@@ -29,22 +28,23 @@ net::task<> dialer::run() {
         const dial_result result = co_await std::move(attempt);
         const std::uint64_t earlier = peer_.node;
         apply(result);
-        if (earlier != 0 && peer_.node != earlier && sessions_.find(earlier) == nullptr) {
-            // The node that was at this address is missing, and the connection may have been misdirected.
-            recheck = std::min(options_.first_pause, options_.recheck_interval);
-        } else if (is_settled()) {
-            recheck += std::min(recheck, options_.recheck_interval - recheck);
+        if (peer_.node != earlier) {
+            // The connection may have been misdirected. That is likely if the node that was at this address is missing.
+            const bool is_missing = earlier != 0 && sessions_.find(earlier) == nullptr;
+            recheck = std::min(is_missing ? options_.first_pause : first_recheck, options_.recheck_interval);
         }
         if (is_dropped_ && !is_linked()) {
             co_return;
         }
         if (last_.is_self) {
             co_await net::sleep_for(recheck);
+            recheck = doubled(recheck, options_.recheck_interval);
         } else if (is_linked() || sessions_.is_cut(peer_.node)) {
             const net::monotonic_time began = loop_.now();
             const std::uint64_t heals = sessions_.heals(peer_.node);
             co_await while_linked(recheck);
-            if (sessions_.heals(peer_.node) != heals || loop_.now() - began > options_.longest_pause) {
+            recheck = doubled(recheck, options_.recheck_interval);
+            if (sessions_.heals(peer_.node) != heals || loop_.now() - began >= options_.longest_pause) {
                 // Reset the backoff after a cut link was healed, or after a long session.
                 pauses.reset();
             }
@@ -120,24 +120,15 @@ bool dialer::is_linked() const noexcept {
     return sessions_.find(last_.peer) != nullptr;
 }
 
-bool dialer::carries_session() const {
-    const session* const current = sessions_.find(peer_);
-    return current != nullptr && current->side() == handshake::side::dialer &&
-           current->address() == address_.to_string();
-}
-
 net::task<> dialer::while_linked(net::nanoseconds recheck) {
-    do {
-        try {
-            co_await net::with_deadline(sessions_.until_missing(peer_), recheck);
-            co_return;
-        } catch (const std::system_error& e) {
-            if (e.code() != net::errc::timed_out) {
-                throw;
-            }
+    co_await sessions_.while_only_route(peer_, address_.to_string());
+    try {
+        co_await net::with_deadline(sessions_.until_missing(peer_), recheck);
+    } catch (const std::system_error& e) {
+        if (e.code() != net::errc::timed_out) {
+            throw;
         }
-        recheck = options_.recheck_interval;
-    } while (carries_session());
+    }
 }
 
 target_status dialer::status() const {

@@ -4,8 +4,8 @@
 //   co_await one.run();                             // until stopped, or until the address is dropped
 //
 // Only a handshake tells which node is at an address. The address is dialled again when the session with that node has
-// ended. Another node may take over the address, so the dialer also redials at intervals in two cases: the session uses
-// another connection (for example, one that the peer opened), or the address led to the dialling node itself.
+// ended. A connection may have been misdirected, and another node may take over the address. So the dialer also redials
+// at growing intervals if the address led to the dialling node itself, or to a node that is also reached in another way.
 // Use only on the loop's thread.
 #pragma once
 
@@ -76,9 +76,8 @@ private:
     void apply(const dial_result& result);
     void log(const dial_result& result);
     [[nodiscard]] bool is_linked() const noexcept;
-    [[nodiscard]] bool carries_session() const;
-    /// Waits until the session with the peer ends. If another connection carries the session, waits at most
-    /// `recheck`, since the peer may no longer be at this address.
+    /// Waits until the session with the peer ends. Once the peer is also reached in another way, waits at most
+    /// `recheck`, since this address may belong to a different node.
     [[nodiscard]] net::task<> while_linked(net::nanoseconds recheck);
 
     net::loop& loop_;

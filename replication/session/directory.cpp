@@ -123,6 +123,9 @@ net::task<> directory::dial_all(net::scope& dialers, directory* self, entry* whi
         co_return;
     }
     backoff pauses(self->loop_, self->options_.first_pause, self->options_.longest_pause);
+    const net::nanoseconds longest = self->options_.resolve_interval;
+    const net::nanoseconds first = std::min(first_recheck, longest);
+    net::nanoseconds interval = first;
     while (!which->is_withdrawn || !which->dialers.empty()) {
         if (which->is_withdrawn) {
             self->update(dialers, *which, {});
@@ -132,7 +135,8 @@ net::task<> directory::dial_all(net::scope& dialers, directory* self, entry* whi
         const net::monotonic_time resolved = self->loop_.now();
         do {
             co_await net::sleep_for(pauses.next());
-        } while (is_settled(*which) && self->loop_.now() - resolved < self->options_.resolve_interval);
+        } while (is_settled(*which) && self->loop_.now() - resolved < interval);
+        interval = is_settled(*which) ? doubled(interval, longest) : first;
     }
 }
 

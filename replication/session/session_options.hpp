@@ -15,6 +15,10 @@ namespace phoenix::replication {
 /// The component name in log records about sessions, and about attempts to open them.
 inline constexpr std::string_view session_component = "replication.session";
 
+/// The time after which a node first checks whether a name or an address has led it to the right peer. The network can
+/// misdirect a connection, and DNS can be wrong. Later checks follow at intervals that double.
+inline constexpr net::nanoseconds first_recheck = std::chrono::seconds(2);
+
 struct session_options {
     net::nanoseconds handshake_deadline = std::chrono::seconds(5);
 
@@ -51,13 +55,13 @@ struct session_options {
     net::nanoseconds first_pause = std::chrono::milliseconds(50);
     net::nanoseconds longest_pause = std::chrono::seconds(2);
 
-    /// Interval at which an address is dialled again if it led to this node itself, or to a node that is already linked
-    /// over another connection. The address may have been reassigned to another node. If the node that was there before
-    /// is missing, the interval starts at `first_pause` and doubles, since a connection may have been misdirected.
+    /// Longest interval at which an address is dialled again if it led to this node itself, or to a node that is also
+    /// reached in another way. Whenever a different node answers, the interval restarts at `first_recheck`, or at
+    /// `first_pause` if the node that answered before is missing.
     net::nanoseconds recheck_interval = std::chrono::minutes(1);
 
-    /// Interval at which a name is resolved again, as long as the peers at all its addresses are linked. Otherwise, the
-    /// interval is between `first_pause` and `longest_pause`.
+    /// Longest interval at which a name is resolved again while the peers at all its addresses are linked. The interval
+    /// starts at `first_recheck`. While a peer is missing, it is between `first_pause` and `longest_pause`.
     net::nanoseconds resolve_interval = std::chrono::seconds(10);
 
     /// How this node compresses the frames that it sends. Each peer chooses the compression of its own frames.

@@ -111,8 +111,8 @@ bool session_table::erase(const session& gone, std::string why, std::optional<cl
     add_session(node.past.ended, gone);
     node.past.last_reason = reason;
     node.past.last_rank = ++ended_sessions_;
-    node.changed.set();
-    node.changed.reset();
+    node.has_second_route = false;
+    node.notify();
     check_invariants();
     return true;
 }
@@ -143,8 +143,7 @@ void session_table::set_cut(std::uint64_t node, bool is_cut) {
         known.past.last_reason.reset();
     }
     known.is_cut = is_cut;
-    known.changed.set();
-    known.changed.reset();
+    known.notify();
     check_invariants();
 }
 
@@ -156,6 +155,22 @@ bool session_table::is_cut(std::uint64_t node) const noexcept {
 std::uint64_t session_table::heals(std::uint64_t node) const noexcept {
     const auto found = nodes_.find(node);
     return found != nodes_.end() ? found->second.heals : 0;
+}
+
+net::task<> session_table::while_only_route(crdt::replica_id peer, std::string address) {
+    known_node& known = nodes_[peer.node];
+    while (!known.has_second_route) {
+        const session* const present = find(peer);
+        if (present == nullptr || present->side() != handshake::side::dialer) {
+            break;
+        }
+        if (present->address() == address) {
+            co_await known.changed.wait();
+        } else {
+            known.has_second_route = true;
+            known.notify();
+        }
+    }
 }
 
 net::task<> session_table::until_missing(crdt::replica_id peer) {

@@ -88,14 +88,25 @@ public:
     /// Waits until there is no session with the process and the link to its node is not cut.
     [[nodiscard]] net::task<> until_missing(crdt::replica_id peer);
 
+    /// Records that `address` has led to `peer`. Then waits as long as the session with `peer` uses a connection that
+    /// was dialled to this address, and no other address has led to `peer`.
+    [[nodiscard]] net::task<> while_only_route(crdt::replica_id peer, std::string address);
+
 private:
     struct known_node {
         bool is_cut = false;
         std::uint64_t heals = 0;
         std::string last_end;
         history past;
-        /// Wakes until_missing() when a session has ended or `is_cut` has changed.
+        /// True if this node has dialled the present session, and a further address has led to the same peer.
+        bool has_second_route = false;
         net::event changed;
+
+        /// Wakes the waiting tasks. Call when a session has ended, or a flag has changed.
+        void notify() noexcept {
+            changed.set();
+            changed.reset();
+        }
     };
 
     [[nodiscard]] std::size_t visitors() const noexcept;

@@ -91,8 +91,6 @@ cluster_shape draw_relayed_shape(net::sim::random_source& random, bool uses_tls)
     if (random.below(2) == 0) {
         drawn.session.compression = replication::link_compression::none;
     }
-    // If a relay returns a node's hello at the first dial, the node takes the address for its own until it checks again.
-    drawn.session.recheck_interval = 5s;
     const bool has_secret = !uses_tls || random.below(2) == 0;
     drawn.adjust = [uses_tls, has_secret, relay = drawn.nodes + 1](replication::node_options& how) {
         for (std::string& each : how.peers) {
