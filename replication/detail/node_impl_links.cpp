@@ -8,6 +8,8 @@
 #include <algorithm>
 #include <cerrno>
 #include <new>
+#include <set>
+#include <string>
 
 namespace phoenix::replication::detail {
 
@@ -65,8 +67,18 @@ void node_impl::ping_sent(const session& to) noexcept {
 }
 
 bool node_impl::expects_peers() const {
-    return !std::ranges::all_of(mesh_.targets(),
-                                [](const target_status& each) { return each.is_self || each.is_spare; });
+    // An address may have been meant for a peer even if it leads back to this node: the network can misdirect a
+    // connection that leaves the machine, and DNS can give this node's address for the names of others.
+    std::set<std::string> host_names;
+    for (const target_status& each : mesh_.targets()) {
+        if (!each.is_local && !each.is_spare) {
+            return true;
+        }
+        if (!net::endpoint::try_parse(each.name)) {
+            host_names.insert(each.name);
+        }
+    }
+    return host_names.size() > 1;
 }
 
 void node_impl::check_overtaken() {

@@ -71,10 +71,12 @@ bool node_impl::needs_open_peer() const {
 }
 
 void node_impl::log_blocked_loading(const std::vector<target_status>& targets) {
+    const std::string missing = describe_missing(targets);
     const std::string why =
         source_ == nullptr
             ? "node " + std::to_string(refused_by_) + " has refused it as a non-member"
-            : "it has no member list, and these peers may have one: " + describe_missing(targets) +
+            : "it has no member list, and these peers may have one: " +
+                  (missing.empty() ? "those whose addresses lead back to this node" : missing) +
                   "; start them, or remove them from this node's peers";
     loop_.log(net::log_level::warning, node_component, "loading_blocked",
               "this node keeps loading, because " + why, {{"node", objects_.self().node}, {"reason", why}});

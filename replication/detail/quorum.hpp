@@ -19,7 +19,7 @@ namespace phoenix::replication::detail {
 
 class quorum {
 public:
-    /// `reports` must outlive this object. `expects_peers` returns true if this node dials an address of another node.
+    /// `reports` must outlive this object. `expects_peers` returns true if this node may be dialling another node.
     quorum(const report_exchange& reports, std::function<bool()> expects_peers)
         : reports_(reports), expects_peers_(std::move(expects_peers)) {}
 

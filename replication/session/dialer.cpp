@@ -37,7 +37,8 @@ net::task<> dialer::run() {
             co_return;
         }
         if (last_.is_self) {
-            co_await net::sleep_for(recheck);
+            // The network cannot misdirect a connection to a local address.
+            co_await net::sleep_for(last_.is_local ? options_.recheck_interval : recheck);
             recheck = doubled(recheck, options_.recheck_interval);
         } else if (is_linked() || sessions_.is_cut(peer_.node)) {
             const net::monotonic_time began = loop_.now();
@@ -76,7 +77,8 @@ net::task<dial_result> dialer::connect_in_hurry() {
 }
 
 void dialer::apply(const dial_result& result) {
-    const bool has_changed = result.is_self != last_.is_self || result.failure != last_.failure ||
+    const bool has_changed = result.is_self != last_.is_self || result.is_local != last_.is_local ||
+                             result.failure != last_.failure ||
                              (result.peer != peer_ && result.peer.node != 0);
     log(result);
     last_ = result;
@@ -95,7 +97,9 @@ void dialer::log(const dial_result& result) {
     const std::string where = name_ == address ? address : name_ + " (" + address + ")";
     if (result.is_self) {
         loop_.log(last_.is_self ? net::log_level::debug : net::log_level::info, session_component,
-                  "dialled_self", where + " is this node itself",
+                  "dialled_self",
+                  where + (result.is_local ? " is this node itself"
+                                           : " leads back to this node, although it is not a local address"),
                   {{"node", sessions_.self()}, {"address", address}});
         return;
     }
@@ -137,6 +141,7 @@ target_status dialer::status() const {
     now.address = address_.to_string();
     now.node = peer_.node;
     now.is_self = last_.is_self;
+    now.is_local = last_.is_local;
     now.is_linked = is_linked();
     if (!now.is_linked) {
         now.failure = !last_.failure.empty() ? last_.failure : sessions_.last_end(peer_.node);

@@ -35,6 +35,8 @@ struct dial_result {
     std::string failure{};
     /// True if the refusal is harmless: another connection is used instead.
     bool is_duplicate = false;
+    /// See target_status::is_local.
+    bool is_local = false;
 };
 
 class session_connector {

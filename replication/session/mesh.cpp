@@ -10,7 +10,7 @@ namespace phoenix::replication {
 mesh::mesh(net::loop& owner, handshake_options who, session_options how, mesh_handler& handler)
     : state_(owner, std::move(who), std::move(how), handler),
       greeter_(owner, state_.who, state_.options, handler, state_.counters, state_.credentials.get()),
-      host_(state_), acceptor_(state_, greeter_, host_), opener_(state_, greeter_, host_),
+      host_(state_), acceptor_(state_, greeter_, host_), opener_(state_, greeter_, host_, acceptor_),
       directory_(owner, state_.sessions, opener_, state_.options), certificates_(state_, host_) {}
 
 net::task<> mesh::run() {

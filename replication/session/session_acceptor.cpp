@@ -3,6 +3,7 @@
 #include <phoenix/net/error.hpp>
 #include <phoenix/net/loop.hpp>
 
+#include <algorithm>
 #include <optional>
 #include <system_error>
 #include <utility>
@@ -19,6 +20,19 @@ std::vector<net::endpoint> session_acceptor::local_endpoints() const {
         all.push_back(each.local_endpoint());
     }
     return all;
+}
+
+bool session_acceptor::is_local(const net::endpoint& source, const net::endpoint& target) const {
+    if (!target.is_tcp()) {
+        return true;
+    }
+    // For a target on the same machine, the kernel chooses that address or the loopback address as the source.
+    const net::endpoint from = source.with_port(0);
+    const bool is_on_machine = from == target.with_port(0) || from == net::endpoint::loopback_v4(0) ||
+                               from == net::endpoint::loopback_v6(0);
+    return std::ranges::any_of(local_endpoints(), [&](const net::endpoint& each) {
+        return each == target || (is_on_machine && each.port() == target.port());
+    });
 }
 
 void session_acceptor::run_in(net::scope& children) {

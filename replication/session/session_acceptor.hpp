@@ -36,6 +36,9 @@ public:
 
     [[nodiscard]] std::vector<net::endpoint> local_endpoints() const;
 
+    /// True if a connection from `source` to `target` reaches a port of this node without leaving the machine.
+    [[nodiscard]] bool is_local(const net::endpoint& source, const net::endpoint& target) const;
+
     /// Accepts connections in the scope `children` until the scope is cancelled. A listener that fails ends the scope.
     void run_in(net::scope& children);
 

@@ -4,6 +4,7 @@
 #include <phoenix/net/deadline.hpp>
 #include <phoenix/net/error.hpp>
 #include <phoenix/net/loop.hpp>
+#include <phoenix/net/stream.hpp>
 #include <phoenix/replication/session/socket_transport.hpp>
 
 #include <chrono>
@@ -73,15 +74,19 @@ net::task<dial_result> session_opener::connect_with(net::endpoint where, net::na
                                                     std::size_t secret) {
     std::exception_ptr failure;
     std::unique_ptr<transport> connection;
+    net::endpoint source;
     try {
         connection = co_await net::with_deadline(connect_socket(where, state_.options.stream), deadline);
+        source = connection->plain_socket()->local_endpoint();
     } catch (...) {
         failure = std::current_exception();
     }
     if (!failure) {
         ++state_.counters.dialled;
         frame_stream frames(std::move(connection), state_.who.frames);
-        co_return co_await open(std::move(frames), where, secret);
+        dial_result result = co_await open(std::move(frames), where, secret);
+        result.is_local = result.is_self && acceptor_.is_local(source, where);
+        co_return result;
     }
     if (net::loop::is_cancellation(failure)) {
         std::rethrow_exception(failure);

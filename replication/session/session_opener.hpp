@@ -7,6 +7,7 @@
 #include <phoenix/replication/session/dialer.hpp>
 #include <phoenix/replication/session/greeter.hpp>
 #include <phoenix/replication/session/mesh_state.hpp>
+#include <phoenix/replication/session/session_acceptor.hpp>
 #include <phoenix/replication/session/session_host.hpp>
 
 #include <cstddef>
@@ -17,8 +18,9 @@ namespace phoenix::replication {
 class session_opener final : public session_connector {
 public:
     /// All arguments must outlive this object.
-    session_opener(mesh_state& state, greeter& doorman, session_host& host) noexcept
-        : state_(state), greeter_(doorman), host_(host) {}
+    session_opener(mesh_state& state, greeter& doorman, session_host& host,
+                   const session_acceptor& doors) noexcept
+        : state_(state), greeter_(doorman), host_(host), acceptor_(doors) {}
 
     [[nodiscard]] net::task<dial_result> connect(net::endpoint where, net::nanoseconds deadline) override;
 
@@ -35,6 +37,7 @@ private:
     mesh_state& state_;
     greeter& greeter_;
     session_host& host_;
+    const session_acceptor& acceptor_;
     /// The peer processes that this node has dialled and is now opening a session with. Any other dialled connection to
     /// one of them is refused.
     std::set<crdt::replica_id> claimed_;

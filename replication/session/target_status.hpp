@@ -22,6 +22,9 @@ struct target_status {
     /// conditions must hold: the name has at least as many addresses of the other version as of this one, and each
     /// address of the other version is linked or leads to the dialling node.
     bool is_spare = false;
+    /// True if `is_self` is set, and the address belongs to this node's machine. Otherwise, the connection came back
+    /// through the network: by address translation, or because it was misdirected.
+    bool is_local = false;
     /// Reason why there is no link; empty if there is one, and before the first failure.
     std::string failure;
 
