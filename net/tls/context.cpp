@@ -22,10 +22,13 @@ tls_certificate tls_context::certificate() const {
     return detail::describe(*setup_->first_identity().certificate);
 }
 
+void tls_context::verify_identity(wall_time when, tls_role role) const {
+    detail::tls_engine::verify(*setup_, setup_->first_identity(), role == tls_role::server, when);
+}
+
 void tls_context::verify_identity(wall_time when) const {
-    for (const bool is_server : {true, false}) {
-        detail::tls_engine::verify(*setup_, setup_->first_identity(), is_server, when);
-    }
+    verify_identity(when, tls_role::server);
+    verify_identity(when, tls_role::client);
 }
 
 task<> tls_context::watch(tls_files files, nanoseconds interval) {

@@ -14,6 +14,7 @@
 #include <phoenix/net/tls/options.hpp>
 #include <phoenix/net/tls/session.hpp>
 
+#include <cstdint>
 #include <memory>
 
 namespace phoenix::net {
@@ -21,6 +22,8 @@ namespace phoenix::net {
 namespace detail {
 class tls_setup;
 }
+
+enum class tls_role : std::uint8_t { server, client };
 
 class tls_context {
 public:
@@ -42,7 +45,8 @@ public:
     [[nodiscard]] tls_certificate certificate() const;
 
     /// Throws like a handshake if a peer with the same authorities and revocations would refuse the first identity at
-    /// the time `when`, as that of a server or of a client.
+    /// the time `when`, in the given role. The second form checks both roles.
+    void verify_identity(wall_time when, tls_role role) const;
     void verify_identity(wall_time when) const;
 
     /// For tls_stream.

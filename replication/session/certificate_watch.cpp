@@ -21,18 +21,6 @@ namespace {
     return link != nullptr ? dynamic_cast<tls_transport*>(&link->connection()) : nullptr;
 }
 
-/// Returns the reason why peers would refuse this side's certificate at `when`; an empty text if there is none.
-[[nodiscard]] std::string certificate_defect(const link_credentials& own, net::wall_time when) {
-    try {
-        own.context().verify_identity(when);
-    } catch (const std::system_error& e) {
-        // The message ends with the text of its code, which speaks of a peer's certificate.
-        const std::string whole = e.what();
-        return whole.substr(0, whole.rfind(": " + e.code().message()));
-    }
-    return {};
-}
-
 } // namespace
 
 net::task<> certificate_watch::run() {
@@ -140,22 +128,21 @@ void certificate_watch::check_own_certificate() {
     if (here.now() < next_own_check_) {
         return;
     }
-    const std::string defect = certificate_defect(*state_.credentials, here.wall_now());
+    const std::string defect = state_.credentials->defect_at(here.wall_now());
     is_own_certificate_valid_ = defect.empty();
     // A certificate that is not valid yet may soon be.
     next_own_check_ = here.now() + (is_own_certificate_valid_ ? 60min : 1min);
     if (!is_own_certificate_valid_) {
         here.log(net::log_level::error, session_component, "certificate_unusable",
-                 "peers with the same authorities refuse this node: " + defect,
+                 "peers with the same authorities refuse this node " + defect,
                  {{"node", state_.who.self.node}, {"reason", defect}});
         return;
     }
     const net::nanoseconds ahead = state_.who.security.expiry_warning;
-    if (const std::string later = certificate_defect(*state_.credentials, here.wall_now() + ahead);
-        !later.empty()) {
+    if (const std::string later = state_.credentials->defect_at(here.wall_now() + ahead); !later.empty()) {
         here.log(net::log_level::warning, session_component, "certificate_expiring",
                  "unless the credentials are renewed, peers will refuse this node within " +
-                     std::to_string(ahead / 1h) + " h: " + later,
+                     std::to_string(ahead / 1h) + " h, " + later,
                  {{"node", state_.who.self.node}, {"reason", later}});
     }
 }

@@ -24,11 +24,13 @@ void security_options::validate() const {
         expect(credentials == net::tls_credentials() && watched_files.identities.empty(), "tls",
                "allowed, preferred or required, since there are credentials");
     } else {
-        expect(credentials.identities.size() == 1 && !credentials.authorities.empty(), "credentials",
-               "one identity and at least one authority");
+        expect(!credentials.identities.empty() && credentials.identities.size() <= 2 &&
+                   !credentials.authorities.empty(),
+               "credentials", "one or two identities, and at least one authority");
     }
-    expect(watched_files.identities.size() == (watched_files.authorities.empty() ? 0U : 1U), "watched_files",
-           "empty, or the files of one identity and of the authorities");
+    expect(watched_files.identities.size() <= 2 &&
+               watched_files.identities.empty() == watched_files.authorities.empty(),
+           "watched_files", "empty, or the files of one or two identities and of the authorities");
     expect(check_interval >= 1ms && check_interval <= 1h, "check_interval", "1 ms to 1 h");
     expect(expiry_warning >= 0h && expiry_warning <= 366 * 24h, "expiry_warning", "zero to a year");
 }

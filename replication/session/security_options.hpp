@@ -41,7 +41,8 @@ enum class link_protection : std::uint8_t { none, authenticated, tls };
 struct security_options {
     frame_authentication frames = frame_authentication::preferred;
     tls_mode tls = tls_mode::off;
-    /// One identity, and the authorities that certify peers. Must be empty if `tls` is off.
+    /// This node's identity, and the authorities that certify peers. If there is a second identity, the node dials with
+    /// that one, and accepts with the first. Must be empty if `tls` is off.
     net::tls_credentials credentials = {};
     /// If this names files, they replace `credentials` whenever they differ. After an error, which is logged, the
     /// present credentials stay.

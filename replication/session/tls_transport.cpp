@@ -43,8 +43,8 @@ net::task<std::unique_ptr<transport>> tls_transport::start(net::stream socket, c
     const std::uint64_t generation = own->generation();
     // A dialer does not know which node is at an address, so it cannot ask for a name.
     net::task<net::tls_stream> securing =
-        is_dialer ? net::tls_stream::connect_to_any(std::move(socket), own->context())
-                  : net::tls_stream::accept(std::move(socket), own->context());
+        is_dialer ? net::tls_stream::connect_to_any(std::move(socket), own->context(net::tls_role::client))
+                  : net::tls_stream::accept(std::move(socket), own->context(net::tls_role::server));
     net::tls_stream secured = co_await std::move(securing);
     co_return std::make_unique<tls_transport>(std::move(secured), *own, generation);
 }
@@ -68,7 +68,8 @@ bool tls_transport::needs_verification() const noexcept {
 }
 
 void tls_transport::verify_peer() {
-    stream_.verify_peer(own_.context());
+    // Both contexts have the same authorities and revocations.
+    stream_.verify_peer(own_.context(net::tls_role::server));
     verified_generation_ = own_.generation();
     verified_at_ = loop_.now();
 }
