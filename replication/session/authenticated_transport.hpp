@@ -72,7 +72,9 @@ private:
     [[nodiscard]] std::optional<std::span<const std::byte>> next_record();
     /// Moves bytes from `arrived_` to `partial_`. Returns true if `partial_` has at least `size` bytes.
     [[nodiscard]] bool gather(std::size_t size);
+    /// Returns the size of a whole record, given at least its header. Throws if the header is invalid.
     [[nodiscard]] std::size_t checked_size(std::span<const std::byte> record) const;
+    /// Returns the data of a whole record. Throws if its MAC is wrong.
     [[nodiscard]] std::span<const std::byte> verified(std::span<const std::byte> record);
     [[nodiscard]] std::span<const std::byte> end_of_input() const;
 
@@ -95,6 +97,7 @@ private:
     std::uint64_t next_sent_ = 0;
     /// At most one record.
     std::vector<std::byte> small_record_;
+    /// True during write(), and for good if a write has failed.
     bool is_within_write_ = false;
 };
 

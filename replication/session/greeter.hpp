@@ -1,4 +1,4 @@
-// Runs the handshake on new connections, and limits strangers (peers that have not yet proved they know the secret).
+// Runs the handshake on new connections, and limits strangers (peers that have not authenticated yet).
 //
 //   greeter doorman(loop, handshake_options, session_options, view, counters);
 //   const greeting met = co_await doorman.greet(frames, handshake::side::acceptor, 0, admit);
@@ -47,7 +47,7 @@ public:
 struct greeting {
     /// The identity that the peer claimed; `peer.node` is 0 if the peer sent none.
     crdt::replica_id peer{};
-    /// True if the peer has proved that it knows the secret.
+    /// True if the peer has proved that it belongs to the cluster, by the secret or by its certificate.
     bool is_proven = false;
     /// True if this node dialled itself.
     bool is_self = false;

@@ -154,21 +154,16 @@ std::vector<codec::frame> handshake::take_hello(const codec::frame& frame) {
     return {proof_of(side::dialer)};
 }
 
-namespace {
-
-[[nodiscard]] std::string describe(std::uint64_t node) {
+std::string handshake::describe(std::uint64_t node) {
     return node == codec::visitor_node ? "the visitor" : "node " + std::to_string(node);
 }
-
-} // namespace
 
 std::vector<codec::frame> handshake::take_proof(const codec::frame& frame) {
     const auto theirs = codec::decode<codec::proof>(frame.payload(), how_.frames);
     if (!accept_mac(theirs.mac)) {
-        throw handshake_refused(close_reason::wrong_proof, "node " + std::to_string(how_.self.node) +
-                                                               " does not accept the secret that " +
-                                                               describe(peer_.replica.node) +
-                                                               " used: give all nodes the same secret");
+        throw handshake_refused(close_reason::wrong_proof,
+                                describe(how_.self.node) + " does not accept the secret that " +
+                                    describe(peer_.replica.node) + " used: give all nodes the same secret");
     }
     expected_ = expected::welcome;
     const std::uint64_t highest = highest_incarnation_of_(peer_.replica.node);
@@ -183,8 +178,9 @@ std::vector<codec::frame> handshake::take_proof(const codec::frame& frame) {
     }
     const std::uint64_t apart = std::max(their_time_us_, at_.time_us) - std::min(their_time_us_, at_.time_us);
     const bool both_keep_time = their_time_us_ != 0 && at_.time_us != 0;
-    const bool is_stranger = peer_.replica.incarnation > highest;
-    if (both_keep_time && is_stranger && apart > static_cast<std::uint64_t>(how_.clock_skew_max.count())) {
+    const bool is_first_meeting = peer_.replica.incarnation > highest;
+    if (both_keep_time && is_first_meeting &&
+        apart > static_cast<std::uint64_t>(how_.clock_skew_max.count())) {
         throw handshake_refused(
             close_reason::clock_skew,
             "nodes " + std::to_string(how_.self.node) + " and " + std::to_string(peer_.replica.node) +

@@ -153,6 +153,9 @@ public:
 private:
     enum class expected : std::uint8_t { hello, proof, welcome, nothing };
 
+    /// Returns "node 7" or "the visitor", for messages.
+    [[nodiscard]] static std::string describe(std::uint64_t node);
+
     void check_invariants() const;
     [[nodiscard]] std::vector<codec::frame> answer(const codec::frame& frame);
     [[nodiscard]] std::vector<codec::frame> take_hello(const codec::frame& frame);

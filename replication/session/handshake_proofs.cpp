@@ -36,8 +36,8 @@ void handshake::check_certificate(const codec::hello& theirs) const {
 }
 
 void handshake::agree_on_protection(const codec::hello& theirs) {
-    const std::string self = "node " + std::to_string(how_.self.node);
-    const std::string peer = "node " + std::to_string(theirs.self.node);
+    const std::string self = describe(how_.self.node);
+    const std::string peer = describe(theirs.self.node);
     if (at_.channel != nullptr) {
         uses_secret_ = !how_.secret.empty() && (theirs.features & codec::hello_feature::no_secret) == 0;
         if (!uses_secret_ && !how_.secret.empty() && !how_.security.is_secret_optional) {

@@ -26,6 +26,7 @@ namespace phoenix::replication {
 /// The number of bytes that tell whether a dialer uses TLS.
 inline constexpr std::size_t opening_bytes = 6;
 
+/// True if the first bytes of a connection are those of a TLS client. False if there are too few of them.
 [[nodiscard]] bool is_tls_opening(std::span<const std::byte> first) noexcept;
 
 /// Returns all figures but `written_bytes` and `write_time`; nothing for simulated streams and Unix sockets.

@@ -23,7 +23,7 @@
 
 namespace phoenix::replication {
 
-/// Waits for the first bytes of a dialer, and leaves them in the socket.
+/// Waits for the first bytes from a dialer, and returns true if they begin a TLS handshake. They stay in the socket.
 [[nodiscard]] net::task<bool> begins_with_tls(net::stream* socket);
 
 class tls_transport final : public transport {
@@ -81,7 +81,7 @@ private:
     std::chrono::sys_seconds peer_expires_{};
 
     const std::uint64_t generation_;
-    /// The credentials with which the peer was last verified, and the time.
+    /// The generation of the credentials with which the peer was last verified, and the time of that check.
     std::uint64_t verified_generation_;
     net::monotonic_time verified_at_;
 
