@@ -329,8 +329,12 @@ BOOST_AUTO_TEST_CASE(a_node_without_the_service_keeps_loading_while_it_is_refuse
     const host& stranger = here.add(no_service, &here[1]);
     here.all.run_for(15s);
     BOOST_TEST(stranger.self->is_loading());
-    BOOST_TEST(stranger.self->status().targets.at(0).failure.find("Node 3 does not take part") !=
-               std::string::npos);
+    // In some attempts, the reset of the connection overtakes the reason.
+    const auto knows_reason = [&] {
+        return stranger.self->status().targets.at(0).failure.find("Node 3 does not take part") !=
+               std::string::npos;
+    };
+    BOOST_TEST(here.all.run_until(knows_reason, 15s));
 
     here.all.kill(*here[1].machine);
     here.all.run_for(15s);
