@@ -1,7 +1,11 @@
 // How nodes find each other. A host name can have several addresses. An address may be unreachable or outdated, or may
 // belong to the dialling node itself.
 #include <phoenix/net/connect.hpp>
+#include <phoenix/net/listener.hpp>
+#include <phoenix/net/serve.hpp>
+#include <phoenix/net/sleep.hpp>
 #include <phoenix/net/stream.hpp>
+#include <phoenix/replication/session/close_reason.hpp>
 
 #include "sim_lab.hpp"
 
@@ -46,6 +50,21 @@ net::task<> probe(net::endpoint where) {
     co_await polite.close();
     net::stream rude = co_await net::connect(where);
     rude.reset();
+}
+
+/// Claims, without any proof, that the nodes keep another connection.
+net::task<> forge_bye(net::stream peer) {
+    const codec::frame bye = handshake_refused(close_reason::replaced, "forged").bye();
+    co_await peer.write(bye.bytes());
+    co_await net::sleep_for(1s);
+}
+
+/// Sends a forged bye on a connection to `node`, and then on each accepted one.
+net::task<> forge_byes(net::loop& here, net::endpoint node) {
+    net::listener door(here, net::endpoint::any_v4(7000));
+    net::stream dialled = co_await net::connect(node);
+    co_await forge_bye(std::move(dialled));
+    co_await net::serve(door, &forge_bye);
 }
 
 } // namespace
@@ -123,6 +142,17 @@ BOOST_AUTO_TEST_CASE(a_node_finds_a_peer_whose_host_name_first_resolved_to_the_n
     here.all.run_for(2min);
     // The node's own address is no longer a target, since the name does not resolve to it any more.
     BOOST_TEST(self->status().targets.size() == 1U);
+}
+
+BOOST_AUTO_TEST_CASE(a_wrong_first_answer_for_a_host_name_is_soon_corrected) {
+    sim_lab here;
+    const sim_peer& self = here.add(here.options(1, {everybody}));
+    const sim_peer& other = here.add(here.options(2));
+    here.all.name_host(self.machine(), "peers.internal");
+    here.all.run_for(500ms);
+    BOOST_TEST(target_at(self, "10.0.0.1:7000").is_self);
+    here.all.name_host(other.machine(), "peers.internal");
+    BOOST_TEST(here.all.run_until([&] { return self.is_linked(2); }, 4s));
 }
 
 BOOST_AUTO_TEST_CASE(a_node_follows_changes_to_the_addresses_of_a_host_name) {
@@ -291,6 +321,18 @@ BOOST_AUTO_TEST_CASE(both_sides_say_why_they_are_not_linked) {
     BOOST_TEST(std::ranges::count_if(one.said, [](const std::string& each) {
                    return each.find("another cluster") != std::string::npos;
                }) == 1);
+}
+
+BOOST_AUTO_TEST_CASE(a_stranger_cannot_pass_off_a_failure_as_a_harmless_second_connection) {
+    sim_lab here;
+    const sim_peer& one = here.add(here.options(1, {"10.0.0.2:7000"}));
+    here.all.run_for(10ms);
+    const net::endpoint door = one.machine().address().with_port(7000);
+    here.all.add_node([door](net::sim::node& self) { return forge_byes(self.here(), door); });
+    here.all.run_for(3s);
+    BOOST_TEST(one.has_said("no link to 10.0.0.2:7000, retrying: the peer reports: another connection"));
+    BOOST_TEST(one.has_event("link_refused"));
+    BOOST_TEST(one->status().sessions.refused >= 2U);
 }
 
 BOOST_AUTO_TEST_CASE(a_dialling_node_finds_the_secret_that_its_peer_accepts) {

@@ -4,9 +4,12 @@
 #include <phoenix/net/serve.hpp>
 #include <phoenix/net/sleep.hpp>
 #include <phoenix/net/tls/stream.hpp>
+#include <phoenix/net/when_all.hpp>
 #include <phoenix/net/when_any.hpp>
+#include <phoenix/replication/level.hpp>
 #include <phoenix/replication/session/authenticated_transport.hpp>
 #include <phoenix/replication/session/handshake.hpp>
+#include <phoenix/replication/session/tls_transport.hpp>
 #include <phoenix/replication/visitor.hpp>
 
 #include "../../net/test_authority.hpp"
@@ -18,6 +21,7 @@
 
 #include <algorithm>
 #include <chrono>
+#include <list>
 #include <optional>
 #include <string>
 #include <vector>
@@ -302,6 +306,60 @@ net::task<> relay_all(net::loop& here, net::endpoint target) {
     co_await net::serve(door, handler);
 }
 
+/// Passes the first connection on to `wrong`, and all later ones to node 1.
+net::task<> misdirect_once(net::loop& here, net::endpoint wrong) {
+    net::listener door(here, net::endpoint::any_v4(7000));
+    const auto handler = [&wrong](net::stream dialer) {
+        return relay_one(std::move(dialer), std::exchange(wrong, first_node()));
+    };
+    co_await net::serve(door, handler);
+}
+
+/// Opens sessions until the node refuses one, and then replaces the oldest. Counts the first ones in `admitted`.
+net::task<> crowd_first_node(net::loop& here, std::size_t* admitted, std::string* refusal) {
+    const visitor_options how{.cluster = "lab", .secret = sim_lab::options(1).secret};
+    std::list<visitor> guests;
+    try {
+        for (; *admitted < 100; ++*admitted) {
+            co_await guests.emplace_back(here, how).connect(first_node());
+        }
+    } catch (const handshake_refused& e) {
+        *refusal = e.what();
+    }
+    guests.pop_front();
+    co_await net::sleep_for(100ms);
+    co_await guests.emplace_back(here, how).connect(first_node());
+}
+
+net::task<> cancel_large_tls_write(net::loop& here) {
+    const test_authority root("root", lab_start);
+    const link_credentials own(root.credentials_for(order_for(1)), certified_name("lab", 1));
+    net::listener door(here, first_node());
+    net::stream dialled = co_await net::connect(first_node());
+    net::stream accepted = co_await door.accept();
+    auto ends = co_await net::when_all(tls_transport::start(std::move(dialled), &own, true),
+                                       tls_transport::start(std::move(accepted), &own, false));
+    std::unique_ptr<transport>& sender = std::get<0>(ends);
+    transport& receiver = *std::get<1>(ends);
+
+    const byte_string data(3'000'000, std::byte{1});
+    net::scope writing(here);
+    writing.spawn(sender->write(data));
+    std::span<const std::byte> part = co_await receiver.read();
+    writing.cancel();
+    co_await writing.drain();
+    const std::uint64_t sent = sender->sent_bytes();
+    BOOST_TEST_REQUIRE(sent < data.size());
+    while (receiver.received_bytes() < sent) {
+        part = co_await receiver.read();
+    }
+    // The peer would take the bye for a further part of the unfinished frame.
+    BOOST_TEST(!sender->try_write(session_closed(close_reason::leaving, "").bye().bytes()));
+    sender.reset();
+    part = co_await receiver.read();
+    BOOST_TEST(part.empty());
+}
+
 /// Ends the visit with `bye`, if there is one.
 net::task<> visit_first_node(net::loop& here, net::tls_credentials credentials,
                              std::optional<codec::frame> bye = {}) {
@@ -484,12 +542,113 @@ BOOST_AUTO_TEST_CASE(a_link_returns_soon_after_a_relay_has_stopped_misdirecting_
         lead_to(first_node(), 5s);
         BOOST_TEST(two.is_linked(1), wrong);
 
-        // If the address keeps its new meaning, the node returns to one check in a minute.
+        // If the address keeps its new meaning, the node returns to one check in a minute. It checks both addresses
+        // that lead to node 3.
         lead_to(net::endpoint::parse(wrong), 3min);
         const std::uint64_t dialled = two->status().sessions.dialled;
         here.all.run_for(3min);
-        BOOST_TEST(two->status().sessions.dialled - dialled <= 3U);
+        BOOST_TEST(two->status().sessions.dialled - dialled <= (contains(wrong, ".3:") ? 6U : 3U));
     }
+}
+
+BOOST_AUTO_TEST_CASE(a_misdirected_first_connection_delays_a_link_by_only_two_seconds) {
+    // The relay leads the dialer to itself, or to node 3. The session with node 3 may use a connection that exists
+    // already, or the misdirected one. In that case, the direct connection is dialled later, by either node.
+    enum class direct { earlier, later, later_by_peer };
+    const auto is_linked_soon = [](const char* wrong, direct when) {
+        tls_lab here;
+        here.add(here.certified(1));
+        sim_peer& dialer = here.add(here.certified(4));
+        sim_peer& three = here.add(here.certified(3));
+        dialer.how.peers = three.how.peers = {};
+        here.all.add_node([wrong](net::sim::node& self) {
+            return misdirect_once(self.here(), net::endpoint::parse(wrong));
+        });
+        const auto dial = [&](sim_peer& from, const char* address) {
+            from.machine().here().post([&from, address] { from->dial(address); });
+            here.all.run_for(200ms);
+        };
+        here.all.run_for(10ms);
+        if (when == direct::earlier) {
+            dial(dialer, "10.0.0.3:7000");
+        }
+        dial(dialer, "10.0.0.4:7000");
+        BOOST_TEST(!dialer.is_linked(1));
+        if (when != direct::earlier) {
+            here.all.run_for(10s);
+            const bool is_by_peer = when == direct::later_by_peer;
+            dial(is_by_peer ? three : dialer, is_by_peer ? "10.0.0.2:7000" : "10.0.0.3:7000");
+        }
+        return here.all.run_until([&] { return dialer.is_linked(1); }, 2200ms);
+    };
+    BOOST_TEST(is_linked_soon("10.0.0.2:7000", direct::earlier));
+    BOOST_TEST(is_linked_soon("10.0.0.3:7000", direct::earlier));
+    BOOST_TEST(is_linked_soon("10.0.0.3:7000", direct::later));
+    BOOST_TEST(is_linked_soon("10.0.0.3:7000", direct::later_by_peer));
+}
+
+BOOST_AUTO_TEST_CASE(a_node_whose_peers_lead_back_to_it_is_a_majority_only_if_they_are_its_own_addresses) {
+    const auto is_majority = [](std::vector<std::string> peers, std::vector<std::uint64_t> members = {}) {
+        tls_lab here;
+        sim_peer& one = here.add(here.options(1, std::move(peers)));
+        one.how.members = std::move(members);
+        here.all.add_node([](net::sim::node& self) { return relay_all(self.here(), first_node()); });
+        here.all.name_host(one.machine(), "a.internal");
+        here.all.name_host(one.machine(), "b.internal");
+        here.all.run_for(15s);
+        BOOST_TEST(!one->is_loading());
+        BOOST_TEST(std::ranges::all_of(one->status().targets, &target_status::is_self));
+        return one->acknowledged(one->mark(), level::majority).is_met;
+    };
+    BOOST_TEST(is_majority({}));
+    BOOST_TEST(is_majority({"10.0.0.1:7000"}));
+    BOOST_TEST(is_majority({"a.internal:7000", "10.0.0.1:7000"}));
+    BOOST_TEST(!is_majority({"10.0.0.2:7000"}));
+    BOOST_TEST(!is_majority({"10.0.0.1:7000", "10.0.0.2:7000"}));
+    BOOST_TEST(!is_majority({"a.internal:7000", "b.internal:7000"}));
+    BOOST_TEST(is_majority({"10.0.0.2:7000"}, {1}));
+}
+
+BOOST_AUTO_TEST_CASE(a_node_serves_a_limited_number_of_visitors) {
+    tls_lab here;
+    const sim_peer& one = here.add(here.options(1));
+    const sim_peer& two = here.add(here.options(2, {"10.0.0.1:7000"}));
+    here.all.run_for(1s);
+    std::size_t admitted = 0;
+    std::string refusal;
+    BOOST_TEST(here.run_beside([&](net::sim::node& self) {
+        return crowd_first_node(self.here(), &admitted, &refusal);
+    }) == "");
+    BOOST_TEST(admitted == 32U);
+    BOOST_TEST(contains(refusal, "too many visitors"), refusal);
+    BOOST_TEST((one.has_said("too many visitors") && two.is_linked(1)));
+}
+
+BOOST_AUTO_TEST_CASE(nothing_follows_the_fragment_of_a_cancelled_tls_write) {
+    run_simulated(&cancel_large_tls_write);
+}
+
+BOOST_AUTO_TEST_CASE(a_node_can_dial_with_another_certificate_than_it_accepts_with) {
+    tls_lab here;
+    const auto issue = [&](std::uint64_t id, const char* purpose) {
+        return here.root.issue({.names = order_for(id).names, .until = 900h, .purposes = purpose});
+    };
+    here.add(here.certified(1));
+    sim_peer& two = here.add(here.certified(2));
+    here.add(here.certified(3));
+    net::tls_credentials& own = two.how.security.credentials;
+    own.identities = {issue(2, "serverAuth"), issue(2, "clientAuth")};
+    here.all.run_for(65s);
+    BOOST_TEST_REQUIRE(two.links() == 2U);
+    BOOST_TEST(two.warnings == 0U);
+
+    own.identities.pop_back();
+    here.replace(two, own);
+    BOOST_TEST(two.has_said("when it dials (clientAuth): the certificate"));
+    own.identities.push_back(issue(3, "clientAuth"));
+    BOOST_CHECK_EXCEPTION(two.how.validate(), std::system_error, [](const std::system_error& e) {
+        return contains(e.what(), "expected the URI phoenix://lab/node/2");
+    });
 }
 
 BOOST_AUTO_TEST_CASE(a_certificate_proves_only_its_own_cluster_and_node_id) {
