@@ -1,7 +1,9 @@
 #include <phoenix/replication/durability/backup.hpp>
 
+#include <phoenix/net/event.hpp>
 #include <phoenix/net/file.hpp>
 #include <phoenix/net/file_system.hpp>
+#include <phoenix/net/shielded.hpp>
 #include <phoenix/replication/core/error.hpp>
 #include <phoenix/replication/durability/data_directory.hpp>
 #include <phoenix/replication/durability/inspection.hpp>
@@ -264,6 +266,9 @@ net::task<backup_size> write_backup(std::string directory, std::string to) {
         try {
             failure = nullptr;
             done = co_await try_backup(directory, unfinished);
+            if (done) {
+                co_await net::rename_file(unfinished, to);
+            }
         } catch (const std::system_error& e) {
             failure = std::current_exception();
             if (e.code() != std::errc::no_such_file_or_directory) {
@@ -272,11 +277,8 @@ net::task<backup_size> write_backup(std::string directory, std::string to) {
             // Retry, since the running node may have deleted an obsolete file during the backup.
         }
     }
-    if (!done) {
-        const bool is_left = co_await exists(unfinished);
-        if (is_left) {
-            co_await net::remove_file(unfinished);
-        }
+    if (!done || failure) {
+        co_await discard_file(unfinished);
         if (failure) {
             std::rethrow_exception(failure);
         }
@@ -284,7 +286,6 @@ net::task<backup_size> write_backup(std::string directory, std::string to) {
                     "writing a backup of " + directory +
                         ": a part of the data cannot be read. Check it with phoenix-journal");
     }
-    co_await net::rename_file(unfinished, to);
     co_await net::sync_directory(directory_of(to));
     co_return *done;
 }
@@ -323,15 +324,17 @@ net::task<> restore_backup(std::string from, std::string directory) {
     } catch (...) {
         failure = std::current_exception();
     }
+    net::event stopped;
     if (!is_complete || failure) {
-        co_await remove_unfinished(directory);
+        co_await net::shielded(remove_unfinished(directory), stopped);
         if (failure) {
             std::rethrow_exception(failure);
         }
         refuse_backup(from);
     }
-    co_await journal.publish();
-    co_await net::rename_file(unfinished, snapshot_path(directory, head->id));
+    // A cancellation must not leave only some of the files with their final names.
+    co_await net::shielded(journal.publish(), stopped);
+    co_await net::shielded(net::rename_file(unfinished, snapshot_path(directory, head->id)), stopped);
     co_await net::sync_directory(directory);
 }
 

@@ -22,7 +22,8 @@ struct backup_size {
 };
 
 /// Replaces the file `to` with a backup of a node's directory. The backup contains all changes that were durable when
-/// the call began. Throws errc::unreadable_data if the directory is damaged or its journal has a gap.
+/// the call began. Throws errc::unreadable_data if the directory is damaged or its journal has a gap. A call that fails or
+/// is cancelled leaves no unfinished file.
 [[nodiscard]] net::task<backup_size> write_backup(std::string directory, std::string to);
 
 /// Creates the data of a node from a backup. `directory` must exist. Throws std::errc::directory_not_empty if the

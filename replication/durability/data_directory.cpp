@@ -1,5 +1,8 @@
 #include <phoenix/replication/durability/data_directory.hpp>
 
+#include <phoenix/net/event.hpp>
+#include <phoenix/net/file_system.hpp>
+#include <phoenix/net/shielded.hpp>
 #include <phoenix/replication/core/error.hpp>
 
 #include <optional>
@@ -31,6 +34,14 @@ net::task<bool> exists(std::string path) {
         }
     }
     co_return false;
+}
+
+net::task<> discard_file(std::string path) {
+    net::event stopped;
+    try {
+        co_await net::shielded(net::remove_file(std::move(path)), stopped);
+    } catch (const std::system_error&) { // NOLINT(bugprone-empty-catch): the file may not exist yet
+    }
 }
 
 net::task<net::file> lock_directory(std::string directory) {

@@ -21,6 +21,9 @@ namespace phoenix::replication {
 
 [[nodiscard]] net::task<bool> exists(std::string path);
 
+/// Removes an unfinished file, even if the task is cancelled. Ignores errors, so that they hide no earlier one.
+[[nodiscard]] net::task<> discard_file(std::string path);
+
 /// Locks a node's directory until the result is destroyed. Throws errc::storage_in_use if it is locked already.
 [[nodiscard]] net::task<net::file> lock_directory(std::string directory);
 

@@ -103,7 +103,7 @@ public:
     [[nodiscard]] net::task<> transfer(std::uint64_t node, net::nanoseconds timeout = default_timeout);
 
     /// Replaces the file `to` with a backup of all commands that were committed before the call. Also throws the
-    /// errors of net::file.
+    /// errors of net::file. A call that fails or is cancelled leaves no unfinished file.
     [[nodiscard]] net::task<> backup(std::string to);
 
     /// Lets this node continue alone after a majority of the voters has been lost for good. Any command that is missing

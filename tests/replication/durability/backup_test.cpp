@@ -11,6 +11,7 @@
 #include <phoenix/replication/node.hpp>
 
 #include "../../net/temporary_folder.hpp"
+#include "cancellation.hpp"
 
 #include <boost/test/unit_test.hpp>
 
@@ -100,6 +101,20 @@ BOOST_AUTO_TEST_CASE(a_failed_backup_leaves_no_file) {
     BOOST_CHECK_EXCEPTION(loop.run(write_backup(empty, here / "backup")), std::system_error,
                           [](const auto& e) { return e.code() == errc::unreadable_data; });
     BOOST_TEST(!std::filesystem::exists(here / "backup.new"));
+}
+
+BOOST_AUTO_TEST_CASE(a_cancelled_backup_or_restore_leaves_no_unfinished_file) {
+    const net::testing::temporary_folder here;
+    const std::string original = make_folder(here, "original");
+    const std::string copy = make_folder(here, "copy");
+    count_hits(original, 3);
+    net::loop loop;
+    loop.run(cancel_once_it_exists(write_backup(original, here / "backup"), here / "backup.new"));
+    BOOST_TEST(!std::filesystem::exists(here / "backup.new"));
+
+    loop.run(write_backup(original, here / "backup"));
+    loop.run(cancel_once_it_exists(restore_backup(here / "backup", copy), copy + "/restoring-snapshot"));
+    BOOST_TEST(!std::filesystem::exists(copy + "/restoring-snapshot"));
 }
 
 BOOST_AUTO_TEST_CASE(a_directory_belongs_to_one_process) {

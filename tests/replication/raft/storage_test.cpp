@@ -1,6 +1,7 @@
 // The log of Raft groups on disk: crashes, damage, checkpoints and backups.
 #include <phoenix/replication/core/error.hpp>
 
+#include "../durability/cancellation.hpp"
 #include "service_lab.hpp"
 
 #include <boost/test/unit_test.hpp>
@@ -256,6 +257,22 @@ BOOST_AUTO_TEST_CASE(a_new_group_can_begin_with_a_backup) {
         here.restart(1);
         BOOST_TEST(here.has_converged());
     }
+}
+
+BOOST_AUTO_TEST_CASE(a_backup_that_is_cancelled_or_fails_leaves_no_file) {
+    service_lab here;
+    here.write(1, std::string(50'000, 'x'), 5);
+    here.await(2,
+               replication::testing::cancel_once_it_exists(here.group(2).backup("/monday"), "/monday.new"));
+    BOOST_TEST(files_in(here.copy_disk(2), "monday").empty());
+
+    std::uint64_t used_bytes = 0;
+    for (const auto& [name, content] : here.copy_disk(2)) {
+        used_bytes += content.size();
+    }
+    here.all.change_disk(here.machine(2), {.capacity_bytes = used_bytes + 100'000});
+    BOOST_TEST((here.failure_of(2, here.group(2).backup("/monday")).code() == std::errc::no_space_on_device));
+    BOOST_TEST(files_in(here.copy_disk(2), "monday").empty());
 }
 
 BOOST_AUTO_TEST_SUITE_END()

@@ -3,10 +3,12 @@
 #include <phoenix/net/error.hpp>
 #include <phoenix/net/sleep.hpp>
 #include <phoenix/replication/core/error.hpp>
+#include <phoenix/replication/durability/data_directory.hpp>
 #include <phoenix/replication/raft/log/group_file.hpp>
 
 #include <algorithm>
 #include <chrono>
+#include <exception>
 #include <system_error>
 #include <utility>
 
@@ -185,7 +187,17 @@ net::task<> write_backup(hosted_group* of, std::string to, net::nanoseconds time
     if (to.empty()) {
         throw_error(errc::invalid_request, "writing a backup of group " + of->name() + ": expected a path");
     }
-    co_await write_records(&of->context(), &records, std::move(to));
+    std::exception_ptr failure;
+    try {
+        co_await write_records(&of->context(), &records, to);
+    } catch (...) {
+        failure = std::current_exception();
+    }
+    if (failure) {
+        // Unfinished files are removed at the next start only if they are in the directory of the groups.
+        co_await discard_file(to + std::string(unfinished_ending));
+        std::rethrow_exception(failure);
+    }
 }
 
 // --- Restoring.
