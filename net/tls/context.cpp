@@ -16,6 +16,7 @@ tls_context::tls_context(const tls_credentials& credentials, const tls_options& 
 
 void tls_context::replace(const tls_credentials& credentials) {
     setup_ = std::make_shared<detail::tls_setup>(credentials, setup_->options());
+    ++generation_;
 }
 
 tls_certificate tls_context::certificate() const {

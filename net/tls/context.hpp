@@ -37,6 +37,9 @@ public:
     /// new credentials revoke their peers. Throws like the constructor, and then changes nothing.
     void replace(const tls_credentials& credentials);
 
+    /// The number of times that the credentials were replaced. If it grows, call tls_stream::verify_peer().
+    [[nodiscard]] std::uint64_t generation() const noexcept { return generation_; }
+
     /// Reads the files at intervals, and calls replace() if they have changed. Logs each change, and each error; after
     /// an error, the present credentials stay. Runs until it is cancelled. The context must outlive the task.
     [[nodiscard]] task<> watch(tls_files files, nanoseconds interval);
@@ -54,6 +57,7 @@ public:
 
 private:
     std::shared_ptr<detail::tls_setup> setup_;
+    std::uint64_t generation_ = 0;
 };
 
 } // namespace phoenix::net
