@@ -1,10 +1,10 @@
 # Libraries and programs can share one precompiled header if neither -fPIC nor -fPIE is used.
 set(CMAKE_POSITION_INDEPENDENT_CODE OFF)
 add_subdirectory(resp)
+add_subdirectory(resp_client)
 add_subdirectory(bench)
 add_subdirectory(diff)
 add_subdirectory(journal)
-add_subdirectory(resp_client)
 add_subdirectory(raft)
 add_subdirectory(top)
 # Each file in sources.txt becomes a program of the same name.

@@ -5,9 +5,9 @@ foreach source : fs.read('sources.txt').strip().split('\n')
   endif
 endforeach
 subdir('resp')
+subdir('resp_client')
 subdir('bench')
 subdir('diff')
 subdir('journal')
-subdir('resp_client')
 subdir('raft')
 subdir('top')

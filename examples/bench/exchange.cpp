@@ -13,7 +13,8 @@ namespace bench {
 namespace {
 
 /// Waits for data, and returns the number of replies in it.
-net::task<std::uint64_t> read_replies(client_run* run, net::stream* peer, requests* all) {
+template <class Stream>
+net::task<std::uint64_t> read_replies(client_run* run, Stream* peer, requests* all) {
     const std::span<const std::byte> data = co_await peer->read_some();
     if (data.empty()) {
         throw std::runtime_error("the server has closed a connection during the test");
@@ -22,7 +23,8 @@ net::task<std::uint64_t> read_replies(client_run* run, net::stream* peer, reques
     co_return all->count_replies(data);
 }
 
-net::task<> closed_loop(client_run* run, net::stream* peer, requests* all) {
+template <class Stream>
+net::task<> closed_loop(client_run* run, Stream* peer, requests* all) {
     for (;;) {
         const std::span<const std::byte> request = all->next();
         const net::monotonic_time began = run->now();
@@ -36,7 +38,8 @@ net::task<> closed_loop(client_run* run, net::stream* peer, requests* all) {
     }
 }
 
-net::task<> send_batch(client_run* run, net::stream* peer, requests* all) {
+template <class Stream>
+net::task<> send_batch(client_run* run, Stream* peer, requests* all) {
     for (std::uint64_t left = run->wanted.pipeline; left > 0; --left) {
         const std::span<const std::byte> request = all->next();
         co_await peer->write(request);
@@ -44,7 +47,8 @@ net::task<> send_batch(client_run* run, net::stream* peer, requests* all) {
     }
 }
 
-net::task<> read_batch(client_run* run, net::stream* peer, requests* all, net::monotonic_time began) {
+template <class Stream>
+net::task<> read_batch(client_run* run, Stream* peer, requests* all, net::monotonic_time began) {
     for (std::uint64_t left = run->wanted.pipeline; left > 0;) {
         const std::uint64_t replies = co_await read_replies(run, peer, all);
         const net::nanoseconds latency = run->now() - began;
@@ -58,13 +62,15 @@ net::task<> read_batch(client_run* run, net::stream* peer, requests* all, net::m
 
 /// Reads replies while requests are still being sent. Otherwise, a large batch could fill the buffers in both
 /// directions, and both sides would wait forever.
-net::task<> closed_loop_of_batches(client_run* run, net::stream* peer, requests* all) {
+template <class Stream>
+net::task<> closed_loop_of_batches(client_run* run, Stream* peer, requests* all) {
     for (;;) {
         co_await net::when_all(send_batch(run, peer, all), read_batch(run, peer, all, run->now()));
     }
 }
 
-net::task<> send_when_due(client_run* run, net::stream* peer, requests* all, const schedule* times) {
+template <class Stream>
+net::task<> send_when_due(client_run* run, Stream* peer, requests* all, const schedule* times) {
     for (std::uint64_t message = 0;; ++message) {
         const net::monotonic_time due = times->due(message);
         if (run->now() < due) {
@@ -76,7 +82,8 @@ net::task<> send_when_due(client_run* run, net::stream* peer, requests* all, con
     }
 }
 
-net::task<> open_loop(net::scope& children, client_run* run, net::stream* peer, requests* all,
+template <class Stream>
+net::task<> open_loop(net::scope& children, client_run* run, Stream* peer, requests* all,
                       const schedule* times) {
     children.spawn(send_when_due(run, peer, all, times));
     for (std::uint64_t message = 0;;) {
@@ -89,18 +96,29 @@ net::task<> open_loop(net::scope& children, client_run* run, net::stream* peer, 
     }
 }
 
-} // namespace
-
-net::task<> exchange(client_run* run, net::stream* peer, requests* all, std::uint64_t number) {
+template <class Stream>
+net::task<> exchange_over(client_run* run, Stream* peer, requests* all, std::uint64_t number) {
     ++run->ready;
     if (run->wanted.is_open_loop()) {
         const schedule times(run->wanted, number, run->now());
-        co_await net::with_scope(&open_loop, run, peer, all, &times);
+        co_await net::with_scope(&open_loop<Stream>, run, peer, all, &times);
     } else if (run->wanted.pipeline > 1) {
         co_await closed_loop_of_batches(run, peer, all);
     } else {
         co_await closed_loop(run, peer, all);
     }
+}
+
+} // namespace
+
+net::task<> exchange(client_run* run, net::stream* peer, requests* all, std::uint64_t number) {
+    return exchange_over(run, peer, all, number);
+}
+
+net::task<> exchange(client_run* run, resp::client_stream* peer, requests* all, std::uint64_t number) {
+    // The plain stream saves a coroutine frame for each read and write.
+    return peer->plain() != nullptr ? exchange_over(run, peer->plain(), all, number)
+                                    : exchange_over(run, peer, all, number);
 }
 
 } // namespace bench

@@ -10,6 +10,8 @@
 #include <cstdint>
 #include <span>
 
+#include <resp/client_stream.hpp>
+
 namespace bench {
 
 /// The requests of one connection, and the format of their replies.
@@ -35,5 +37,7 @@ public:
 /// measured from the time they were due, so a server pause shows up in every request that it delays (G. Tene,
 /// "coordinated omission").
 [[nodiscard]] net::task<> exchange(client_run* run, net::stream* peer, requests* all, std::uint64_t number);
+[[nodiscard]] net::task<> exchange(client_run* run, resp::client_stream* peer, requests* all,
+                                   std::uint64_t number);
 
 } // namespace bench

@@ -10,6 +10,7 @@
 #include <stdexcept>
 
 #include <CLI/CLI.hpp>
+#include <resp/command_line.hpp>
 
 namespace bench {
 
@@ -96,10 +97,11 @@ void add_redis_options(CLI::App& app, command& made) {
         ->type_name("TEXT")
         ->allow_extra_args(false)
         ->group(group);
-    app.add_option("--user", made.wanted.user,
-                   "Name for the login. The password is read from the environment variable REDISCLI_AUTH")
-        ->type_name("NAME")
-        ->group(group);
+    resp_client::login_options& login = made.wanted.login;
+    app.add_flag("--tls", login.uses_tls, "Connect with TLS")->group(group);
+    for (const resp_client::login_flag& each : resp_client::login_flags) {
+        app.add_option(each.name, login.*each.value, each.help)->group(group);
+    }
 }
 
 void add_subcommands(CLI::App& app, command& made) {
@@ -140,6 +142,7 @@ void complete(command& made, const given_options& given) {
 parsed_command parse_command(int argc, char** argv) {
     CLI::App app("phoenix-bench: measures throughput and latency between two machines.\n"
                  "On one machine: phoenix-bench -s. On the other: phoenix-bench -c HOST");
+    resp::hide_stray_arguments(app, argc, argv);
     command made;
     given_options given;
     add_options(app, given, made);
@@ -164,7 +167,7 @@ parsed_command parse_command(int argc, char** argv) {
     }
     if (given.is_server && app.count("workload") > 0) {
         throw std::runtime_error("-s: expected no workload, since each client chooses one, found '" +
-                                 made.wanted.workload + "'");
+                                 std::string(find_workload(made.wanted.workload).traits().name) + "'");
     }
     if (given.is_server && given.port == std::numeric_limits<std::uint16_t>::max()) {
         throw std::runtime_error("--port: expected at most 65534, since some tests also use the next port");

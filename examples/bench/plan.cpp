@@ -73,6 +73,7 @@ void plan::validate() const {
     expect(pipeline >= 1 && pipeline <= pipeline_max, "--pipeline", "1 to 10,000", count(pipeline));
     expect(pipeline == 1 || workload == "ping" || workload == "resp", "--pipeline",
            "the workload ping or resp", workload);
+    expect(!login.uses_tls || workload == "resp", "--tls", "the workload resp", workload);
     expect(pipeline == 1 || !is_open_loop(), "--pipeline", "no --rate", short_number(rate) + " per second");
 }
 
@@ -82,6 +83,9 @@ boost::json::object plan::to_json() const {
                              {"objects", objects},   {"pipeline", pipeline}};
     if (workload == "resp") {
         made["commands"] = boost::json::value_from(commands);
+    }
+    if (login.uses_tls) {
+        made["tls"] = true;
     }
     return made;
 }

@@ -7,6 +7,8 @@
 #include <string>
 #include <vector>
 
+#include <resp_client/login_options.hpp>
+
 namespace bench {
 
 struct plan {
@@ -28,8 +30,8 @@ struct plan {
     std::uint64_t pipeline = 1;
     /// The requests for a Redis-compatible server. Each connection cycles through them. Format: resp_protocol.hpp.
     std::vector<std::string> commands = {"SET __key__ __data__", "GET __key__"};
-    /// Name for the login at a Redis-compatible server. Not a part of to_json(), since results may be published.
-    std::string user;
+    /// For a Redis-compatible server. Results may be published, so to_json() says only whether TLS is used.
+    resp_client::login_options login = {.user = ""};
 
     [[nodiscard]] bool is_endless() const noexcept { return seconds == 0; }
 

@@ -29,14 +29,22 @@ namespace {
 struct redis_run {
     client_run& test;
     /// Capacity for all connections is reserved in advance, so that the streams never move.
-    std::vector<net::stream> peers = {};
+    std::vector<resp::client_stream> peers = {};
 };
+
+/// Opens a connection that is ready for requests.
+net::task<resp::client_stream> connect_to_redis(client_run* test) {
+    auto& server = dynamic_cast<redis_server&>(test->server);
+    net::stream socket = co_await server.connect();
+    resp_client::connection made = co_await server.log_in(std::move(socket));
+    co_return std::move(made.stream());
+}
 
 /// Runs a command for each key, with many requests at a time. The command must contain `__key__` once.
 net::task<> run_for_all_keys(client_run* test, std::string command) {
     constexpr std::size_t batch_bytes = 64 * 1024;
     constexpr std::chrono::seconds silence_max(10);
-    net::stream peer = co_await test->server.connect();
+    resp::client_stream peer = co_await connect_to_redis(test);
     request_text request(command, test->wanted.bytes);
     reply_counter replies;
     for (std::uint64_t key = 0; key < test->wanted.objects;) {
@@ -59,7 +67,7 @@ net::task<> run_for_all_keys(client_run* test, std::string command) {
 }
 
 /// Waits until the server has executed all requests that were sent, and has closed the connection.
-net::task<> finish(net::stream* peer) {
+net::task<> finish(resp::client_stream* peer) {
     try {
         co_await peer->shutdown_send();
         for (bool is_open = true; is_open;) {
@@ -80,7 +88,7 @@ net::task<> clean_up(redis_run* run) {
     client_run* const test = &run->test;
     try {
         std::vector<net::task<>> ends;
-        for (net::stream& each : run->peers) {
+        for (resp::client_stream& each : run->peers) {
             ends.push_back(finish(&each));
         }
         co_await net::with_deadline(net::when_all(std::move(ends)), finish_max);
@@ -94,8 +102,8 @@ net::task<> clean_up(redis_run* run) {
 }
 
 net::task<> request_on_one_connection(redis_run* run, std::uint64_t number) {
-    net::stream made = co_await run->test.server.connect();
-    net::stream& peer = run->peers.emplace_back(std::move(made));
+    resp::client_stream made = co_await connect_to_redis(&run->test);
+    resp::client_stream& peer = run->peers.emplace_back(std::move(made));
     redis_requests all(run->test.wanted, number);
     co_await exchange(&run->test, &peer, &all, number);
 }
@@ -151,12 +159,12 @@ public:
         return made;
     }
 
-    [[nodiscard]] net::task<std::unique_ptr<far_side>> reach(net::loop* here, const plan* wanted,
+    [[nodiscard]] net::task<std::unique_ptr<far_side>> reach(net::loop* /*here*/, const plan* wanted,
                                                              std::string address) override {
         for (const std::string& each : wanted->commands) {
             (void)request_text(each, 0);
         }
-        return redis_server::open(here, std::move(address), wanted->user);
+        return redis_server::open(std::move(address), wanted->login);
     }
 
     [[nodiscard]] net::task<> drive(client_run* run) override { return drive_redis(run); }

@@ -1,9 +1,7 @@
 #include "resp_server.hpp"
 
-#include <phoenix/net/connect.hpp>
 #include <phoenix/net/deadline.hpp>
 #include <phoenix/net/error.hpp>
-#include <phoenix/net/line_reader.hpp>
 
 #include "resp_protocol.hpp"
 #include "text.hpp"
@@ -14,7 +12,6 @@
 #include <chrono>
 #include <cstddef>
 #include <cstdint>
-#include <cstdlib>
 #include <stdexcept>
 #include <system_error>
 #include <vector>
@@ -24,7 +21,6 @@ namespace bench {
 namespace {
 
 constexpr std::chrono::seconds reply_time_max(10);
-constexpr std::size_t info_bytes_max = std::size_t{1} << 20;
 
 /// Returns the value of a line such as "os:Linux 6.1.0 x86_64", or an empty text.
 std::string_view field_of(std::string_view info, std::string_view name) {
@@ -45,57 +41,11 @@ std::optional<Number> number_in(std::string_view text) {
     return error == std::errc() ? std::optional(value) : std::nullopt;
 }
 
-std::string login_of(const std::string& user) {
-    const char* const password = std::getenv("REDISCLI_AUTH");
-    if (password == nullptr) {
-        if (!user.empty()) {
-            throw std::runtime_error(
-                "--user: expected the user's password in the environment variable REDISCLI_AUTH");
-        }
-        return {};
-    }
-    std::vector<std::string> words{"AUTH"};
-    if (!user.empty()) {
-        words.push_back(user);
-    }
-    words.emplace_back(password);
-    return encode_request(words);
-}
-
-/// Sends a request. If the reply is a bulk string, returns its content; otherwise returns its first line, like "+OK".
-net::task<std::string> ask(net::stream* peer, std::string request) {
-    co_await peer->write(request);
-    net::line_reader lines(*peer);
-    std::string reply;
-    std::size_t size = 0;
-    do {
-        const std::optional<std::string_view> line = co_await lines.next();
-        if (!line) {
-            throw std::runtime_error(
-                "expected a Redis-compatible server, found one that closes the connection after a request");
-        }
-        if (size == 0) {
-            const std::string_view first = line->substr(0, line->find('\r'));
-            if (!first.starts_with('$')) {
-                co_return std::string(first);
-            }
-            const auto [end, error] = std::from_chars(first.data() + 1, first.data() + first.size(), size);
-            if (error != std::errc() || size > info_bytes_max) {
-                throw std::runtime_error("expected a text of at most 1 MiB from the server, found '" +
-                                         printable(first) + "'");
-            }
-            size += 2; // the line end after the string
-        } else {
-            reply.append(*line).append("\n");
-        }
-    } while (reply.size() < size);
-    co_return reply;
-}
-
-/// Like ask(), but throws if the server does not reply within `reply_time_max`.
-net::task<std::string> ask_in_time(net::stream* peer, std::string request) {
+/// Throws if `work` does not end within `reply_time_max`.
+template <class Result>
+net::task<Result> in_time(net::task<Result> work) {
     try {
-        co_return co_await net::with_deadline(ask(peer, std::move(request)), reply_time_max);
+        co_return co_await net::with_deadline(std::move(work), reply_time_max);
     } catch (const std::system_error& e) {
         if (e.code() != net::errc::timed_out) {
             throw;
@@ -139,20 +89,15 @@ std::optional<double> redis_cpu_s(std::string_view info) {
     return user && system ? std::optional(*user + *system) : std::nullopt;
 }
 
-net::task<std::unique_ptr<far_side>> redis_server::open(net::loop* here, std::string address,
-                                                        std::string user) {
-    std::string login = login_of(user);
-    net::stream steering = co_await net::connect_to(std::move(address));
-    auto made = std::make_unique<redis_server>(*here, std::move(steering), std::move(login));
-    co_await made->log_in(&made->steering_);
+net::task<std::unique_ptr<far_side>> redis_server::open(std::string address,
+                                                        resp_client::login_options login) {
+    resp_client::connector clients = co_await resp_client::connector::make(std::move(login));
+    net::stream socket = co_await net::connect_to(address);
+    auto made =
+        std::make_unique<redis_server>(std::move(clients), std::move(address), socket.peer_endpoint());
+    made->steering_ = co_await made->log_in(std::move(socket));
     co_await made->ask_info();
     co_return std::unique_ptr<far_side>(std::move(made));
-}
-
-net::task<net::stream> redis_server::connect() {
-    net::stream made = co_await net::connect(steering_.peer_endpoint());
-    co_await log_in(&made);
-    co_return made;
 }
 
 net::task<std::optional<sample>> redis_server::take_sample() {
@@ -168,27 +113,31 @@ net::task<std::optional<sample>> redis_server::take_sample() {
     co_return taken;
 }
 
-net::task<> redis_server::log_in(net::stream* peer) const {
-    if (login_.empty()) {
-        co_return;
-    }
-    const std::string reply = co_await ask_in_time(peer, login_);
-    if (reply != "+OK") {
-        throw refusal(reply);
+net::task<resp_client::connection> redis_server::log_in(net::stream socket) const {
+    try {
+        co_return co_await in_time(clients_.log_in(std::move(socket), address_));
+    } catch (const resp_client::error_reply& e) {
+        throw refusal("-" + std::string(e.what()));
     }
 }
 
 net::task<> redis_server::ask_info() {
-    const std::string reply = co_await ask_in_time(&steering_, "INFO\r\n");
-    if (reply.starts_with("-NOAUTH")) {
-        throw std::runtime_error("the server expects a password in the environment variable REDISCLI_AUTH: " +
-                                 printable(reply));
+    const std::vector<std::string> request{"INFO"};
+    info_.clear();
+    try {
+        resp_client::reply found = co_await in_time(steering_->ask(request));
+        info_ = std::move(found.text);
+    } catch (const resp_client::error_reply& e) {
+        const std::string reply = "-" + std::string(e.what());
+        if (reply.starts_with("-NOAUTH")) {
+            throw std::runtime_error(
+                "the server expects a password in --password-file or in the variable REDISCLI_AUTH: " +
+                printable(reply));
+        }
+        if (!reply.starts_with("-NOPERM") && !reply.starts_with("-ERR unknown command")) {
+            throw refusal(reply);
+        }
     }
-    const bool is_unavailable = reply.starts_with("-NOPERM") || reply.starts_with("-ERR unknown command");
-    if (reply.starts_with('-') && !is_unavailable) {
-        throw refusal(reply);
-    }
-    info_ = is_unavailable ? std::string() : reply;
 }
 
 } // namespace bench

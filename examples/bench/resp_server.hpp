@@ -1,7 +1,8 @@
 // A Redis-compatible server, as the far side of a test.
 #pragma once
 
-#include <phoenix/net/loop.hpp>
+#include <phoenix/net/connect.hpp>
+#include <phoenix/net/endpoint.hpp>
 #include <phoenix/net/stream.hpp>
 #include <phoenix/net/task.hpp>
 
@@ -15,6 +16,8 @@
 #include <string_view>
 #include <utility>
 
+#include <resp_client/client.hpp>
+
 namespace bench {
 
 /// Describes the server by its reply to INFO: program, kernel and I/O driver, as far as they are known.
@@ -25,15 +28,19 @@ namespace bench {
 
 class redis_server final : public far_side {
 public:
-    /// Connects. If the environment variable REDISCLI_AUTH is set, logs in as `user` with that password. An
-    /// empty `user` means the default user. Throws std::runtime_error if the server refuses the login.
-    [[nodiscard]] static net::task<std::unique_ptr<far_side>> open(net::loop* here, std::string address,
-                                                                   std::string user);
+    /// Connects and logs in. Throws std::runtime_error if the server refuses that, or does not reply.
+    [[nodiscard]] static net::task<std::unique_ptr<far_side>> open(std::string address,
+                                                                   resp_client::login_options login);
 
-    redis_server(net::loop& here, net::stream steering, std::string login) noexcept
-        : loop_(here), steering_(std::move(steering)), login_(std::move(login)) {}
+    redis_server(resp_client::connector clients, std::string address, const net::endpoint& endpoint) noexcept
+        : clients_(std::move(clients)), address_(std::move(address)), endpoint_(endpoint) {}
 
-    [[nodiscard]] net::task<net::stream> connect() override;
+    /// Pass the result to log_in().
+    [[nodiscard]] net::task<net::stream> connect() override { return net::connect(endpoint_); }
+
+    /// Performs the TLS handshake and the login, if they were asked for. Throws like open().
+    [[nodiscard]] net::task<resp_client::connection> log_in(net::stream socket) const;
+
     [[nodiscard]] net::task<std::optional<sample>> take_sample() override;
 
     [[nodiscard]] net::task<> end() override { co_return; }
@@ -41,14 +48,15 @@ public:
     [[nodiscard]] boost::json::object machine() const override { return describe_redis(info_); }
 
 private:
-    [[nodiscard]] net::task<> log_in(net::stream* peer) const;
     /// Updates `info_`, which stays empty if the server does not support or allow INFO.
     [[nodiscard]] net::task<> ask_info();
 
-    net::loop& loop_;
-    net::stream steering_;
-    /// The request for a login; may be empty.
-    std::string login_;
+    const resp_client::connector clients_;
+    /// The address as it was given, and the endpoint at which the first connection has succeeded.
+    const std::string address_;
+    const net::endpoint endpoint_;
+    /// The connection for INFO. Empty only during open().
+    std::optional<resp_client::connection> steering_;
     std::string info_;
 };
 

@@ -35,7 +35,8 @@ workload& find_workload(std::string_view name) {
         }
         names.append(names.empty() ? "" : ", ").append(each->traits().name);
     }
-    throw std::runtime_error("unknown workload '" + std::string(name) + "', expected one of: " + names);
+    // The name is not quoted, since any stray word of the command line arrives here, even a password.
+    throw std::runtime_error("unknown workload, expected one of: " + names);
 }
 
 } // namespace bench

@@ -20,6 +20,7 @@
 #include <vector>
 
 #include <CLI/CLI.hpp>
+#include <resp/command_line.hpp>
 #include <resp/link_flags.hpp>
 #include <resp/redis_value.hpp>
 #include <resp/secret_file.hpp>
@@ -206,6 +207,7 @@ int main(int argc, char** argv) {
     diff_options how;
     CLI::App app("phoenix-diff: lists the keys in which two running nodes differ.\n"
                  "Exits with 0 if there are none, with 1 if there are some, and with 2 after an error.");
+    resp::hide_stray_arguments(app, argc, argv);
     app.set_version_flag("--version", "phoenix-diff " PHOENIX_VERSION_STRING);
     app.add_option("NODES", how.nodes, "HOST:PORT at which each of the two nodes listens for peers")
         ->required()

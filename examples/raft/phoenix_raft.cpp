@@ -1,6 +1,5 @@
 // phoenix-raft: shows, recovers, backs up and restores the Raft group of phoenix-peer, using the PHOENIX.RAFT command.
 #include <phoenix/config.hpp>
-#include <phoenix/net/connect.hpp>
 #include <phoenix/net/loop.hpp>
 
 #include <algorithm>
@@ -113,16 +112,13 @@ struct peer {
 struct survey {
     survey(const connector& login, std::span<const std::string> addresses) {
         for (const std::string& each : addresses) {
-            // Reject malformed addresses here, so that a typo is not mistaken for a lost peer.
-            if (!net::endpoint::try_parse(each)) {
-                (void)net::host_and_port::parse(each);
-            }
             try {
                 peers.emplace_back(each, login.ask(each, {"PHOENIX.RAFT", "STATUS"}, status_timeout));
-            } catch (const refusal&) {
-                throw;
-            } catch (const std::runtime_error& e) {
-                silent.push_back("no answer from " + std::string(e.what()));
+            } catch (const unreachable& e) {
+                lost.push_back("no answer from " + std::string(e.what()));
+            } catch (const std::exception& e) {
+                const std::string why = e.what();
+                unclear.push_back(why.starts_with(each) ? why : each + ": " + why);
             }
         }
     }
@@ -142,8 +138,10 @@ struct survey {
     }
 
     std::vector<peer> peers;
-    /// One message for each address that did not answer.
-    std::vector<std::string> silent;
+    /// One message for each address at which nothing accepts connections.
+    std::vector<std::string> lost;
+    /// One message for each other address that has not returned a status. A peer may be running there.
+    std::vector<std::string> unclear;
 };
 
 void print_table(const std::vector<peer>& peers) {
@@ -169,7 +167,8 @@ void print_table(const std::vector<peer>& peers) {
 
 exit_code show_status(const survey& found) {
     print_table(found.peers);
-    std::vector<std::string> problems = found.silent;
+    std::vector<std::string> problems = found.lost;
+    problems.insert(problems.end(), found.unclear.begin(), found.unclear.end());
     for (const peer& each : found.peers) {
         if (!each.failure.empty()) {
             problems.push_back(each.name() + " has failed: " + each.failure);
@@ -221,8 +220,13 @@ const peer& choose_survivor(const survey& found) {
 }
 
 void recover(const connector& login, const survey& found) {
+    if (!found.unclear.empty()) {
+        throw refusal(found.unclear.front() +
+                      "\nA peer may be running there, so nothing was recovered. Correct the address or the "
+                      "options, or stop that peer. Omit an address only if its peer is lost for good");
+    }
     print_table(found.peers);
-    for (const std::string& each : found.silent) {
+    for (const std::string& each : found.lost) {
         std::cout << each << '\n';
     }
     const peer& best = choose_survivor(found);
@@ -237,7 +241,7 @@ void recover(const connector& login, const survey& found) {
               << "Never start lost peers with their old directories: they could form a second group.\n";
 }
 
-/// Removes the options of the login from `arguments`.
+/// Removes the options of the login from `arguments`. Errors quote no argument, since it may be a password.
 login_options take_login_options(std::vector<std::string>& arguments) {
     login_options made;
     std::vector<std::string> others;
@@ -249,7 +253,8 @@ login_options take_login_options(std::vector<std::string>& arguments) {
         } else if (flag != login_flags.end() && at + 1 < arguments.size()) {
             made.*flag->value = arguments[++at];
         } else if (word.starts_with("--")) {
-            throw std::runtime_error("expected an option of --help, followed by its value, found " + word);
+            throw std::runtime_error("argument " + std::to_string(at + 1) +
+                                     ": expected an option of --help, followed by its value");
         } else {
             others.push_back(word);
         }
@@ -258,27 +263,41 @@ login_options take_login_options(std::vector<std::string>& arguments) {
     return made;
 }
 
+/// Throws unless all words are addresses, so that a typo is not mistaken for a lost peer. The error quotes no word.
+void expect_addresses(std::span<const std::string> words) {
+    const auto other = std::ranges::find_if_not(words, is_address);
+    if (other != words.end()) {
+        throw std::runtime_error("address " + std::to_string(other - words.begin() + 1) +
+                                 ": expected HOST:PORT, [IPV6]:PORT or unix:PATH");
+    }
+}
+
 exit_code run(std::vector<std::string> words) {
     net::loop here({.log = {.level = net::log_level::off}});
-    const connector login(here, take_login_options(words));
+    const connector login = here.run(connector::make(take_login_options(words)));
     const std::span<const std::string> arguments = words;
     const std::string action = arguments.empty() ? "" : arguments.front();
-    if (action == "status" && arguments.size() > 1) {
-        return show_status(survey(login, arguments.subspan(1)));
+    const bool asks_all = (action == "status" || action == "recover") && arguments.size() > 1;
+    const bool names_file = (action == "backup" || action == "restore") && arguments.size() == 3;
+    if (!asks_all && !names_file) {
+        std::cerr << usage;
+        return failed;
     }
-    if (action == "recover" && arguments.size() > 1) {
-        recover(login, survey(login, arguments.subspan(1)));
-    } else if (action == "backup" && arguments.size() == 3) {
+    const std::span<const std::string> addresses = arguments.subspan(asks_all ? 1 : 2);
+    expect_addresses(addresses);
+    if (action == "status") {
+        return show_status(survey(login, addresses));
+    }
+    if (action == "recover") {
+        recover(login, survey(login, addresses));
+    } else if (action == "backup") {
         login.ask(arguments[2], {"PHOENIX.RAFT", "BACKUP", arguments[1]}, file_timeout);
         std::cout << "Saved " << arguments[1] << ".raft in the --data directory of " << arguments[2] << ".\n";
-    } else if (action == "restore" && arguments.size() == 3) {
+    } else {
         login.ask(arguments[2], {"PHOENIX.RAFT", "FOUND", arguments[1]}, file_timeout);
         std::cout << "Restored " << arguments[1] << ".raft: " << arguments[2]
                   << " is the only member of a new group.\n"
                   << "Next, send it PHOENIX.RAFT ADD with the id of each other peer.\n";
-    } else {
-        std::cerr << usage;
-        return failed;
     }
     return succeeded;
 }

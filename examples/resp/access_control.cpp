@@ -110,9 +110,10 @@ void access_control::authenticate(client_state& client, std::string_view name, s
         throw command_error(std::string(protected_mode_error));
     }
     const auto found = users_.find(name);
-    // The password is hashed even for an unknown name, so that the delay does not show which names exist.
+    // The password is hashed even for an unknown name, so that the time taken does not show which names exist.
     const bool is_right = (found != users_.end() ? *found->second : *anonymous_).accepts(password);
     if (!is_right) {
+        throttle_.count_failure(client.login.source, now);
         record({acl_denial::reason::auth, client.last != nullptr ? client.last->name : "auth"}, name, client,
                now);
         refuse("WRONGPASS invalid username-password pair or user is disabled.");

@@ -2,7 +2,7 @@
 //
 //   access_control access;                            // has only the user "default", who may do anything
 //   access.configure(options);
-//   access.greet(client);                             // a new connection
+//   access.greet(client.login);                       // a new connection
 //   access.authenticate(client, "ann", password, now);
 //
 // Not thread-safe.
@@ -11,6 +11,8 @@
 #include <phoenix/net/time.hpp>
 
 #include "acl_user.hpp"
+#include "client_source.hpp"
+#include "login_throttle.hpp"
 
 #include <array>
 #include <cstddef>
@@ -56,12 +58,13 @@ struct client_login {
     std::shared_ptr<const acl_user> user = std::make_shared<acl_user>();
     /// True unless the client has connected over loopback or a Unix socket.
     bool is_remote = false;
-    /// True once the user was deleted. The connection must then be closed.
+    /// True once the connection must be closed, for example because its user was deleted.
     bool is_revoked = false;
     /// Set whenever `user` or `is_revoked` changes. The server clears it.
     bool has_changed = true;
     /// Called when another client revokes this login; may be empty. Must not destroy a client_state before it returns.
     std::function<void()> disconnect;
+    client_source source;
 };
 
 /// An entry of ACL LOG. It stands for `count` similar refusals.
@@ -125,6 +128,11 @@ public:
     /// Logs the client in as the default user if that needs no password. Otherwise, logs it out.
     void greet(client_login& login) const;
 
+    /// True if a login must wait, because too many from the same source have failed. `now` is cluster::uptime().
+    [[nodiscard]] bool delays(const client_login& login, phoenix::net::nanoseconds now) const noexcept {
+        return throttle_.applies_to(login.source, now);
+    }
+
     /// Logs the client in. Throws command_error, and then keeps the present login. `now` is cluster::uptime().
     void authenticate(client_state& client, std::string_view name, std::string_view password,
                       phoenix::net::nanoseconds now);
@@ -158,6 +166,7 @@ private:
     std::deque<acl_log_entry> log_;
     std::array<std::uint64_t, acl_reason_names.size()> denials_{};
     std::uint64_t rejected_connections_ = 0;
+    login_throttle throttle_;
 };
 
 /// Returns the user "default" with all permissions. With an empty `password`, it needs none.

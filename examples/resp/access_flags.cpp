@@ -1,13 +1,12 @@
 #include "access_flags.hpp"
 
 #include "acl_file.hpp"
-#include "secret_file.hpp"
+#include "command_line.hpp"
 
 #include <algorithm>
 #include <array>
 #include <charconv>
 #include <chrono>
-#include <cstdlib>
 #include <filesystem>
 #include <fstream>
 #include <optional>
@@ -54,13 +53,6 @@ constexpr std::size_t credentials_bytes_max = 16UL * 1024 * 1024;
     return text;
 }
 
-void warn_if_exposed(const std::string& path, const peer_options& of) {
-    if (is_open_to_all(path)) {
-        of.announce(net::log_level::warning, "secret_exposed",
-                    "every user of this machine can read or change " + path + ": chmod 600 it");
-    }
-}
-
 template <class Number>
 [[nodiscard]] std::optional<Number> whole_number(const std::string& text, int base) {
     Number value = 0;
@@ -96,12 +88,7 @@ void access_flags::add_to(CLI::App& app) {
     const auto add = [&](const char* name, auto& value, const char* help) {
         return app.add_option(name, value, help)->group("Access of clients");
     };
-    const CLI::Validator seconds(
-        [](const std::string& text) {
-            const double value = std::strtod(text.c_str(), nullptr);
-            return value >= 0.01 && value <= 3600 ? "" : "expected 0.01 to 3600 seconds, found " + text;
-        },
-        "SECONDS");
+    const CLI::Validator seconds = seconds_validator();
     add("--requirepass-file", password_file_, "A file whose only line is the password of the default user");
     // The parser of --config would silently cut a password at its first "#", even within quotes.
     add("--requirepass", password_,
@@ -139,7 +126,7 @@ void access_flags::add_to(CLI::App& app) {
         ->check(seconds)
         ->capture_default_str();
     add("--tls-max-handshakes", handshakes_max_,
-        "Maximum number of handshakes in progress; further clients are refused")
+        "Maximum number of handshakes in progress; a further one evicts a slow one, or is refused")
         ->check(CLI::Range(1, 1'000'000))
         ->capture_default_str();
 }
@@ -243,7 +230,7 @@ void access_flags::apply_tls(const CLI::App& app, peer_options& made) const {
     } catch (const std::system_error& e) {
         throw std::runtime_error(std::string("the files for --tls-port: ") + e.what());
     }
-    warn_if_exposed(key_file_, made);
+    made.warn_if_exposed(key_file_);
 }
 
 void access_flags::apply_users(const CLI::App& app, peer_options& made) const {
@@ -261,7 +248,7 @@ void access_flags::apply_users(const CLI::App& app, peer_options& made) const {
             throw std::runtime_error("--aclfile: " + acl_file_ + ": " + e.what());
         }
         made.access.acl_file = acl_file_;
-        warn_if_exposed(acl_file_, made);
+        made.warn_if_exposed(acl_file_);
         if (std::ranges::find(made.access.users, default_user_name, &acl_user::name) ==
             made.access.users.end()) {
             made.announce(net::log_level::warning, "default_user_open",
@@ -277,7 +264,7 @@ void access_flags::apply_users(const CLI::App& app, peer_options& made) const {
         flag = "--requirepass-file";
         password = read_flag_file(flag, password_file_, anonymous_request_limits.bulk_bytes_max + 2);
         password.erase(password.find_last_not_of("\r\n") + 1);
-        warn_if_exposed(password_file_, made);
+        made.warn_if_exposed(password_file_);
     } else if (app.count(flag) == 0) {
         return;
     }

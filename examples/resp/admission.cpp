@@ -1,37 +1,13 @@
 #include "admission.hpp"
 
+#include <phoenix/net/event.hpp>
+#include <phoenix/net/when_any.hpp>
+
 #include "linger.hpp"
 
-#include <string_view>
 #include <utility>
 
-#include <netinet/in.h>
-
 namespace resp {
-
-namespace {
-
-net::task<> turn_away(client_stream& peer, std::string_view why) {
-    co_await peer.write(why);
-    co_await peer.shutdown_send();
-    const std::uint64_t nothing = 0;
-    co_await discard_input(peer, after_refusal, nothing);
-}
-
-} // namespace
-
-bool is_local_client(const net::endpoint& address) noexcept {
-    if (address.family() == net::address_family::v4) {
-        return ntohl(reinterpret_cast<const sockaddr_in*>(address.data())->sin_addr.s_addr) >> 24 ==
-               IN_LOOPBACKNET;
-    }
-    if (address.family() == net::address_family::v6) {
-        const in6_addr& host = reinterpret_cast<const sockaddr_in6*>(address.data())->sin6_addr;
-        return IN6_IS_ADDR_LOOPBACK(&host) ||
-               (IN6_IS_ADDR_V4MAPPED(&host) && host.s6_addr[12] == IN_LOOPBACKNET);
-    }
-    return address.is_unix();
-}
 
 net::task<std::optional<client_stream>> admission::admit(net::stream socket, net::endpoint address,
                                                          const net::tls_context* tls) {
@@ -40,19 +16,13 @@ net::task<std::optional<client_stream>> admission::admit(net::stream socket, net
     if (tls == nullptr) {
         peer.emplace(std::move(socket));
     } else {
-        const std::optional<net::semaphore::permit> permit = handshakes_.try_acquire();
-        if (!permit) {
-            ++tls_failures_;
-            here.log(net::log_level::warning, "resp.server", "too_many_handshakes",
-                     "refused client " + address.to_string() + ": " + std::to_string(handshakes_max_) +
-                         " TLS handshakes are in progress already (--tls-max-handshakes)");
-            co_return std::nullopt;
-        }
-        net::tls_stream secure = co_await net::tls_stream::accept(std::move(socket), *tls);
-        peer.emplace(std::move(secure));
+        peer = co_await shake_hands(std::move(socket), address, tls);
+    }
+    if (!peer) {
+        co_return std::nullopt;
     }
     // This follows the handshake, since a client could not read an earlier error.
-    const std::string refusal = refusal_for(address, here);
+    const std::string refusal = try_to_admit(address, here);
     if (refusal.empty()) {
         co_return peer;
     }
@@ -61,7 +31,39 @@ net::task<std::optional<client_stream>> admission::admit(net::stream socket, net
     co_return std::nullopt;
 }
 
-std::string admission::refusal_for(const net::endpoint& address, net::loop& here) {
+net::task<std::optional<client_stream>> admission::shake_hands(net::stream socket, net::endpoint address,
+                                                               const net::tls_context* tls) {
+    net::loop& here = co_await net::this_loop();
+    const client_source source(address);
+    if (handshakes_.size() >= handshakes_max_ && !handshakes_.evict_for(source, here.now())) {
+        ++tls_failures_;
+        here.log(net::log_level::warning, "resp.server", "too_many_handshakes",
+                 "refused client " + address.to_string() + ": " + std::to_string(handshakes_max_) +
+                     " TLS handshakes are in progress already (--tls-max-handshakes)");
+        co_return std::nullopt;
+    }
+    net::event evicted;
+    const waiting_room::seat taken(handshakes_, source, here.now(), [&evicted] { evicted.set(); });
+    auto first = co_await net::when_any(net::tls_stream::accept(std::move(socket), *tls), evicted.wait());
+    if (first.index() != 0) {
+        report_eviction("TLS handshake", address, here);
+        co_return std::nullopt;
+    }
+    co_return client_stream(std::move(std::get<0>(first)));
+}
+
+net::task<> admission::turn_away(client_stream& peer, std::string_view why) {
+    co_await peer.write(why);
+    // Without a limit, a flood of refused clients would keep the listener from accepting others.
+    const std::optional<net::semaphore::permit> permit = lingering_.try_acquire();
+    if (permit) {
+        co_await peer.shutdown_send();
+        const std::uint64_t nothing = 0;
+        co_await discard_input(peer, after_refusal, nothing);
+    }
+}
+
+std::string admission::try_to_admit(const net::endpoint& address, net::loop& here) {
     if (!is_local_client(address) && run_.access().refuses_remote_clients()) {
         here.log(net::log_level::warning, "resp.server", "protected_mode",
                  "refused client " + address.to_string() +
@@ -69,7 +71,7 @@ std::string admission::refusal_for(const net::endpoint& address, net::loop& here
         ++protected_refusals_;
         return "-" + std::string(protected_mode_error) + "\r\n";
     }
-    if (run_.clients().size() >= clients_max_) {
+    if (run_.clients().size() >= clients_max_ && !strangers_.evict_for(client_source(address), here.now())) {
         here.log(net::log_level::warning, "resp.server", "too_many_clients",
                  "refused a client: there are " + std::to_string(clients_max_) + " already");
         ++refused_clients_;
@@ -91,9 +93,21 @@ void admission::report_tls_failure(const std::system_error& failure, const net::
              "disconnecting client " + client + ": " + failure.what() + flag, {{"address", client}});
 }
 
+void admission::report_eviction(std::string_view missing, const net::endpoint& address, net::loop& here) {
+    ++evicted_clients_;
+    const std::string client = address.to_string();
+    here.log(net::log_level::warning, "resp.server", "client_evicted",
+             "disconnecting client " + client + " to make room for another: it has not completed its " +
+                 std::string(missing),
+             {{"address", client}});
+}
+
 void admission::write_metrics(replication::telemetry::metric_writer& out) const {
     out.counter("phoenix_resp_refused_clients_total", "Clients refused because of the limit on clients.")
         .add(refused_clients_);
+    out.counter("phoenix_resp_evicted_clients_total",
+                "Connections that were closed before their handshake or login, to make room for others.")
+        .add(evicted_clients_);
     out.counter("phoenix_resp_protected_refusals_total", "Clients refused by protected mode.")
         .add(protected_refusals_);
     out.counter("phoenix_resp_tls_failures_total",

@@ -3,7 +3,8 @@
 //   admission entrance(run, options);
 //   std::optional<client_stream> peer = co_await entrance.admit(std::move(socket), address, tls);
 //
-// Each refusal is logged and counted. Not thread-safe.
+// If a limit is reached, a connection that has not completed its handshake or its login gives way to the new one. Each
+// refusal and eviction is logged and counted. Not thread-safe.
 #pragma once
 
 #include <phoenix/net/endpoint.hpp>
@@ -12,20 +13,27 @@
 #include <phoenix/replication/telemetry/registry.hpp>
 
 #include "client_stream.hpp"
+#include "login_throttle.hpp"
 #include "server.hpp"
+#include "waiting_room.hpp"
 
+#include <chrono>
 #include <cstdint>
 #include <optional>
 #include <string>
+#include <string_view>
 #include <system_error>
 
 namespace resp {
 
-/// True for a Unix socket and for the loopback addresses of IPv4 and IPv6, including mapped ones.
-[[nodiscard]] bool is_local_client(const net::endpoint& address) noexcept;
-
 class admission {
 public:
+    /// Maximum number of refused clients that are given time to read their error.
+    static constexpr std::size_t lingering_max = 64;
+    /// See waiting_room.
+    static constexpr std::chrono::seconds grace{2};
+    static_assert(grace > login_throttle::delay);
+
     /// `run` must outlive this object.
     admission(executor& run, const server_options& options)
         : run_(run), clients_max_(options.clients_max), handshakes_max_(options.handshakes_max) {}
@@ -35,21 +43,34 @@ public:
     [[nodiscard]] net::task<std::optional<client_stream>> admit(net::stream socket, net::endpoint address,
                                                                 const net::tls_context* tls);
 
+    /// An admitted client must have a seat here until its first login.
+    [[nodiscard]] waiting_room& strangers() noexcept { return strangers_; }
+
     /// Logs and counts an error of net::tls_category().
     void report_tls_failure(const std::system_error& failure, const net::endpoint& address, net::loop& here);
+
+    /// Logs and counts an eviction. `missing` is the step that the client has not completed.
+    void report_eviction(std::string_view missing, const net::endpoint& address, net::loop& here);
 
     void write_metrics(replication::telemetry::metric_writer& out) const;
 
 private:
-    /// Returns the error for a client that cannot be served, or an empty text.
-    [[nodiscard]] std::string refusal_for(const net::endpoint& address, net::loop& here);
+    /// Returns nothing if there is no room for the handshake, or if it is evicted.
+    [[nodiscard]] net::task<std::optional<client_stream>>
+    shake_hands(net::stream socket, net::endpoint address, const net::tls_context* tls);
+    /// Makes room for a client. Returns the error for one that cannot be served, or an empty text.
+    [[nodiscard]] std::string try_to_admit(const net::endpoint& address, net::loop& here);
+    [[nodiscard]] net::task<> turn_away(client_stream& peer, std::string_view why);
 
     executor& run_;
     const std::size_t clients_max_;
     const std::size_t handshakes_max_;
-    net::semaphore handshakes_{handshakes_max_};
+    waiting_room handshakes_{grace};
+    waiting_room strangers_{grace};
+    net::semaphore lingering_{lingering_max};
     /// The number of clients that were refused because of `clients_max_`.
     std::uint64_t refused_clients_ = 0;
+    std::uint64_t evicted_clients_ = 0;
     std::uint64_t protected_refusals_ = 0;
     std::uint64_t tls_failures_ = 0;
 };

@@ -9,7 +9,10 @@ namespace resp {
 
 client_ports::client_ports(port_options options) : options_(std::move(options)) {
     if (!options_.tls.empty()) {
-        context_.emplace(options_.credentials, options_.handshakes);
+        net::tls_options how = options_.handshakes;
+        // A resumed session lacks the client's chain, so its certificate could not be verified again.
+        how.resumes_sessions = how.client_certificates == net::tls_client_certificates::ignored;
+        context_.emplace(options_.credentials, how);
     }
 }
 

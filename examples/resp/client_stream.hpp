@@ -31,6 +31,9 @@ public:
     /// Returns null if the connection uses TLS.
     [[nodiscard]] net::stream* plain() noexcept { return std::get_if<net::stream>(&stream_); }
 
+    /// Precondition: the connection uses TLS.
+    [[nodiscard]] net::tls_stream& secure() noexcept { return *std::get_if<net::tls_stream>(&stream_); }
+
     /// For the endpoints and the descriptor.
     [[nodiscard]] const net::stream& socket() { return plain() != nullptr ? *plain() : secure().socket(); }
 
@@ -53,13 +56,15 @@ public:
         co_return std::span<const std::byte>();
     }
 
-    [[nodiscard]] net::task<> write(std::string_view text) {
+    [[nodiscard]] net::task<> write(std::span<const std::byte> data) {
         if (plain() != nullptr) {
-            co_await plain()->write(text);
+            co_await plain()->write(data);
         } else {
-            co_await secure().write(text);
+            co_await secure().write(data);
         }
     }
+
+    [[nodiscard]] net::task<> write(std::string_view text) { return write(std::as_bytes(std::span(text))); }
 
     [[nodiscard]] net::task<> shutdown_send() {
         return plain() != nullptr ? plain()->shutdown_send() : secure().shutdown_send();
@@ -72,9 +77,6 @@ public:
     void reset() noexcept { plain() != nullptr ? plain()->reset() : secure().reset(); }
 
 private:
-    /// Precondition: the connection uses TLS.
-    [[nodiscard]] net::tls_stream& secure() noexcept { return *std::get_if<net::tls_stream>(&stream_); }
-
     std::variant<net::stream, net::tls_stream> stream_;
 };
 

@@ -161,6 +161,10 @@ struct command {
 
 // --- The handlers, by source file: connection_commands.cpp
 
+/// Answers an AUTH or HELLO whose outcome was outcome::kind::login. Errors become the reply.
+void answer_login(executor& run, client_state& client, std::span<const std::string_view> request,
+                  reply_writer& reply);
+
 void run_auth(call& c);
 void run_client(call& c);
 void run_echo(call& c);

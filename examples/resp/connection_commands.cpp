@@ -26,6 +26,89 @@ void expect_count(const call& c, std::size_t count, std::string_view subcommand)
     }
 }
 
+/// Returns true if the login must wait. It is then left to answer_login().
+[[nodiscard]] bool postpone_login(call& c) {
+    if (!c.owner.access().delays(c.client.login, c.owner.peers().uptime())) {
+        return false;
+    }
+    if (c.client.runs_block) {
+        refuse("ERR too many logins from this address have failed: log in outside MULTI");
+    }
+    c.then.what = outcome::kind::login;
+    return true;
+}
+
+void answer_auth(call& c) {
+    c.owner.access().authenticate(c.client, c.count() == 3 ? c[1] : default_user_name, c.arguments.back(),
+                                  c.owner.peers().uptime());
+    c.reply.ok();
+}
+
+struct hello_request {
+    int protocol;
+    std::string name;
+    /// A user and a password, or nothing.
+    std::span<const std::string_view> credentials = {};
+};
+
+[[nodiscard]] hello_request parse_hello(const call& c) {
+    hello_request made{c.client.protocol, c.client.name};
+    if (c.count() > 1) {
+        const auto version = parse_integer(c[1]);
+        if (!version) {
+            refuse("ERR Protocol version is not an integer or out of range");
+        }
+        if (*version < 2 || *version > 3) {
+            refuse("NOPROTO unsupported protocol version");
+        }
+        made.protocol = static_cast<int>(*version);
+    }
+    for (std::size_t next = 2; next < c.count();) {
+        if (c.is(next, "AUTH") && next + 2 < c.count()) {
+            made.credentials = c.arguments.subspan(next + 1, 2);
+            next += 3;
+        } else if (c.is(next, "SETNAME") && next + 1 < c.count()) {
+            made.name = printable_argument(c[next + 1], "Client names");
+            next += 2;
+        } else {
+            // After AUTH, the word may be the rest of a password with a space.
+            refuse("ERR Syntax error in HELLO option '" +
+                   std::string(made.credentials.empty() ? c[next] : "(redacted)") + "'");
+        }
+    }
+    return made;
+}
+
+void answer_hello(call& c, hello_request wanted) {
+    if (!wanted.credentials.empty()) {
+        c.owner.access().authenticate(c.client, wanted.credentials[0], wanted.credentials[1],
+                                      c.owner.peers().uptime());
+    }
+    if (c.client.login.user->is_anonymous()) {
+        refuse("NOAUTH HELLO must be called with the client already authenticated, otherwise the HELLO AUTH "
+               "<user> <pass> option can be used to authenticate the client and select the RESP protocol "
+               "version at the same time");
+    }
+    c.client.name = std::move(wanted.name);
+    c.client.protocol = wanted.protocol;
+    c.reply.set_protocol(wanted.protocol);
+    c.reply.map(7);
+    c.reply.bulk("server");
+    c.reply.bulk("redis");
+    c.reply.bulk("version");
+    c.reply.bulk("7.0.15");
+    c.reply.bulk("proto");
+    c.reply.integer(wanted.protocol);
+    c.reply.bulk("id");
+    c.reply.integer(static_cast<std::int64_t>(c.client.id));
+    c.reply.bulk("mode");
+    c.reply.bulk("standalone");
+    c.reply.bulk("role");
+    c.reply.bulk("master");
+    c.reply.bulk("modules");
+    c.reply.array(0);
+}
+
 } // namespace
 
 std::string describe_client(const client_state& client, net::nanoseconds now) {
@@ -97,72 +180,35 @@ void run_auth(call& c) {
     if (c.count() > 3) {
         refuse_syntax();
     }
-    access_control& access = c.owner.access();
-    if (c.count() == 2 && access.default_user().needs_no_password()) {
+    if (c.count() == 2 && c.owner.access().default_user().needs_no_password()) {
         refuse(
             "ERR AUTH <password> called without any password configured for the default user. Are you sure "
             "your configuration is correct?");
     }
-    access.authenticate(c.client, c.count() == 3 ? c[1] : default_user_name, c.arguments.back(),
-                        c.owner.peers().uptime());
-    c.reply.ok();
+    if (!postpone_login(c)) {
+        answer_auth(c);
+    }
 }
 
 void run_hello(call& c) {
-    int protocol = c.client.protocol;
-    std::size_t next = 1;
-    if (c.count() > 1) {
-        const auto wanted = parse_integer(c[1]);
-        if (!wanted) {
-            refuse("ERR Protocol version is not an integer or out of range");
-        }
-        if (*wanted < 2 || *wanted > 3) {
-            refuse("NOPROTO unsupported protocol version");
-        }
-        protocol = static_cast<int>(*wanted);
-        next = 2;
+    hello_request wanted = parse_hello(c);
+    if (wanted.credentials.empty() || !postpone_login(c)) {
+        answer_hello(c, std::move(wanted));
     }
-    std::string name = c.client.name;
-    std::span<const std::string_view> credentials;
-    while (next < c.count()) {
-        if (c.is(next, "AUTH") && next + 2 < c.count()) {
-            credentials = c.arguments.subspan(next + 1, 2);
-            next += 3;
-        } else if (c.is(next, "SETNAME") && next + 1 < c.count()) {
-            name = printable_argument(c[next + 1], "Client names");
-            next += 2;
+}
+
+void answer_login(executor& run, client_state& client, std::span<const std::string_view> request,
+                  reply_writer& reply) {
+    call c{run, client, request, reply, {}};
+    try {
+        if (c.is(0, "AUTH")) {
+            answer_auth(c);
         } else {
-            // After AUTH, the word may be the rest of a password with a space.
-            refuse("ERR Syntax error in HELLO option '" +
-                   std::string(credentials.empty() ? c[next] : "(redacted)") + "'");
+            answer_hello(c, parse_hello(c));
         }
+    } catch (const command_error& refused) {
+        reply.error(refused.what());
     }
-    if (!credentials.empty()) {
-        c.owner.access().authenticate(c.client, credentials[0], credentials[1], c.owner.peers().uptime());
-    }
-    if (c.client.login.user->is_anonymous()) {
-        refuse("NOAUTH HELLO must be called with the client already authenticated, otherwise the HELLO AUTH "
-               "<user> <pass> option can be used to authenticate the client and select the RESP protocol "
-               "version at the same time");
-    }
-    c.client.name = std::move(name);
-    c.client.protocol = protocol;
-    c.reply.set_protocol(protocol);
-    c.reply.map(7);
-    c.reply.bulk("server");
-    c.reply.bulk("redis");
-    c.reply.bulk("version");
-    c.reply.bulk("7.0.15");
-    c.reply.bulk("proto");
-    c.reply.integer(protocol);
-    c.reply.bulk("id");
-    c.reply.integer(static_cast<std::int64_t>(c.client.id));
-    c.reply.bulk("mode");
-    c.reply.bulk("standalone");
-    c.reply.bulk("role");
-    c.reply.bulk("master");
-    c.reply.bulk("modules");
-    c.reply.array(0);
 }
 
 void run_client(call& c) {

@@ -159,6 +159,7 @@ struct outcome {
         agree,    ///< the caller passes the request to agreement::answer()
         visit,    ///< the caller passes the request to answer_conflicts()
         acl_file, ///< the caller passes the request to answer_acl_file()
+        login,    ///< the caller waits for login_throttle::delay, then passes the request to answer_login()
     };
 
     kind what = kind::done;

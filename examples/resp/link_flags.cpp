@@ -58,7 +58,7 @@ void link_flags::add_modes(CLI::App& app) {
     app.add_option(
            prefix_ + "-tls", tls_,
            "TLS between nodes: off, allowed (accepted, but not dialled), preferred (dialled, but not "
-           "demanded) or required, the default with a certificate. The files are read again each second")
+           "required) or required, the default with a certificate. The files are read again each second")
         ->check(CLI::IsMember(tls_modes()));
     app.add_flag(prefix_ + "-secret-optional", is_secret_optional_,
                  "Accept a certified peer that has no secret, although this node has one");

@@ -3,6 +3,8 @@
 #include <phoenix/net/loop.hpp>
 #include <phoenix/replication/durability/backup.hpp>
 
+#include "command_line.hpp"
+
 #include <algorithm>
 #include <filesystem>
 #include <iostream>
@@ -45,6 +47,7 @@ std::optional<int> run_maintenance(int argc, char** argv) {
     std::string to;
     std::string from;
     CLI::App app("phoenix-peer: backups");
+    hide_stray_arguments(app, argc, argv);
     app.add_option("--data", directory, "The peer's directory")->required();
     CLI::Option* const backup =
         app.add_option("--backup", to, "Write a backup to this file; the peer may be running");

@@ -4,15 +4,17 @@
 
 #if PHOENIX_HAS_PROMETHEUS
 
-#include <phoenix/net/listener.hpp>
 #include <phoenix/net/without_signals.hpp>
 #include <phoenix/replication/core/scope_exit.hpp>
+
+#include "scrape_gate.hpp"
 
 #include <chrono>
 #include <condition_variable>
 #include <cstdint>
 #include <future>
 #include <mutex>
+#include <optional>
 #include <string>
 #include <system_error>
 #include <tuple>
@@ -141,25 +143,11 @@ private:
     mutable std::shared_ptr<const families> answer_;
 };
 
-[[nodiscard]] std::unique_ptr<prometheus::Exposer>
-start_exposer(net::loop& here, const net::endpoint& address, const net::cpu_set& cpus) {
-    // New threads inherit the signal mask and the CPUs of this thread.
-    const net::without_signals masked;
-    const phoenix::replication::scope_exit repin([own = net::cpu_set::of_this_thread()] { own.apply(); });
-    cpus.apply();
-    try {
-        return std::make_unique<prometheus::Exposer>(std::vector<std::string>{
-            "listening_ports", address.to_string(), "num_threads", std::to_string(http_threads),
-            "request_timeout_ms", std::to_string(scrape_timeout.count())});
-    } catch (const std::runtime_error& e) {
-        // `e` does not say why the address is unavailable. Try to open a listener, which throws a more precise error.
-        const net::listener probe(here, address);
-        throw std::runtime_error(
-            "--metrics: cannot serve at " + address.to_string() + ": " +
-            (address.family() == net::address_family::v6
-                 ? "use an IPv4 address, since the library civetweb may be built without IPv6"
-                 : e.what()));
-    }
+/// Starts an HTTP server at a free port of the loopback address.
+[[nodiscard]] std::unique_ptr<prometheus::Exposer> start_exposer() {
+    return std::make_unique<prometheus::Exposer>(std::vector<std::string>{
+        "listening_ports", net::endpoint::loopback_v4(0).to_string(), "num_threads",
+        std::to_string(http_threads), "request_timeout_ms", std::to_string(scrape_timeout.count())});
 }
 
 /// Opens a connection and closes it at once. Does not wait, and ignores errors.
@@ -174,8 +162,36 @@ void knock(const net::endpoint& address) noexcept {
 } // namespace
 
 struct metrics_server::running {
-    std::shared_ptr<scrape_relay> relay;
+    running(net::loop& here, telemetry::registry& metrics)
+        : relay(std::make_shared<scrape_relay>(here, metrics)), exposer(start_exposer()),
+          exposed_at(
+              net::endpoint::loopback_v4(static_cast<std::uint16_t>(exposer->GetListeningPorts().at(0)))) {
+        exposer->RegisterCollectable(relay);
+    }
+
+    running(const running&) = delete;
+    running& operator=(const running&) = delete;
+
+    ~running() {
+        gate.reset();
+        relay->close();
+        // civetweb 1.15 notices a stop only when a client connects, or after two seconds. So this thread keeps
+        // connecting while another one stops the server.
+        try {
+            const net::without_signals masked;
+            const std::future<void> stopped = std::async(std::launch::async, [this] { exposer.reset(); });
+            while (stopped.wait_for(std::chrono::milliseconds(10)) != std::future_status::ready) {
+                knock(exposed_at);
+            }
+        } catch (const std::system_error&) {
+            exposer.reset(); // no thread is available
+        }
+    }
+
+    const std::shared_ptr<scrape_relay> relay;
     std::unique_ptr<prometheus::Exposer> exposer;
+    const net::endpoint exposed_at;
+    std::optional<scrape_gate> gate;
 };
 
 void metrics_server::check(const net::endpoint& address) {
@@ -187,30 +203,17 @@ void metrics_server::check(const net::endpoint& address) {
 }
 
 metrics_server::metrics_server(net::loop& here, telemetry::registry& metrics, const net::endpoint& address,
-                               const net::cpu_set& cpus)
-    : running_(std::make_unique<running>()) {
+                               const net::cpu_set& cpus) {
     check(address);
-    running_->relay = std::make_shared<scrape_relay>(here, metrics);
-    running_->exposer = start_exposer(here, address, cpus);
-    address_ = address.with_port(static_cast<std::uint16_t>(running_->exposer->GetListeningPorts().at(0)));
-    running_->exposer->RegisterCollectable(running_->relay);
+    // New threads inherit the signal mask and the CPUs of this thread.
+    const net::without_signals masked;
+    const phoenix::replication::scope_exit repin([own = net::cpu_set::of_this_thread()] { own.apply(); });
+    cpus.apply();
+    running_ = std::make_unique<running>(here, metrics);
+    address_ = running_->gate.emplace(address, running_->exposed_at, http_threads).local_endpoint();
 }
 
-metrics_server::~metrics_server() {
-    running_->relay->close();
-    // civetweb 1.15 notices a stop only when a client connects, or after two seconds. So this thread keeps connecting
-    // while another one stops the server.
-    try {
-        const net::without_signals masked;
-        const std::future<void> stopped =
-            std::async(std::launch::async, [this] { running_->exposer.reset(); });
-        while (stopped.wait_for(std::chrono::milliseconds(10)) != std::future_status::ready) {
-            knock(address_);
-        }
-    } catch (const std::system_error&) {
-        running_->exposer.reset(); // no thread is available
-    }
-}
+metrics_server::~metrics_server() = default;
 
 } // namespace resp
 

@@ -5,6 +5,8 @@
 // prometheus-cpp runs the HTTP server on threads of its own. For each scrape, one of these threads asks the loop to
 // collect the metrics. Formatting, compression and slow clients take no time from the loop. If the loop does not answer
 // within two seconds, the reply has `phoenix_loop_responsive 0` instead of the registry's metrics.
+//
+// A silent client would occupy one of these threads. So the HTTP server listens on a loopback port, behind a scrape_gate.
 #pragma once
 
 #include <phoenix/net/cpu_set.hpp>
@@ -30,8 +32,7 @@ public:
     metrics_server(const metrics_server&) = delete;
     metrics_server& operator=(const metrics_server&) = delete;
 
-    /// Ends the scrapes that wait for the loop, and joins the threads. A stalled client delays the destructor by up to
-    /// two seconds.
+    /// Ends the scrapes that wait for the loop, and joins the threads.
     ~metrics_server();
 
     /// The address, with the port that the kernel chose.

@@ -6,6 +6,7 @@
 #include <phoenix/replication/telemetry/json_log.hpp>
 
 #include "access_flags.hpp"
+#include "command_line.hpp"
 #include "link_flags.hpp"
 #include "metrics_server.hpp"
 #include "secret_file.hpp"
@@ -79,10 +80,7 @@ void check_peer(const std::string& text) {
 /// Reads a secret file, and warns if it is not private.
 std::vector<std::string> load_secrets(const std::string& path, const peer_options& of) {
     std::vector<std::string> secrets = read_secrets(path);
-    if (is_open_to_all(path)) {
-        of.announce(net::log_level::warning, "secret_exposed",
-                    "every user of this machine can read or change " + path + ": chmod 600 it");
-    }
+    of.warn_if_exposed(path);
     return secrets;
 }
 
@@ -138,6 +136,13 @@ void peer_options::announce(net::log_level level, std::string_view event, std::s
     }
 }
 
+void peer_options::warn_if_exposed(const std::string& path) const {
+    if (is_open_to_all(path)) {
+        announce(net::log_level::warning, "secret_exposed",
+                 "every user of this machine can read or change " + path + ": chmod 600 it");
+    }
+}
+
 parsed_options parse_options(int argc, char** argv) {
     static const std::map<std::string, net::driver_kind> drivers{{"auto", net::driver_kind::automatic},
                                                                  {"uring", net::driver_kind::uring},
@@ -163,6 +168,7 @@ parsed_options parse_options(int argc, char** argv) {
     bool only_checks = false;
 
     CLI::App app("phoenix-peer: a replicated in-memory key-value server for Redis clients");
+    hide_stray_arguments(app, argc, argv);
     app.footer("Backups of a directory: phoenix-peer --data DIR --backup FILE, and later\n"
                "phoenix-peer --data NEW_DIR --restore FILE");
     app.set_version_flag("--version", "phoenix-peer " PHOENIX_VERSION_STRING);
@@ -284,7 +290,8 @@ parsed_options parse_options(int argc, char** argv) {
         ->check(CLI::Range(0, 32767))
         ->capture_default_str();
     app.add_option("--max-clients", made.clients.clients_max,
-                   "Maximum number of clients; further ones receive an error")
+                   "Maximum number of clients; a further one evicts a client that has not logged in, or "
+                   "receives an error")
         ->check(CLI::Range(1, 1'000'000))
         ->capture_default_str();
     app.add_option("--client-backlog-bytes", made.clients.backlog_bytes_max,

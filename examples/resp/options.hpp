@@ -54,6 +54,9 @@ struct peer_options {
 
     /// Writes a message to standard error in the log's format, regardless of the log level. Needs no loop.
     void announce(phoenix::net::log_level level, std::string_view event, std::string_view message) const;
+
+    /// Announces a warning if a file with secrets is not private.
+    void warn_if_exposed(const std::string& path) const;
 };
 
 struct parsed_options {

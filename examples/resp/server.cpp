@@ -17,7 +17,9 @@
 
 #include "acl_file.hpp"
 #include "admission.hpp"
+#include "client_certificates.hpp"
 #include "client_stream.hpp"
+#include "command.hpp"
 #include "linger.hpp"
 #include "reply_backlog.hpp"
 
@@ -71,8 +73,8 @@ constexpr net::nanoseconds poll_interval = 50ms;
 /// Maximum total size of the requests that are read ahead during a WAIT.
 constexpr std::size_t ahead_bytes_max = 256UL * 1024;
 
-/// Each port accepts this many connections beyond `clients_max`, just to send them an error. Further ones wait.
-constexpr std::size_t refused_max = 64;
+/// Each port accepts this many connections beyond its limits, for clients that are being refused or evicted.
+constexpr std::size_t surplus_max = admission::lingering_max + 16;
 
 /// State shared by all connections of all ports.
 struct service {
@@ -94,6 +96,8 @@ struct service {
     admission entrance{run, options};
     /// Held during ACL LOAD and ACL SAVE.
     net::semaphore acl_file{1};
+    /// Empty if there is no TLS port.
+    std::optional<client_certificates> certificates = {};
 
     void write_metrics(replication::telemetry::metric_writer& out) const {
         auto used = out.gauge("phoenix_buffer_used_bytes", "Present size of a buffer.");
@@ -155,7 +159,9 @@ net::task<bool> is_reached_within(replication::node& self, const replication::ca
 
 class connection final : private reply_backlog {
 public:
-    connection(service& all, net::loop& here, client_stream& peer, const net::endpoint& address)
+    /// `generation` is that of the TLS context, if any, when the handshake began.
+    connection(service& all, net::loop& here, client_stream& peer, const net::endpoint& address,
+               std::uint64_t generation)
         : reply_backlog(all.backlogs, all.options.backlog_bytes_max), all_(all), loop_(here), peer_(peer),
           requests_(all.options.requests, &all.self.buffers()), reply_(2, all.options.backlog_bytes_max) {
         reply_.share_large_values();
@@ -164,10 +170,23 @@ public:
         state_.address = address.is_unix() ? std::string(peer.socket().local_endpoint().unix_name()) + ":0"
                                            : address.to_string();
         state_.login.is_remote = !is_local_client(address);
+        state_.login.source = client_source(address);
         state_.login.disconnect = [this] {
             abort("its user was deleted");
         };
+        seat_.emplace(all.entrance.strangers(), state_.login.source, here.now(), [this, address] {
+            all_.entrance.report_eviction("login", address, loop_);
+            revoke("it has not logged in");
+        });
+        if (plain_ == nullptr) {
+            certificate_.emplace(*all.certificates, peer.secure(), generation,
+                                 [this, address](const std::system_error& why) {
+                                     all_.entrance.report_tls_failure(why, address, loop_);
+                                     revoke("its certificate is no longer valid");
+                                 });
+        }
         all_.run.add(state_);
+        apply_login();
     }
 
     connection(const connection&) = delete;
@@ -193,16 +212,13 @@ private:
     net::task<bool> execute();
     /// Adapts the limits to a new login. Returns false if the connection must be closed.
     bool apply_login();
-    /// Answers an ACL LOAD or ACL SAVE. Returns false if the connection must be closed.
-    net::task<bool> use_acl_file();
+    /// Answers a request that has to wait, after sending earlier replies. Returns false if the connection must be closed.
+    net::task<bool> answer(const outcome& asked);
     /// Adds this client's incomplete request to the memory total. Returns false if the total exceeds its limit.
     bool count_request();
-    /// Answers a request on keys that begin with "raft:". Returns false if the connection must be closed.
-    net::task<bool> agree();
-    /// Answers a PHOENIX.CONFLICTS. Returns false if the connection must be closed.
-    net::task<bool> visit();
-    /// Answers a WAIT, WAITAOF or PHOENIX.REACH. Returns false if the connection must be closed.
-    net::task<bool> wait_for(const outcome& asked);
+    /// Answers a request on keys that begin with "raft:".
+    net::task<> agree();
+    /// These answer a WAIT or WAITAOF, and a PHOENIX.REACH. They return false if the client has left.
     net::task<bool> wait_for_copies(const outcome& asked);
     net::task<bool> reach(net::nanoseconds at_most);
     /// Waits for a condition until it holds, but not beyond `due`. Returns false if the client leaves first.
@@ -242,6 +258,8 @@ private:
     void drop();
     /// Ends the connection's tasks in a later step of the loop.
     void abort(const char* why);
+    /// Like abort(), but also keeps further requests from being executed until then.
+    void revoke(const char* why);
     void warn(std::string_view key, const std::string& text) const;
 
     service& all_;
@@ -260,8 +278,11 @@ private:
     net::event has_sent_;
     bool is_sending_ = false;
     bool is_closing_ = false;
-    bool has_logged_in_ = false; ///< at any time
-    bool met_loading_ = false;   ///< this peer was loading when the last request arrived
+    bool met_loading_ = false; ///< this peer was loading when the last request arrived
+    /// Held until the first login.
+    std::optional<waiting_room::seat> seat_;
+    /// Empty without TLS.
+    std::optional<client_certificates::entry> certificate_;
 };
 
 net::task<> connection::talk(net::scope& senders) {
@@ -376,20 +397,9 @@ net::task<bool> connection::execute() {
             reply_.clear();
             co_return false;
         }
-        if (done.what == outcome::kind::agree || done.what == outcome::kind::visit ||
-            done.what == outcome::kind::acl_file) {
-            net::task<bool> answer = done.what == outcome::kind::agree   ? agree()
-                                     : done.what == outcome::kind::visit ? visit()
-                                                                         : use_acl_file();
-            const bool has_room = co_await std::move(answer);
-            if (!has_room) {
-                co_return false;
-            }
-        }
-        if (done.what == outcome::kind::wait || done.what == outcome::kind::wait_durable ||
-            done.what == outcome::kind::reach) {
-            const bool is_there = co_await wait_for(done);
-            if (!is_there) {
+        if (done.what != outcome::kind::done) {
+            const bool goes_on = co_await answer(done);
+            if (!goes_on) {
                 co_return false;
             }
         }
@@ -406,18 +416,40 @@ bool connection::apply_login() {
     client_login& login = state_.login;
     login.has_changed = false;
     requests_.set_anonymous(login.user->is_anonymous());
-    has_logged_in_ = has_logged_in_ || !login.user->is_anonymous();
+    if (!login.user->is_anonymous()) {
+        seat_.reset();
+    }
     return !login.is_revoked;
 }
 
-net::task<bool> connection::use_acl_file() {
+net::task<bool> connection::answer(const outcome& asked) {
     const bool has_room = co_await flush();
     if (!has_room) {
         co_return false;
     }
-    const auto permit = co_await all_.acl_file.acquire();
-    co_await answer_acl_file(all_.run, state_, requests_.arguments(), reply_);
-    co_return true;
+    switch (asked.what) {
+    case outcome::kind::agree:
+        co_await agree();
+        co_return true;
+    case outcome::kind::visit: {
+        const auto permit = co_await all_.visits.acquire();
+        co_await answer_conflicts(all_.options.agents, requests_.arguments(), reply_);
+        co_return true;
+    }
+    case outcome::kind::acl_file: {
+        const auto permit = co_await all_.acl_file.acquire();
+        co_await answer_acl_file(all_.run, state_, requests_.arguments(), reply_);
+        co_return true;
+    }
+    case outcome::kind::login:
+        co_await net::sleep_for(login_throttle::delay);
+        answer_login(all_.run, state_, requests_.arguments(), reply_);
+        co_return true;
+    case outcome::kind::reach:
+        co_return co_await reach(asked.at_most);
+    default:
+        co_return co_await wait_for_copies(asked);
+    }
 }
 
 bool connection::count_request() {
@@ -431,27 +463,12 @@ bool connection::count_request() {
     return request_bytes_ <= small || all_.request_bytes <= all_.options.total_request_bytes_max;
 }
 
-net::task<bool> connection::agree() {
-    const bool has_room = co_await flush();
-    if (!has_room) {
-        co_return false;
-    }
+net::task<> connection::agree() {
     if (all_.agreed == nullptr) {
         reply_.error("ERR this server has no keys that begin with raft:");
     } else {
         co_await watching_presence(all_.agreed->answer(state_, requests_.arguments(), reply_));
     }
-    co_return true;
-}
-
-net::task<bool> connection::visit() {
-    const bool has_room = co_await flush();
-    if (!has_room) {
-        co_return false;
-    }
-    const auto permit = co_await all_.visits.acquire();
-    co_await answer_conflicts(all_.options.agents, requests_.arguments(), reply_);
-    co_return true;
 }
 
 net::task<bool> connection::has_left() {
@@ -489,17 +506,6 @@ net::task<> connection::watch_presence() {
             state_.presence.clear();
         }
     }
-}
-
-net::task<bool> connection::wait_for(const outcome& asked) {
-    const bool has_room = co_await flush();
-    if (!has_room) {
-        co_return false;
-    }
-    if (asked.what == outcome::kind::reach) {
-        co_return co_await reach(asked.at_most);
-    }
-    co_return co_await wait_for_copies(asked);
 }
 
 net::task<bool> connection::wait_for_copies(const outcome& asked) {
@@ -648,7 +654,7 @@ net::task<bool> connection::flush() {
 
 bool connection::let_replies_wait() {
     // Otherwise, a stranger could fill the memory with error replies, and get other clients disconnected.
-    if (!has_logged_in_) {
+    if (seat_) {
         warn("anonymous_replies", "disconnecting client " + state_.address +
                                       ": it has not authenticated, and leaves its replies unread");
         reply_.clear();
@@ -707,6 +713,11 @@ void connection::abort(const char* why) {
     }
 }
 
+void connection::revoke(const char* why) {
+    state_.login.is_revoked = state_.login.has_changed = true;
+    abort(why);
+}
+
 void connection::start_sending() {
     if (!is_sending_) {
         senders_->spawn(send_backlog());
@@ -755,9 +766,10 @@ net::task<> serve_client(net::stream socket, const net::tls_context* tls, servic
     net::endpoint address;
     try {
         address = socket.peer_endpoint();
+        const std::uint64_t generation = tls != nullptr ? tls->generation() : 0;
         std::optional<client_stream> peer = co_await all->entrance.admit(std::move(socket), address, tls);
         if (peer) {
-            connection client(*all, here, *peer, address);
+            connection client(*all, here, *peer, address, generation);
             co_await net::with_scope(&talk, &client);
         }
     } catch (const std::system_error& lost) {
@@ -778,7 +790,7 @@ net::task<> serve_doors(net::scope& children, std::span<net::listener> doors, tl
     const auto serve_door = [&](net::listener& door, const net::tls_context* tls) {
         net::serve_options limits;
         limits.max_connections =
-            all->options.clients_max + refused_max + (tls != nullptr ? all->options.handshakes_max : 0);
+            all->options.clients_max + surplus_max + (tls != nullptr ? all->options.handshakes_max : 0);
         const auto handler = [tls, all](net::stream peer) {
             return serve_client(std::move(peer), tls, all);
         };
@@ -816,7 +828,12 @@ net::task<> serve_clients(std::span<net::listener> doors, executor& run, replica
                 net::turn_budget(here, long_request_bytes_a_turn)};
     const replication::telemetry::registration metrics = self.metrics().add_collector(
         [&all](replication::telemetry::metric_writer& out) { all.write_metrics(out); });
-    co_await net::with_scope(&serve_doors, doors, secure, &all);
+    if (secure.context == nullptr) {
+        co_await net::with_scope(&serve_doors, doors, secure, &all);
+        co_return;
+    }
+    client_certificates& certificates = all.certificates.emplace(here, *secure.context);
+    co_await net::when_any(certificates.watch(), net::with_scope(&serve_doors, doors, secure, &all));
 }
 
 } // namespace resp

@@ -24,7 +24,7 @@
 namespace resp {
 
 struct server_options {
-    /// Maximum number of clients. Further ones receive an error.
+    /// Maximum number of clients. A further one evicts a client that has never logged in, or receives an error.
     std::size_t clients_max = 10'000;
     /// Maximum size of the replies that wait to be sent to one client. Beyond this, the client is disconnected.
     std::size_t backlog_bytes_max = 256UL * 1024 * 1024;
@@ -48,7 +48,7 @@ struct server_options {
     request_limits requests;
     /// If this is empty, PHOENIX.CONFLICTS is refused.
     std::optional<agents_cluster> agents;
-    /// Maximum number of TLS handshakes in progress. Further connections are closed at once.
+    /// Maximum number of TLS handshakes in progress. A further connection evicts one of them, or is closed at once.
     std::size_t handshakes_max = 1024;
 };
 

@@ -4,9 +4,12 @@
 #include <phoenix/net/deadline.hpp>
 #include <phoenix/net/error.hpp>
 
+#include <algorithm>
+#include <array>
 #include <charconv>
 #include <cstddef>
 #include <cstdlib>
+#include <exception>
 #include <fstream>
 #include <optional>
 #include <span>
@@ -22,9 +25,9 @@ namespace net = phoenix::net;
 constexpr std::size_t reply_bytes_max = 1024UL * 1024;
 constexpr int depth_max = 4;
 
-/// Rejects a reply that is not RESP. Throws `refusal`, since callers take other errors to mean that the peer is down.
+/// Rejects a reply that is not RESP.
 [[noreturn]] void refuse_reply() {
-    throw refusal("expected the address at which phoenix-peer serves clients (--resp), found another "
+    throw refusal("expected the address at which a server accepts Redis clients (--resp), found another "
                   "service, or one that needs --tls");
 }
 
@@ -44,7 +47,7 @@ constexpr int depth_max = 4;
     const std::string line(input.substr(1, end - 1));
     input.remove_prefix(end + 2);
     if (kind == '-') {
-        throw refusal(line);
+        throw error_reply(line);
     }
     if (kind == '+' || kind == ':') {
         return reply{line, {}};
@@ -73,12 +76,29 @@ constexpr int depth_max = 4;
     return made;
 }
 
-/// Call this in a catch block. Turns a refused certificate or version into a `refusal`: such a peer is not down.
+[[noreturn]] void refuse_closed_connection() {
+    throw refusal(
+        "the server has closed the connection without a reply: check the port, and whether it needs --tls");
+}
+
+/// Call this in a catch block, after a server has accepted a connection. That server is not down.
 [[noreturn]] void rethrow_as_refusal(const std::system_error& e) {
-    if (e.code().category() == net::tls_category() && net::retry_advice(e.code()) == net::retry::never) {
-        throw refusal(e.what());
+    if (net::is_canceled(e.code())) {
+        throw;
     }
-    throw;
+    if (e.code() == std::errc::connection_reset || e.code() == std::errc::broken_pipe) {
+        refuse_closed_connection();
+    }
+    throw refusal(e.what());
+}
+
+/// True if an error of net::connect() means that nothing accepts connections. Others, such as a socket that this user
+/// may not open, say nothing about the server.
+[[nodiscard]] bool means_unreachable(const std::error_code& code) noexcept {
+    constexpr std::array causes{std::errc::connection_refused, std::errc::host_unreachable,
+                                std::errc::network_unreachable, std::errc::timed_out,
+                                std::errc::no_such_file_or_directory};
+    return std::ranges::any_of(causes, [&](std::errc each) { return code == each; });
 }
 
 [[nodiscard]] std::string read_password(const std::string& path) {
@@ -99,14 +119,80 @@ constexpr int depth_max = 4;
     return password;
 }
 
-[[nodiscard]] net::task<reply> send_request(const connector* peers, std::string address,
-                                            std::vector<std::string> command) {
-    connection opened = co_await peers->connect(address);
+/// Returns the files for TLS, or nothing if `options` do not ask for it.
+[[nodiscard]] std::optional<net::tls_files> tls_files_of(const login_options& options) {
+    if (!options.uses_tls) {
+        if (!(options.authority_file + options.certificate_file + options.key_file + options.server_name)
+                 .empty()) {
+            throw std::runtime_error("expected --tls beside --cacert, --cert, --key and --sni");
+        }
+        return std::nullopt;
+    }
+    if (options.authority_file.empty() || options.certificate_file.empty() != options.key_file.empty()) {
+        throw std::runtime_error("--tls: expected --cacert, and either both or none of --cert and --key");
+    }
+    net::tls_files files;
+    files.authorities = options.authority_file;
+    if (!options.key_file.empty()) {
+        files.identities.push_back({options.certificate_file, options.key_file});
+    }
+    return files;
+}
+
+/// Resolves `address`. Unlike a timeout of a connection, one of a lookup says nothing about the server.
+[[nodiscard]] net::task<std::vector<net::endpoint>> look_up(std::string address,
+                                                            std::chrono::seconds timeout) {
+    try {
+        co_return co_await net::with_deadline(net::resolve_address(std::move(address)), timeout);
+    } catch (const std::system_error& e) {
+        if (e.code() != net::errc::timed_out) {
+            throw;
+        }
+    }
+    throw std::runtime_error("the name server does not answer");
+}
+
+/// Throws `unreachable` if that is true of all endpoints of `address`. Each of them gets the whole `timeout`.
+[[nodiscard]] net::task<net::stream> reach(std::string address, std::chrono::seconds timeout) {
+    const std::vector<net::endpoint> endpoints = co_await look_up(std::move(address), timeout);
+    std::string failure;
+    std::exception_ptr doubt;
+    for (const net::endpoint& each : endpoints) {
+        try {
+            co_return co_await net::with_deadline(net::connect(each), timeout);
+        } catch (const std::system_error& e) {
+            if (means_unreachable(e.code())) {
+                failure = e.what();
+            } else {
+                doubt = std::current_exception();
+            }
+        }
+    }
+    if (doubt) {
+        std::rethrow_exception(doubt);
+    }
+    throw unreachable(failure);
+}
+
+[[nodiscard]] net::task<reply> ask_over(const connector* peers, net::stream socket, std::string address,
+                                        std::vector<std::string> command) {
+    connection opened = co_await peers->log_in(std::move(socket), std::move(address));
     co_return co_await opened.ask(std::move(command));
 }
 
-[[nodiscard]] net::task<reply> within(net::task<reply> work, std::chrono::seconds timeout) {
-    co_return co_await net::with_deadline(std::move(work), timeout);
+[[nodiscard]] net::task<reply> send_request(const connector* peers, std::string address,
+                                            std::vector<std::string> command, std::chrono::seconds timeout) {
+    net::stream socket = co_await reach(address, timeout);
+    try {
+        co_return co_await net::with_deadline(ask_over(peers, std::move(socket), address, std::move(command)),
+                                              timeout);
+    } catch (const std::system_error& e) {
+        if (e.code() != net::errc::timed_out) {
+            throw;
+        }
+    }
+    throw std::runtime_error("the server has accepted the connection, but has not replied within " +
+                             std::to_string(timeout.count()) + " s");
 }
 
 } // namespace
@@ -120,24 +206,43 @@ const reply& reply::operator[](std::string_view name) const {
     throw std::runtime_error("expected the field " + std::string(name) + " in the reply");
 }
 
+bool is_address(const std::string& text) {
+    try {
+        // A URL such as redis://ann@db1:6379 would pass for a host with a port.
+        return net::endpoint::try_parse(text) ||
+               net::host_and_port::parse(text).host.find_first_of("/@") == std::string::npos;
+    } catch (const std::system_error&) {
+        return false;
+    }
+}
+
 net::task<reply> connection::ask(std::vector<std::string> command) {
     std::string request = "*" + std::to_string(command.size()) + "\r\n";
     for (const std::string& each : command) {
         request += "$" + std::to_string(each.size()) + "\r\n" + each + "\r\n";
     }
+    try {
+        co_return co_await exchange(std::move(request));
+    } catch (const std::system_error& e) {
+        if (has_replied_) {
+            throw;
+        }
+        rethrow_as_refusal(e);
+    }
+}
+
+net::task<reply> connection::exchange(std::string request) {
     co_await server_.write(request);
     std::string received;
     while (received.size() <= reply_bytes_max) {
-        std::span<const std::byte> data;
-        try {
-            data = co_await server_.read_some();
-        } catch (const std::system_error& e) {
-            rethrow_as_refusal(e);
+        const std::span<const std::byte> data = co_await server_.read_some();
+        if (data.empty() && has_replied_) {
+            throw std::runtime_error("the server has closed the connection");
         }
         if (data.empty()) {
-            throw std::runtime_error("the connection was closed: is this the address for clients (--resp), "
-                                     "and does it need --tls?");
+            refuse_closed_connection();
         }
+        has_replied_ = true;
         received.append(reinterpret_cast<const char*>(data.data()), data.size());
         std::string_view input = received;
         std::optional<reply> found = take_value(input, 0);
@@ -149,31 +254,29 @@ net::task<reply> connection::ask(std::vector<std::string> command) {
 }
 
 connector::connector(net::loop& here, login_options options)
-    : loop_(here), options_(std::move(options)), password_(read_password(options_.password_file)) {
-    if (password_.empty() && options_.user != "default") {
+    : loop_(&here), options_(std::move(options)), password_(read_password(options_.password_file)) {
+    if (password_.empty() && !options_.user.empty() && options_.user != "default") {
         throw std::runtime_error(
             "--user: expected a password in --password-file or in the variable REDISCLI_AUTH");
     }
-    if (!options_.uses_tls) {
-        if (!(options_.authority_file + options_.certificate_file + options_.key_file + options_.server_name)
-                 .empty()) {
-            throw std::runtime_error("expected --tls beside --cacert, --cert, --key and --sni");
-        }
-        return;
+}
+
+net::task<connector> connector::make(login_options options) {
+    net::loop& here = co_await net::this_loop();
+    connector made(here, std::move(options));
+    if (const std::optional<net::tls_files> files = tls_files_of(made.options_)) {
+        const net::tls_credentials credentials = co_await net::read_credentials(*files);
+        made.tls_ = std::make_unique<net::tls_context>(credentials);
     }
-    if (options_.authority_file.empty() || options_.certificate_file.empty() != options_.key_file.empty()) {
-        throw std::runtime_error("--tls: expected --cacert, and either both or none of --cert and --key");
-    }
-    net::tls_files files;
-    files.authorities = options_.authority_file;
-    if (!options_.key_file.empty()) {
-        files.identities.push_back({options_.certificate_file, options_.key_file});
-    }
-    tls_.emplace(here.run(net::read_credentials(files)));
+    co_return made;
 }
 
 net::task<connection> connector::connect(std::string address) const {
     net::stream socket = co_await net::connect_to(address);
+    co_return co_await log_in(std::move(socket), std::move(address));
+}
+
+net::task<connection> connector::log_in(net::stream socket, std::string address) const {
     std::optional<connection> made;
     if (tls_) {
         const std::string name =
@@ -188,8 +291,11 @@ net::task<connection> connector::connect(std::string address) const {
         made.emplace(resp::client_stream(std::move(socket)));
     }
     if (!password_.empty()) {
-        const std::vector<std::string> auth{"AUTH", options_.user, password_};
-        co_await made->ask(auth);
+        std::vector<std::string> auth{"AUTH", password_};
+        if (!options_.user.empty()) {
+            auth.insert(auth.begin() + 1, options_.user);
+        }
+        co_await made->ask(std::move(auth));
     }
     co_return std::move(*made);
 }
@@ -197,7 +303,9 @@ net::task<connection> connector::connect(std::string address) const {
 reply connector::ask(const std::string& address, const std::vector<std::string>& command,
                      std::chrono::seconds timeout) const {
     try {
-        return loop_.run(within(send_request(this, address, command), timeout));
+        return loop_->run(send_request(this, address, command, timeout));
+    } catch (const unreachable& e) {
+        throw unreachable(address + ": " + e.what());
     } catch (const refusal& e) {
         throw refusal(address + ": " + e.what());
     } catch (const std::runtime_error& e) {

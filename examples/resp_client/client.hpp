@@ -1,6 +1,6 @@
 // A minimal client for RESP 2, the protocol of Redis.
 //
-//   const connector peers(here, options);
+//   const connector peers = here.run(connector::make(options));
 //   const reply found = peers.ask("10.0.0.1:6379", {"PHOENIX.RAFT", "STATUS"}, 3s);
 //   std::cout << found["role"].text;
 //
@@ -12,9 +12,10 @@
 #include <phoenix/net/task.hpp>
 #include <phoenix/net/tls/context.hpp>
 
-#include <array>
+#include "login_options.hpp"
+
 #include <chrono>
-#include <optional>
+#include <memory>
 #include <stdexcept>
 #include <string>
 #include <string_view>
@@ -40,71 +41,68 @@ public:
     using std::runtime_error::runtime_error;
 };
 
+/// An error reply. The message is its text, such as "NOAUTH Authentication required."
+class error_reply : public refusal {
+public:
+    using refusal::refusal;
+};
+
+/// The exception for an address at which nothing accepts connections. No other one suggests that a server is down.
+class unreachable : public std::runtime_error {
+public:
+    using std::runtime_error::runtime_error;
+};
+
+/// True if `text` has the form HOST:PORT or unix:PATH.
+[[nodiscard]] bool is_address(const std::string& text);
+
 class connection {
 public:
     explicit connection(resp::client_stream server) noexcept : server_(std::move(server)) {}
 
     /// Sends `command` and waits for its reply, of at most 1 MiB. Throws `refusal` if the reply is an error or is not
-    /// RESP, and std::runtime_error if the connection ends. After an exception, the connection must not be used again.
+    /// RESP, or if the connection ends before its first reply. Throws std::runtime_error if it ends later. After any
+    /// exception but `error_reply`, the connection must not be used again.
     [[nodiscard]] phoenix::net::task<reply> ask(std::vector<std::string> command);
 
+    /// For requests and replies that the caller handles itself.
+    [[nodiscard]] resp::client_stream& stream() noexcept { return server_; }
+
 private:
+    [[nodiscard]] phoenix::net::task<reply> exchange(std::string request);
+
     resp::client_stream server_;
+    bool has_replied_ = false;
 };
 
-/// The flags with which a program says how it logs in. Their names are those of redis-cli.
-struct login_options {
-    std::string user = "default";
-    /// If empty, the variable REDISCLI_AUTH is used. If that is empty, too, AUTH is not sent.
-    std::string password_file;
-    bool uses_tls = false;
-    std::string authority_file;
-    std::string certificate_file;
-    std::string key_file;
-    /// The name that the server's certificate must have. If empty, the host of the address is used.
-    std::string server_name;
-};
-
-/// A flag that takes a text.
-struct login_flag {
-    const char* name;
-    std::string login_options::* value;
-    const char* help;
-};
-
-inline constexpr std::array login_flags{
-    login_flag{"--user", &login_options::user, "The user for AUTH"},
-    login_flag{
-        "--password-file", &login_options::password_file,
-        "A file with the password for AUTH. By default, the variable REDISCLI_AUTH is used if it is set"},
-    login_flag{"--cacert", &login_options::authority_file,
-               "With --tls: the authorities that certify the peers"},
-    login_flag{"--cert", &login_options::certificate_file, "With --tls: this client's certificate"},
-    login_flag{"--key", &login_options::key_file, "With --tls: the private key of that certificate"},
-    login_flag{"--sni", &login_options::server_name,
-               "With --tls: the name in the peers' certificates; by default, their host"},
-};
-
-/// Opens connections and logs in. Use it only on the loop that was passed to the constructor.
+/// Opens connections and logs in. Use it only on the loop that has made it. It must outlive its tasks.
 class connector {
 public:
-    /// Reads the files, and runs `here` meanwhile. Throws std::runtime_error, which names the flag or the file.
-    connector(phoenix::net::loop& here, login_options options);
+    /// Reads the files. Throws std::runtime_error, which names the flag or the file.
+    [[nodiscard]] static phoenix::net::task<connector> make(login_options options);
 
-    /// Throws `refusal` if either side refuses the other, and std::runtime_error if the server cannot be reached. The
-    /// connector must outlive the task.
+    /// Throws the errors of net::connect_to(), and those of log_in().
     [[nodiscard]] phoenix::net::task<connection> connect(std::string address) const;
 
-    /// Sends `command` on a new connection, and runs the loop until the reply arrives. Throws `refusal` if the reply is
-    /// an error or is not RESP, and std::runtime_error on a timeout. Both error messages begin with `address`.
+    /// Performs the TLS handshake and the login, if the options ask for them, on a new connection to `address`. Throws
+    /// `refusal` if either fails.
+    [[nodiscard]] phoenix::net::task<connection> log_in(phoenix::net::stream socket,
+                                                        std::string address) const;
+
+    /// Sends `command` on a new connection, and runs the loop until the reply arrives. Throws `unreachable` or `refusal`.
+    /// Throws std::runtime_error after other failures, such as a server that accepts the connection but does not reply.
+    /// All messages begin with `address`.
     reply ask(const std::string& address, const std::vector<std::string>& command,
               std::chrono::seconds timeout) const;
 
 private:
-    phoenix::net::loop& loop_;
-    const login_options options_;
+    connector(phoenix::net::loop& here, login_options options);
+
+    phoenix::net::loop* loop_;
+    login_options options_;
     std::string password_;
-    std::optional<phoenix::net::tls_context> tls_;
+    /// Null without TLS.
+    std::unique_ptr<phoenix::net::tls_context> tls_;
 };
 
 } // namespace resp_client

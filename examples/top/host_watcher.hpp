@@ -30,7 +30,7 @@ struct poll_failure {
     enum class kind : std::uint8_t {
         down,    ///< the connection failed
         timeout, ///< no reply in time
-        error,   ///< the server refused a command, or is not a phoenix-peer
+        error,   ///< the server refused the client or a command, or is not a phoenix-peer
     };
 
     kind what = kind::down;

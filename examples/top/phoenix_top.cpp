@@ -1,6 +1,5 @@
 // phoenix-top: a live view of a cluster of phoenix-peer, read over the ports for Redis clients.
 #include <phoenix/config.hpp>
-#include <phoenix/net/connect.hpp>
 #include <phoenix/net/loop.hpp>
 #include <phoenix/net/signals.hpp>
 #include <phoenix/net/sleep.hpp>
@@ -16,7 +15,6 @@
 #include <csignal>
 #include <cstddef>
 #include <cstdint>
-#include <cstdlib>
 #include <exception>
 #include <iostream>
 #include <limits>
@@ -26,6 +24,7 @@
 #include <vector>
 
 #include <CLI/CLI.hpp>
+#include <resp/command_line.hpp>
 
 namespace {
 
@@ -50,13 +49,9 @@ struct top_options {
 [[nodiscard]] std::string address_of(const std::string& host) {
     const bool has_port = host.find(':') != std::string::npos && !host.ends_with(']');
     std::string address = has_port ? host : host + ":6379";
-    try {
-        if (!net::endpoint::try_parse(address)) {
-            static_cast<void>(net::host_and_port::parse(address));
-        }
-    } catch (const std::system_error&) {
-        throw std::runtime_error("expected a host such as db1, db1:6379 or [::1]:6379, found " +
-                                 printable(host));
+    if (!resp_client::is_address(address)) {
+        // The text is not quoted, since it may be a URL with a password.
+        throw std::runtime_error("expected only hosts such as db1, db1:6379 or [::1]:6379");
     }
     return address;
 }
@@ -65,18 +60,15 @@ struct top_options {
 [[nodiscard]] std::optional<int> parse_options(int count, char** values, top_options& made) {
     double interval = 1;
     double timeout = 2;
-    const CLI::Validator seconds(
-        [](const std::string& text) {
-            const double value = std::strtod(text.c_str(), nullptr);
-            return value >= 0.01 && value <= 3600 ? "" : "expected 0.01 to 3600 seconds, found " + text;
-        },
-        "SECONDS");
+    const CLI::Validator seconds = resp::seconds_validator();
     CLI::App app("phoenix-top: a live view of a cluster of phoenix-peer");
+    resp::hide_stray_arguments(app, count, values);
     app.footer("Keys: q quits; the arrow keys, Page Up and Page Down scroll.\n"
                "Exit status: 1 if a host did not answer in the last of the --iterations; 2 on other errors.");
     app.set_version_flag("--version", "phoenix-top " PHOENIX_VERSION_STRING);
-    app.add_option("HOST", made.hosts,
-                   "HOST[:PORT] at which a peer serves clients (--resp); the default port is 6379")
+    app.add_option(
+           "HOST", made.hosts,
+           "HOST[:PORT] at which a peer serves clients (--resp or --tls-port); the default port is 6379")
         ->required();
     app.add_option("-d,--interval", interval, "Time between two updates")
         ->check(seconds)
@@ -162,7 +154,7 @@ int main(int count, char** values) try {
     }
     // Log lines would garble the screen.
     net::loop here({.log = {.level = net::log_level::off}});
-    const resp_client::connector peers(here, how.login);
+    const resp_client::connector peers = here.run(resp_client::connector::make(how.login));
     std::vector<host_watcher> hosts;
     hosts.reserve(how.hosts.size());
     for (const std::string& each : how.hosts) {

@@ -168,6 +168,9 @@ struct peer {
         while (done.what == outcome::kind::pause) {
             done = run.resume(client, reply);
         }
+        if (done.what == outcome::kind::login) {
+            answer_login(run, client, request, reply);
+        }
         const bool has_reply = done.what != outcome::kind::wait && done.what != outcome::kind::foreign;
         if (request.empty() || !has_reply) {
             expect(reply.size() == 0);

@@ -3,13 +3,14 @@
 
   access.py PHOENIX_PEER [--testssl] [--install] [--short]
 
-The clients are redis-cli, redis-py, openssl s_client, Python's ssl, phoenix-top and phoenix-raft. Replies about users are
-compared with those of redis-server. A part whose program is missing is left out, with a note.
+The clients are redis-cli, redis-py, openssl s_client, Python's ssl, phoenix-top, phoenix-raft and phoenix-bench. Replies about
+users are compared with those of redis-server. A part whose program is missing is left out, with a note.
 --testssl also lets testssl.sh examine the TLS port, which takes minutes. --install first installs the Debian packages.
 """
 
 import json
 import os
+import re
 import shutil
 import socket
 import ssl
@@ -19,7 +20,7 @@ import subprocess
 import judge
 import replies
 from judge import expect, say
-from peers.processes import HOST, ROOT, Cluster, Failed, Process, free_ports, within
+from peers.processes import HOST, ROOT, Cluster, Failed, Process, expect_timely, free_ports, within
 
 PACKAGES = ("redis-server", "redis-tools", "python3-redis", "testssl.sh")
 USERS = "user default off\nuser admin on >sesame ~* &* +@all\nuser app on >tea ~app:* +@read +@write +@connection +@transaction\n"
@@ -115,7 +116,7 @@ def make_certificates():
     output_of("openssl", "req", "-x509", "-newkey", "ed25519", "-noenc", "-subj", "/CN=own", "-keyout", "own.key", "-out", "own.crt")
 
 
-def check_clients(peer, programs):
+def check_clients(peer):
     def is_loaded():
         with peer.client() as client:
             client("AUTH", "admin", "sesame")
@@ -141,18 +142,63 @@ def check_clients(peer, programs):
                      "authority.crt", "-cert", "ann.crt", "-key", "ann.key", given="AUTH app tea\nPING\nQUIT\n")
     expect_in("+OK\n+PONG\n+OK\n", text)
     expect("unexpected eof" not in text, f"expected close_notify, found {text}")
-    address = f"{HOST}:{peer.tls_port}"
-    top, raft = programs / "top" / "phoenix-top", programs / "raft" / "phoenix-raft"
-    if has(top) and has(raft):
-        login = ("--tls", *IDENTITY, "--user", "admin")
-        expect_in("1 of 1 hosts answer", output_of(top, "-bn1", "-d", 0.01, "--timeout", 60, *login, address, environment=admin))
-        expect_in("last entry", output_of(raft, "status", *login, "--password-file", "password", address))
-        expect_in("last entry", output_of(raft, "status", "--user", "admin", "unix:peer.sock", environment=admin))
-        # A peer that refuses a certificate must not be taken for a lost one.
-        for wrong in ("--sni", "other"), ("--cert", "revoked.crt", "--key", "revoked.key"):
-            text = output_of(raft, "recover", *login, *wrong, address, environment=admin)
-            expect(text.startswith(f"phoenix-raft: {address}: "), f"expected a refusal, found {text}")
     expect("close_notify" not in peer.log_text(), f"expected no warning about clients that just close: {peer.log_text()}")
+
+
+def check_tools(peer, top, raft, bench):
+    address, admin = f"{HOST}:{peer.tls_port}", {"REDISCLI_AUTH": "sesame"}
+    login = ("--tls", *IDENTITY, "--user", "admin")
+    once = ("-bn1", "-d", 0.01, "--timeout", 60)
+    expect_in("1 of 1 hosts answer", output_of(top, *once, *login, address, environment=admin))
+    expect_in("last entry", output_of(raft, "status", *login, "--password-file", "password", address))
+    expect_in("last entry", output_of(raft, "status", "--user", "admin", "unix:peer.sock", environment=admin))
+    test = (bench, "-c", HOST, "-p", peer.tls_port, "resp", "-t", 0.1, "-O", 0, "-n", 10, "-P", 2, "--json")
+    text = output_of(*test, *login, "--password-file", "password")
+    expect(text.startswith("{") and json.loads(text)["options"]["tls"], f"expected a result of phoenix-bench, found {text}")
+    expect_in("other names", output_of(*test, *login, "--sni", "other", environment=admin))
+    expect_in("needs --tls", output_of(*test))
+    text = output_of(top, *once, address)
+    expect(re.search(r" error +.*needs --tls", text), f"expected phoenix-top not to show a running peer as down, found {text}")
+
+
+def check_recovery(peer, raft):
+    """phoenix-raft counts a peer as lost only if nothing accepts connections at its address."""
+    secure, plain, nobody = (f"{HOST}:{port}" for port in (peer.tls_port, peer.port, free_ports(1)[0]))
+    tls, admin = ("--tls", *IDENTITY), ("--user", "admin", "--password-file", "password")
+    with socket.create_server((HOST, 0)) as frozen:
+        for options, address, words in (
+                (admin, secure, "needs --tls"),
+                ((), secure, "needs --tls"),
+                ((*tls, *admin, "--sni", "other"), secure, "other names"),
+                ((*tls, *admin, "--cert", "revoked.crt", "--key", "revoked.key"), secure, ""),
+                ((*tls, *admin), plain, ""),
+                ((), plain, "NOAUTH"),
+                (("--user", "app"), plain, "NOPERM"),
+                ((), f"{HOST}:{frozen.getsockname()[1]}", "has not replied")):
+            text = output_of(raft, "recover", *options, nobody, address, environment={"REDISCLI_AUTH": "tea" if "app" in options else ""})
+            expect(text.startswith(f"phoenix-raft: {address}: ") and "nothing was recovered" in text, f"expected a refusal, found {text}")
+            expect_timely(words in text, f"expected '{words}', found {text}")
+    text = output_of(raft, "status", secure, nobody, "unix:absent.sock")
+    for words in f"\n{secure}: the server has ", f"no answer from {nobody}", "no answer from unix:absent.sock":
+        expect_in(words, text)
+
+
+def check_stray_passwords(base, top, raft, bench, diff):
+    for command, words in (
+            ((*base, "--requirepass", "open", "sesame"), "Argument 9 was not expected"),
+            ((*base, "--requirepas=sesame"), "Argument 7 was not expected"),
+            ((base[0], "--data", "d", "--backup", "b", "--requirepass", "sesame"), "Argument 5 was not expected"),
+            ((top, "-asesame", HOST), "Argument 1 was not expected"),
+            ((top, "redis://admin:sesame@db1:6379"), "expected only hosts"),
+            ((raft, "status", "--pass=sesame", "db1:6379"), "argument 2: expected an option"),
+            ((raft, "status", "db1:6379", "sesame"), "address 2: expected"),
+            ((raft, "backup", "monday", "sesame"), "address 1: expected"),
+            ((bench, "-c", HOST, "resp", "-a", "sesame"), "Argument 4 was not expected"),
+            ((bench, "-c", HOST, "--user", "admin", "sesame"), "unknown workload"),
+            ((diff, "--cluster", "c", "a:1", "b:1", "--secret=sesame"), "Argument 5 was not expected")):
+        text = output_of(*command)
+        expect_in(words, text)
+        expect("sesame" not in text, f"expected no password, found {text}")
 
 
 def expect_refusal(peer, cause, name, newest=ssl.TLSVersion.TLSv1_3):
@@ -184,7 +230,8 @@ def check_refusals(peer):
 
 
 def check_reload(peer):
-    with connect_with_tls(peer, "bob") as earlier:
+    with connect_with_tls(peer, "ann") as earlier, connect_with_tls(peer, "bob") as revoked:
+        expect(exchange(revoked, b"AUTH app tea\r\n") == b"+OK\r\n", "expected a login before the revocation")
         subprocess.run([ROOT / "scripts" / "certs", ".", f"server=localhost,{HOST}", "--revoke", "bob"], check=True)
 
         def is_renewed():
@@ -198,7 +245,8 @@ def check_reload(peer):
         until_logged(peer, '"CN=bob" (certificate revoked)')
         with connect_with_tls(peer, "ann") as later:
             expect(later.getpeercert(True) != earlier.getpeercert(True), "expected a new certificate")
-        expect(exchange(earlier, b"AUTH app tea\r\n") == b"+OK\r\n", "expected an open connection to continue")
+        expect(revoked.recv(1) == b"", "expected the connection with the revoked certificate to end")
+        expect(exchange(earlier, b"AUTH app tea\r\n") == b"+OK\r\n", "expected another open connection to continue")
     os.replace("server.key", "kept.key")
     until_logged(peer, "server.key")
     with connect_with_tls(peer, "ann") as connection:
@@ -360,7 +408,12 @@ def check(given, _):
         if has("redis-server"):
             compare_with_redis(cluster, plain)
         check_protected_mode(plain.ready(60))
-        check_clients(strict, given.program.parents[1])
+        check_clients(strict)
+        top, raft, bench, diff = (given.program.parents[1] / name / f"phoenix-{name}" for name in ("top", "raft", "bench", "diff"))
+        if all(map(has, (top, raft, bench, diff))):
+            check_tools(strict, top, raft, bench)
+            check_recovery(strict, raft)
+            check_stray_passwords(base, top, raft, bench, diff)
         check_refusals(strict)
         check_reload(strict)
         check_saving(strict)

@@ -16,6 +16,7 @@ import subprocess
 import time
 import urllib.parse
 from concurrent.futures import ThreadPoolExecutor
+from contextlib import ExitStack
 from pathlib import Path
 
 import judge
@@ -152,7 +153,7 @@ def query(server, expression):
 
 
 def http_threads(peer):
-    return [task for task in Path(f"/proc/{peer.process.pid}/task").iterdir() if "civetweb" in (task / "comm").read_text()]
+    return [task for task in Path(f"/proc/{peer.process.pid}/task").iterdir() if (task / "comm").read_text().startswith(("civetweb", "scrape-gate"))]
 
 
 def check_signals(peer):
@@ -179,6 +180,17 @@ def check_stuck_loop(peer):
     expect_timely(took < 8, f"expected 8 scrapes to share one timeout of 2 s, found {took:.1f} s")
     until_series(peer, "phoenix_loop_responsive")
     say(f"8 scrapes of a stuck loop took {took:.1f} s")
+
+
+def check_silent_clients(peer):
+    """If each of these clients kept an HTTP thread until its timeout, the scrape would wait for more than two minutes."""
+    with ExitStack() as stack:
+        for start in (b"", b"GET /met", b"POST /metrics HTTP/1.1\r\nContent-Length: 9\r\n\r\n") * 100:
+            stack.enter_context(socket.create_connection((HOST, peer.metrics))).sendall(start)
+        try:
+            expect("phoenix_loop_responsive" in scrape(peer), "expected metrics beside silent clients")
+        except OSError as error:
+            expect(False, f"expected a scrape beside silent clients, found {error!r}")
 
 
 def check_stop_during_scrapes(peer):
@@ -248,6 +260,7 @@ def run(given, _):
         check_values(one)
         check_output(one, metrics_of_leader([one, two]))
         check_signals(one)
+        check_silent_clients(two)
         check_stuck_loop(two)
         check_lone_peer(cluster)
         # On a busy machine, a single stop can be slow for other reasons.

@@ -83,7 +83,7 @@ def check_commands(peers, operator):
     operator.expect(0, "leader", "status")
     operator.expect(1, "a majority of the voters answers (nodes 1,2,3 of 1,2,3)", "recover")
     operator.expect(1, "exists already", "restore", "monday", at=[first])
-    operator.expect(2, "nowhere", "recover", "nowhere")
+    operator.expect(2, "address 1: expected HOST:PORT", "recover", "nowhere")
     operator.expect(2, "HOST:PORT", "status", at=[])
     operator.expect(0, "HOST:PORT", "--help", at=[])
     for surplus in ("FOUND", "a", "b"), ("STATUS", "a"), ("ADD", 3, "a"), ("ADD", 3, "PRIORITY", -1), ("RESOLVE", "1-"):

@@ -64,6 +64,7 @@ BOOST_AUTO_TEST_CASE(options_that_do_not_fit_together_are_refused) {
                "found 100 "
                "per second");
     BOOST_TEST(error_of_words({"-c", "host", "join", "-P", "2"}) == "--parallel: join supports only 1");
+    BOOST_TEST(error_of_words({"-c", "host", "--tls"}) == "--tls: expected the workload resp, found ping");
 }
 
 BOOST_AUTO_TEST_SUITE_END()

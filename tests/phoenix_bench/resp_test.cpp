@@ -213,14 +213,15 @@ BOOST_AUTO_TEST_CASE(the_password_comes_from_the_environment) {
     small_server state;
     state.password = "secret";
     ::unsetenv("REDISCLI_AUTH");
-    BOOST_TEST(failure_of(state, short_test()) == "the server expects a password in the environment variable "
-                                                  "REDISCLI_AUTH: -NOAUTH Authentication required.");
+    BOOST_TEST(failure_of(state, short_test()) ==
+               "the server expects a password in --password-file or in the variable "
+               "REDISCLI_AUTH: -NOAUTH Authentication required.");
     ::setenv("REDISCLI_AUTH", "wrong", 1);
     BOOST_TEST(failure_of(state, short_test()) ==
                "the server has refused a request: -WRONGPASS invalid username-password pair");
     ::setenv("REDISCLI_AUTH", "secret", 1);
     plan wanted = short_test();
-    wanted.user = "ann";
+    wanted.login.user = "ann";
     BOOST_TEST(failure_of(state, wanted) == "");
     ::unsetenv("REDISCLI_AUTH");
 }

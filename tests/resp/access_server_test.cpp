@@ -2,6 +2,7 @@
 #include <phoenix/net/connect.hpp>
 #include <phoenix/net/file.hpp>
 #include <phoenix/net/sim/world.hpp>
+#include <phoenix/net/when_any.hpp>
 
 #include "../net/test_authority.hpp"
 #include "command_bench.hpp"
@@ -15,9 +16,10 @@
 #include <system_error>
 #include <vector>
 
-#include <resp/admission.hpp>
 #include <resp/client_ports.hpp>
+#include <resp/client_source.hpp>
 #include <resp/client_stream.hpp>
+#include <resp/login_throttle.hpp>
 
 namespace resp {
 
@@ -83,11 +85,13 @@ net::task<> serve_ports(net::loop* here, bench* peer, port_options addresses, se
     client_ports ports(addresses);
     ports.open(*here, {});
     const tls_doors secure = ports.secure();
-    co_await serve_clients(ports.plain(), peer->run, self, limits, nullptr, secure);
+    net::task<> serving = serve_clients(ports.plain(), peer->run, self, limits, nullptr, secure);
+    co_await net::when_any(std::move(serving), ports.watch_certificates());
 }
 
 struct site {
-    explicit site(const access_options& access = {}, const server_options& limits = {})
+    explicit site(const access_options& access = {}, const server_options& limits = {},
+                  net::tls_client_certificates certificates = net::tls_client_certificates::required)
         : server(world.add_node({}, logging_into(log))), elsewhere(world.add_node()),
           root("root", server.here().wall_now()), client_tls(root.credentials_for({"DNS:client.test"})) {
         peer.run.remove(peer.client);
@@ -96,6 +100,13 @@ struct site {
         addresses.plain = {net::endpoint::any_v4(plain_port)};
         addresses.tls = {net::endpoint::any_v4(tls_port)};
         addresses.credentials = root.credentials_for({"DNS:peer.test"});
+        addresses.credentials.revocations = root.revoke({});
+        addresses.files = {{{"/peer.crt", "/peer.key"}}, "/root.crt", "/root.crl"};
+        addresses.handshakes.client_certificates = certificates;
+        store("/peer.crt", addresses.credentials.identities.front().certificates);
+        store("/peer.key", addresses.credentials.identities.front().key);
+        store("/root.crt", addresses.credentials.authorities);
+        store("/root.crl", addresses.credentials.revocations);
         server.here().spawn(serve_ports(&server.here(), &peer, addresses, limits));
         world.run_for(1s);
     }
@@ -123,19 +134,44 @@ struct site {
 
     visitor& connect(net::sim::node& from, std::uint16_t port = plain_port, bool uses_tls = false,
                      bool reads = true) {
-        visitor& added = visitors.emplace_back();
-        const net::endpoint address =
-            &from == &server ? net::endpoint::loopback_v4(port) : server.address().with_port(port);
-        from.here().spawn(dial(&added, address, uses_tls ? &client_tls : nullptr, reads));
+        return connect_with(uses_tls ? &client_tls : nullptr, from, port, reads);
+    }
+
+    visitor& connect_with(const net::tls_context* tls, net::sim::node& from, std::uint16_t port = tls_port,
+                          bool reads = true) {
+        visitor& added = begin_to_connect(tls, from, port, reads);
         world.run_for(1s);
         BOOST_TEST_REQUIRE(added.peer.has_value(), from.failure());
         return added;
     }
 
-    /// Sends a text, and returns all that has arrived a second later.
-    std::string ask(visitor& client, const std::string& text) {
-        client.peer->socket().owner().spawn(send_text(&client, text));
+    visitor& begin_to_connect(const net::tls_context* tls, net::sim::node& from, std::uint16_t port,
+                              bool reads = true) {
+        visitor& added = visitors.emplace_back();
+        const net::endpoint address =
+            &from == &server ? net::endpoint::loopback_v4(port) : server.address().with_port(port);
+        from.here().spawn(dial(&added, address, tls, reads));
+        return added;
+    }
+
+    /// Opens connections that send nothing, and waits for only a moment.
+    void flood(net::sim::node& from, std::uint16_t port, int count) {
+        for (int number = 0; number < count; ++number) {
+            begin_to_connect(nullptr, from, port);
+        }
+        world.run_for(200ms);
+    }
+
+    /// Writes a file on the server's machine.
+    void store(const std::string& path, const std::string& text) {
+        server.here().spawn(write_file(path, text));
         world.run_for(1s);
+    }
+
+    /// Sends a text, and returns all that has arrived after `wait`.
+    std::string ask(visitor& client, const std::string& text, net::nanoseconds wait = 1s) {
+        client.peer->socket().owner().spawn(send_text(&client, text));
+        world.run_for(wait);
         return std::exchange(client.received, {});
     }
 
@@ -157,6 +193,18 @@ access_options with_password() {
     access_options made;
     made.users.push_back(make_default_user("pw"));
     return made;
+}
+
+std::string repeated(const std::string& text, int count) {
+    std::string all;
+    for (int number = 0; number < count; ++number) {
+        all += text;
+    }
+    return all;
+}
+
+client_source source_of(const std::string& address) {
+    return client_source(net::endpoint::parse(address));
 }
 
 std::string set_request(std::size_t value_bytes) {
@@ -215,11 +263,7 @@ BOOST_AUTO_TEST_CASE(the_key_of_a_large_value_is_checked) {
 
 BOOST_AUTO_TEST_CASE(a_stranger_cannot_pile_up_replies) {
     site at(with_password());
-    std::string requests;
-    for (int number = 0; number < 20'000; ++number) {
-        requests += "HELLO\r\n";
-    }
-    at.ask(at.connect(at.elsewhere, plain_port, false, false), requests);
+    at.ask(at.connect(at.elsewhere, plain_port, false, false), repeated("HELLO\r\n", 20'000));
     BOOST_TEST(at.has_logged("it has not authenticated, and leaves its replies unread"));
 }
 
@@ -260,8 +304,7 @@ BOOST_AUTO_TEST_CASE(a_file_is_loaded_completely_or_not_at_all) {
     access.acl_file = "/users.acl";
     site at(access);
     const auto load = [&](visitor& client, const std::string& text) {
-        at.server.here().spawn(write_file("/users.acl", text));
-        at.world.run_for(1s);
+        at.store("/users.acl", text);
         return at.ask(client, "ACL LOAD\r\n");
     };
     visitor& admin = at.connect(at.elsewhere);
@@ -285,8 +328,8 @@ BOOST_AUTO_TEST_CASE(stalled_handshakes_are_bounded_in_number_and_time) {
     server_options limits;
     limits.handshakes_max = 2;
     site at(with_password(), limits);
-    const visitor& first = at.connect(at.elsewhere, tls_port);
-    at.connect(at.elsewhere, tls_port);
+    at.flood(at.elsewhere, tls_port, 2);
+    const visitor& first = at.visitors.front();
     BOOST_TEST(at.connect(at.elsewhere, tls_port).received == "<end>");
     BOOST_TEST(at.has_logged("2 TLS handshakes are in progress already"));
     BOOST_TEST(at.ask(at.connect(at.elsewhere), "AUTH pw\r\n") == "+OK\r\n");
@@ -302,11 +345,7 @@ BOOST_AUTO_TEST_CASE(stalled_handshakes_are_bounded_in_number_and_time) {
 
 BOOST_AUTO_TEST_CASE(a_flood_of_one_refusal_is_logged_briefly_and_hides_no_other) {
     site at;
-    for (int number = 0; number < 50; ++number) {
-        at.visitors.emplace_back();
-        at.elsewhere.here().spawn(
-            dial(&at.visitors.back(), at.server.address().with_port(tls_port), nullptr, true));
-    }
+    at.flood(at.elsewhere, tls_port, 50);
     at.world.run_for(11s);
     BOOST_TEST(std::ranges::count(at.log, '\n') == net::log_options().messages_per_window);
     at.ask(at.connect(at.elsewhere, tls_port), "*1\r\n$4\r\nPING\r\n");
@@ -322,6 +361,134 @@ BOOST_AUTO_TEST_CASE(a_tls_client_can_read_why_it_is_one_too_many) {
     BOOST_TEST((reply == "+OK\r\n$300000\r\n" + std::string(300'000, 'v') + "\r\n"));
     BOOST_TEST(at.connect(at.server, tls_port, true).received ==
                "-ERR max number of clients reached\r\n<end>");
+}
+
+// --- Strangers that hold places.
+
+BOOST_AUTO_TEST_CASE(a_source_is_an_ipv4_address_or_an_ipv6_network) {
+    BOOST_TEST((source_of("10.0.0.1:1") == source_of("[::ffff:10.0.0.1]:2")));
+    BOOST_TEST((source_of("[::ffff:10.0.0.1]:1") != source_of("[::ffff:10.0.0.2]:1")));
+    BOOST_TEST((source_of("[2001:db8::1]:1") == source_of("[2001:db8::ffff:2]:2")));
+    BOOST_TEST((source_of("[2001:db8::1]:1") != source_of("[2001:db8:0:1::1]:1")));
+    BOOST_TEST((source_of("unix:/run/s") != source_of("[::1]:1")));
+}
+
+BOOST_AUTO_TEST_CASE(a_flood_of_strangers_displaces_only_its_own_connections) {
+    server_options limits;
+    limits.clients_max = 6;
+    site at(with_password(), limits);
+    net::sim::node& attacker = at.world.add_node();
+    visitor& member = at.connect(attacker);
+    BOOST_TEST(at.ask(member, "AUTH pw\r\nRESET\r\n") == "+OK\r\n+RESET\r\n");
+    visitor& slow = at.connect(at.elsewhere);
+    at.world.run_for(1min);
+    at.flood(attacker, plain_port, 3);
+    at.flood(attacker, plain_port, 200);
+    BOOST_TEST(at.ask(at.connect(at.server), "AUTH pw\r\n") == "+OK\r\n");
+    BOOST_TEST(at.has_logged("to make room for another: it has not completed its login"));
+    BOOST_TEST(at.peer.run.clients().size() == limits.clients_max);
+    BOOST_TEST(at.ask(slow, "AUTH pw\r\n") == "+OK\r\n");
+    BOOST_TEST(at.ask(member, "AUTH pw\r\n") == "+OK\r\n");
+}
+
+BOOST_AUTO_TEST_CASE(a_stranger_gives_way_to_its_own_address_only_after_a_while) {
+    server_options limits;
+    limits.clients_max = 1;
+    site at(with_password(), limits);
+    const visitor& stranger = at.connect(at.elsewhere);
+    const std::string full = "-ERR max number of clients reached\r\n<end>";
+    BOOST_TEST(at.connect(at.elsewhere).received == full);
+    at.world.run_for(1s);
+    BOOST_TEST(at.ask(at.connect(at.elsewhere), "AUTH pw\r\n") == "+OK\r\n");
+    BOOST_TEST(stranger.received == "<end>");
+    at.world.run_for(1min);
+    BOOST_TEST(at.connect(at.server).received == full);
+}
+
+BOOST_AUTO_TEST_CASE(stalled_handshakes_give_way_to_other_clients) {
+    server_options limits;
+    limits.handshakes_max = 4;
+    site at(with_password(), limits);
+    at.flood(at.world.add_node(), tls_port, 20);
+    BOOST_TEST(at.ask(at.connect(at.elsewhere, tls_port, true), "AUTH pw\r\n") == "+OK\r\n");
+    BOOST_TEST(at.has_logged("to make room for another: it has not completed its TLS handshake"));
+}
+
+// --- Failed logins.
+
+BOOST_AUTO_TEST_CASE(a_guesser_gets_one_answer_a_second_and_delays_only_its_own_address) {
+    site at(with_password());
+    const std::string wrong = "-WRONGPASS invalid username-password pair or user is disabled.\r\n";
+    visitor& guesser = at.connect(at.elsewhere);
+    visitor& neighbour = at.connect(at.elsewhere);
+    visitor& other = at.connect(at.server);
+    BOOST_TEST(at.ask(guesser, repeated("AUTH x\r\nHELLO 2 AUTH default x\r\n", 50), 2500ms) ==
+               repeated(wrong, login_throttle::failures_free + 2));
+    BOOST_TEST(at.ask(other, "AUTH pw\r\n", 500ms) == "+OK\r\n");
+    // A quick reply would tell a guesser that it need not wait for the others.
+    BOOST_TEST(at.ask(neighbour, "HELLO 3 AUTH default pw\r\n", 900ms).empty());
+    BOOST_TEST(at.ask(neighbour, "", 500ms).starts_with("%7\r\n"));
+    BOOST_TEST(at.ask(neighbour, "MULTI\r\nAUTH pw\r\nEXEC\r\n", 500ms) ==
+               "+OK\r\n+QUEUED\r\n*1\r\n-ERR too many logins from this address have failed: log in outside "
+               "MULTI\r\n");
+}
+
+BOOST_AUTO_TEST_CASE(failed_logins_are_forgotten_in_time_and_the_memory_for_them_is_bounded) {
+    login_throttle throttle;
+    const client_source guesser = source_of("10.0.0.1:1");
+    net::nanoseconds now = 1h;
+    for (int number = 0; number < 100; ++number, now += 10s) {
+        throttle.count_failure(guesser, now);
+    }
+    BOOST_TEST(!throttle.applies_to(guesser, now));
+    for (int number = 0; number < 1000; ++number, now += login_throttle::delay) {
+        throttle.count_failure(guesser, now);
+    }
+    BOOST_TEST(throttle.applies_to(guesser, now + 30s));
+    BOOST_TEST(!throttle.applies_to(guesser, now + 1min));
+    for (std::size_t number = 0; number < login_throttle::sources_max; ++number) {
+        const auto byte = [](std::size_t value) {
+            return static_cast<std::uint8_t>(value);
+        };
+        throttle.count_failure(
+            client_source(net::endpoint::tcp_v4({11, 0, byte(number >> 8), byte(number)}, 1)), now);
+    }
+    BOOST_TEST(!throttle.applies_to(guesser, now));
+}
+
+// --- Certificates of open connections.
+
+BOOST_AUTO_TEST_CASE(a_connection_ends_when_its_certificate_is_revoked_or_expires) {
+    site at({}, {}, net::tls_client_certificates::optional);
+    const net::tls_credentials stolen = at.root.credentials_for({"DNS:stolen.test"});
+    const net::tls_context stolen_tls(stolen);
+    const net::tls_context brief_tls(at.root.credentials_for({.names = "DNS:brief.test", .until = 2min}));
+    const net::tls_context nameless_tls({.authorities = at.root.certificate()});
+    const net::testing::test_authority branch("branch", at.server.here().wall_now(), &at.root);
+    const net::tls_context branch_tls({{branch.issue({"DNS:branch.test"})}, at.root.certificate()});
+
+    visitor& thief = at.connect_with(&stolen_tls, at.server);
+    visitor& brief = at.connect_with(&brief_tls, at.server);
+    visitor& nameless = at.connect_with(&nameless_tls, at.server);
+    at.connect_with(&branch_tls, at.server);
+    visitor& returning = at.connect_with(&branch_tls, at.server); // tries to resume the session
+    BOOST_TEST(at.ask(thief, "PING\r\nWAIT 5 0\r\n") == "+PONG\r\n");
+
+    at.store("/root.crl", at.root.revoke({stolen.identities.front().certificates}, 5min));
+    at.world.run_for(12s);
+    BOOST_TEST(thief.received == "<end>");
+    BOOST_TEST(at.has_logged("certificate was revoked"));
+    BOOST_TEST(at.ask(brief, "PING\r\n") == "+PONG\r\n");
+
+    at.world.run_for(2min);
+    BOOST_TEST(brief.received == "<end>");
+    BOOST_TEST(at.has_logged("certificate has expired"));
+    BOOST_TEST(at.ask(returning, "PING\r\n") == "+PONG\r\n");
+
+    at.world.run_for(10min);
+    BOOST_TEST(returning.received == "<end>");
+    BOOST_TEST(at.has_logged("revocation list cannot be used"));
+    BOOST_TEST(at.ask(nameless, "PING\r\n") == "+PONG\r\n");
 }
 
 BOOST_AUTO_TEST_SUITE_END()

@@ -16,6 +16,7 @@
 #include <utility>
 #include <vector>
 
+#include <resp/command.hpp>
 #include <resp/executor.hpp>
 
 namespace resp {
@@ -128,6 +129,9 @@ struct bench {
         while (last.what == outcome::kind::pause) {
             last = run.resume(client, reply);
             ++pauses;
+        }
+        if (last.what == outcome::kind::login) {
+            answer_login(run, client, request, reply);
         }
         if (last.what != outcome::kind::wait) {
             BOOST_TEST_REQUIRE(skip_value(reply.bytes()).empty(),
