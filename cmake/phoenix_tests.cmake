@@ -5,6 +5,30 @@ set(PHOENIX_TEST_ENVIRONMENT
   "UBSAN_OPTIONS=print_stacktrace=1"
   "TSAN_OPTIONS=suppressions=${PROJECT_SOURCE_DIR}/tests/tsan.supp:second_deadlock_stack=1:die_after_fork=0")
 
+# Links the static libraries of a test program before its own object files. Both have copies of the same inline
+# functions and templates, and the linker keeps the first copy. In the usual order, the optimized libraries would call
+# the tests' unoptimized copies.
+function(phoenix_link_libraries_first target)
+  get_target_property(pending ${target} LINK_LIBRARIES)
+  set(archives "")
+  while(pending)
+    list(POP_FRONT pending library)
+    if(NOT TARGET "${library}")
+      continue()
+    endif()
+    get_target_property(type ${library} TYPE)
+    get_target_property(is_imported ${library} IMPORTED)
+    if(type STREQUAL "STATIC_LIBRARY" AND NOT is_imported)
+      # A library comes before its users, which may be less optimized.
+      list(PREPEND archives "$<TARGET_FILE:${library}>")
+      get_property(dependencies TARGET ${library} PROPERTY LINK_LIBRARIES)
+      list(APPEND pending ${dependencies})
+    endif()
+  endwhile()
+  # CMake keeps only the first mention of an archive.
+  target_link_options(${target} PRIVATE LINKER:--whole-archive ${archives} LINKER:--no-whole-archive)
+endfunction()
+
 # Builds the Boost tests in a folder's sources.txt into the program phoenix_tests_<name>. After linking, each top-level
 # suite becomes a ctest test named <name>/<suite>.
 #
@@ -18,6 +42,7 @@ function(phoenix_boost_tests name)
   target_compile_definitions(${target} PRIVATE BOOST_TEST_DYN_LINK)
   target_link_libraries(${target} PRIVATE phoenix_warnings Boost::unit_test_framework
     ${tests_UNPARSED_ARGUMENTS})
+  phoenix_link_libraries_first(${target})
   target_compile_options(${target} PRIVATE
     "$<$<AND:$<CONFIG:Release,RelWithDebInfo>,$<CXX_COMPILER_ID:GNU>>:-g0;$<IF:$<BOOL:${tests_OPTIMIZED}>,-Og,-O0>>")
   # A unity build has so few batches that it is faster without a precompiled header.
