@@ -9,6 +9,7 @@
 #include <cstdint>
 #include <set>
 #include <string>
+#include <utility>
 #include <vector>
 
 namespace phoenix::crdt {
@@ -45,10 +46,13 @@ bool holds_just(const or_set<Element>& found, const std::set<Element>& expected,
 template <class Element>
 void deliver(or_set<Element>& to, std::vector<or_set<Element>>& deltas, laws::random_source& random) {
     while (!deltas.empty()) {
-        const auto which = static_cast<std::ptrdiff_t>(random.below(deltas.size()));
-        to.join(deltas[static_cast<std::size_t>(which)]);
+        const std::size_t which = random.below(deltas.size());
+        to.join(deltas[which]);
         if (random.below(4) != 0) {
-            deltas.erase(deltas.begin() + which);
+            if (which + 1 < deltas.size()) {
+                deltas[which] = std::move(deltas.back());
+            }
+            deltas.pop_back();
         }
     }
 }

@@ -214,17 +214,25 @@ private:
 };
 
 template <flaw Wrong>
+laws::subject<flawed<Wrong>> subject_with() {
+    return {.mutate = [](flawed<Wrong>& state, const replica_id& here, laws::random_source&) {
+        return state.grow(here);
+    }};
+}
+
+template <flaw Wrong>
 laws::report judge() {
-    const laws::subject<flawed<Wrong>> of{
-        .mutate = [](flawed<Wrong>& state, const replica_id& here, laws::random_source&) {
-            return state.grow(here);
-        }};
-    return laws::check_all(of);
+    return laws::check_all(subject_with<Wrong>());
+}
+
+laws::report check_only(std::vector<laws::law> all, const char* law) {
+    std::erase_if(all, [law](const laws::law& each) { return each.name != law; });
+    return laws::check(all, laws::options());
 }
 
 template <flaw Wrong>
 void breaks(const char* law) {
-    const laws::report found = judge<Wrong>();
+    const laws::report found = check_only(laws::all_laws(subject_with<Wrong>()), law);
     const laws::law_result* const result = found.find(law);
     BOOST_TEST_REQUIRE((result != nullptr), law);
     BOOST_TEST(!result->holds, law << " held for flaw " << static_cast<int>(Wrong));

@@ -320,9 +320,9 @@ struct promises {
 constexpr std::size_t record_bytes = 700;
 
 std::string record(std::uint64_t number) {
-    std::string text;
+    std::string text = std::to_string(number) + " ";
     while (text.size() < record_bytes) {
-        text += std::to_string(number) + " ";
+        text += text;
     }
     text.resize(record_bytes);
     return text;

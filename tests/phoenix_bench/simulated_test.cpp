@@ -196,6 +196,7 @@ BOOST_AUTO_TEST_CASE(a_write_is_visible_at_the_other_node_after_the_latency_of_t
 BOOST_AUTO_TEST_CASE(a_new_node_receives_all_objects) {
     lab here;
     plan wanted = test_of("join");
+    wanted.seconds = 0.05; // enough for dozens of new nodes
     wanted.omit = 0;
     wanted.objects = 2000;
     const result seen = here.measure(wanted);

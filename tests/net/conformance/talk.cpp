@@ -112,18 +112,20 @@ void checksum::add(std::span<const std::byte> data) noexcept {
         value_ = (value_ ^ word) * 0x9e3779b97f4a7c15U;
         value_ ^= value_ >> 29;
     };
-    while (!data.empty()) {
+    // Uses pointers, because the functions of std::span are slow in an unoptimized build.
+    const std::byte* next = data.data();
+    const std::byte* const end = next + data.size();
+    while (next != end) {
         const std::size_t at = size_ % sizeof word_;
-        if (at == 0 && data.size() >= sizeof word_) {
+        if (at == 0 && static_cast<std::size_t>(end - next) >= sizeof word_) {
             std::uint64_t word = 0;
-            std::memcpy(&word, data.data(), sizeof word);
+            std::memcpy(&word, next, sizeof word);
             mix(word);
             size_ += sizeof word;
-            data = data.subspan(sizeof word);
+            next += sizeof word;
             continue;
         }
-        std::memcpy(reinterpret_cast<std::byte*>(&word_) + at, data.data(), 1);
-        data = data.subspan(1);
+        reinterpret_cast<std::byte*>(&word_)[at] = *next++;
         ++size_;
         if (size_ % sizeof word_ == 0) {
             mix(word_);

@@ -66,20 +66,25 @@ private:
             ++first;
         }
         std::uint64_t earliest_end = ~std::uint64_t{0};
-        for (std::size_t at = first; at < all_.size(); ++at) {
-            if (!is_done_[at] && all_[at].end != 0) {
+        std::vector<std::size_t> candidates;
+        for (std::size_t at = first; at < all_.size() && all_[at].begin <= earliest_end; ++at) {
+            if (is_done_[at]) {
+                continue;
+            }
+            candidates.push_back(at);
+            if (all_[at].end != 0) {
                 earliest_end = std::min(earliest_end, all_[at].end);
             }
         }
         if (earliest_end == ~std::uint64_t{0}) {
             return true; // only operations of unknown outcome are left
         }
-        if (!tried_.emplace(is_done_, present).second) {
+        if (!tried_.emplace(present, candidates).second) {
             return false;
         }
-        for (std::size_t at = first; at < all_.size() && all_[at].begin <= earliest_end; ++at) {
+        for (const std::size_t at : candidates) {
             std::uint64_t next = present;
-            if (is_done_[at] || !can_follow(all_[at], next)) {
+            if (!can_follow(all_[at], next)) {
                 continue;
             }
             is_done_[at] = true;
@@ -109,7 +114,9 @@ private:
 
     std::vector<register_operation> all_;
     std::vector<bool> is_done_;
-    std::set<std::pair<std::vector<bool>, std::uint64_t>> tried_;
+    /// The states that were searched: the register's value, and the candidates for the next operation. The candidates
+    /// determine `is_done_`: any other operation is done if and only if it began no later than their earliest end.
+    std::set<std::pair<std::uint64_t, std::vector<std::size_t>>> tried_;
 };
 
 [[nodiscard]] inline bool is_linearizable(std::vector<register_operation> history) {
