@@ -19,10 +19,10 @@ if(PHOENIX_CCACHE AND PROJECT_IS_TOP_LEVEL)
   set(CMAKE_CXX_COMPILER_LAUNCHER "${launcher}")
 endif()
 
-# A batch of a unity build needs up to 2.5 GiB of memory, so Ninja runs at most one compiler for each 3 GiB.
+# A batch of a unity build needs up to 4 GiB of memory, so Ninja runs at most one compiler for each 4 GiB.
 if(CMAKE_UNITY_BUILD AND PROJECT_IS_TOP_LEVEL)
   cmake_host_system_information(RESULT memory_mib QUERY TOTAL_PHYSICAL_MEMORY)
-  math(EXPR compilers "${memory_mib} / 3072")
+  math(EXPR compilers "${memory_mib} / 4096")
   if(compilers EQUAL 0)
     set(compilers 1)
   endif()

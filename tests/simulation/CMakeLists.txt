@@ -8,6 +8,10 @@ phoenix_link_libraries_first(phoenix_sim)
 # phoenix-sim reuses the precompiled header of the examples, and so needs the same flags.
 set_target_properties(phoenix_sim PROPERTIES POSITION_INDEPENDENT_CODE OFF)
 target_precompile_headers(phoenix_sim REUSE_FROM example_resp)
+if(PHOENIX_QUICK_PROGRAMS)
+  # A seed spends most of its time in the libraries.
+  target_compile_options(phoenix_sim PRIVATE -Og)
+endif()
 if(PHOENIX_PLANTS)
   # The simulator once found these bugs (net/sim/README.md). The test of each must fail if the bug is enabled again.
   foreach(bug IN ITEMS
@@ -70,8 +74,17 @@ if(PHOENIX_SANITIZE)
   set(relay 1..2)
   set(relay_tls 1)
 endif()
-foreach(scenario IN ITEMS delta transfer streams files stop rolling overtaken clocks former repair forgetting sessions raft
-                          causal placement members presence tiers relay relay_tls)
+set(scenarios delta transfer streams files stop rolling overtaken clocks former repair forgetting sessions raft
+  causal placement members presence tiers relay relay_tls)
+if(PHOENIX_FEWER_SEEDS)
+  foreach(sample IN LISTS scenarios ITEMS delta_without_faults)
+    if("${${sample}}" MATCHES "^1\\.\\.([0-9]+)(.*)$")
+      math(EXPR last "(${CMAKE_MATCH_1} + 2) / 3")
+      set(${sample} 1..${last}${CMAKE_MATCH_2})
+    endif()
+  endforeach()
+endif()
+foreach(scenario IN LISTS scenarios)
   phoenix_command_test(simulation/${scenario} phoenix_sim --scenario ${scenario} --jobs 2 --seeds ${${scenario}})
 endforeach()
 phoenix_command_test(simulation/delta_without_faults
