@@ -160,4 +160,9 @@ void change_feed::deliver(const error_handler& failed, std::size_t objects) {
     }
 }
 
+subscription detail::subscribe(change_feed& changes, const object_type& type, std::string key,
+                               change_callback told, bool wants_news) {
+    return changes.subscribe(type, std::move(key), std::move(told), wants_news);
+}
+
 } // namespace phoenix::replication

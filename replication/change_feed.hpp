@@ -7,6 +7,8 @@
 // subscribe, and end subscriptions. If a callback throws, the others are still called. Not thread-safe.
 #pragma once
 
+#include <phoenix/replication/change.hpp>
+#include <phoenix/replication/core/callback_list.hpp>
 #include <phoenix/replication/core/subscription.hpp>
 #include <phoenix/replication/store/object_store.hpp>
 #include <phoenix/replication/store/typed_object.hpp>
@@ -23,26 +25,9 @@
 
 namespace phoenix::replication {
 
-struct change {
-    const stored_object& object;
-    /// True if a local write changed the object.
-    bool here = false;
-    /// True if a delta or a state from another node changed the object.
-    bool elsewhere = false;
-    /// The join of all changes since the last notification; null unless a subscriber of this object has asked for it.
-    const object_news* news = nullptr;
-
-    /// Returns the object's state; null if the state is not a `T`.
-    template <class T>
-    [[nodiscard]] const T* state() const noexcept {
-        const auto* const typed = dynamic_cast<const typed_object<T>*>(&object);
-        return typed != nullptr ? &typed->state() : nullptr;
-    }
-};
-
 class change_feed final : private change_observer, private erasure_observer {
 public:
-    using callback = callback_list<change>::callback;
+    using callback = change_callback;
     using error_handler = callback_list<change>::error_handler;
 
     /// `objects` must outlive the feed.

@@ -115,7 +115,15 @@ std::uint64_t node::settled_until() const noexcept {
     return impl_->others().settled_until();
 }
 
-subscription node::on_peer(peer_feed::callback told) {
+subscription node::on_change(change_callback told) {
+    return changes_.subscribe(std::move(told));
+}
+
+subscription node::on_change_elsewhere(change_callback told) {
+    return changes_.subscribe(std::move(told), false);
+}
+
+subscription node::on_peer(std::function<void(const peer_event&)> told) {
     return impl_->peer_events().subscribe(std::move(told));
 }
 

@@ -34,7 +34,7 @@
 #include <phoenix/net/task.hpp>
 #include <phoenix/net/time.hpp>
 #include <phoenix/replication/anti_entropy/repair_options.hpp>
-#include <phoenix/replication/change_feed.hpp>
+#include <phoenix/replication/change.hpp>
 #include <phoenix/replication/delta/delta_options.hpp>
 #include <phoenix/replication/durability/durability_options.hpp>
 #include <phoenix/replication/forgetting/forgetting_options.hpp>
@@ -42,7 +42,7 @@
 #include <phoenix/replication/membership/failure_detector_options.hpp>
 #include <phoenix/replication/membership/life_cycle_options.hpp>
 #include <phoenix/replication/object.hpp>
-#include <phoenix/replication/peer_feed.hpp>
+#include <phoenix/replication/peer_event.hpp>
 #include <phoenix/replication/presence/presence_options.hpp>
 #include <phoenix/replication/session/security_options.hpp>
 #include <phoenix/replication/session/session_options.hpp>
@@ -263,17 +263,13 @@ public:
     [[nodiscard]] subscription on_trace(std::function<void(const trace_event&)> hook);
 
     /// Calls `told` for every object that changes, here or on another node.
-    [[nodiscard]] subscription on_change(change_feed::callback told) {
-        return changes_.subscribe(std::move(told));
-    }
+    [[nodiscard]] subscription on_change(change_callback told);
 
     /// Calls `told` for every object that another node changes, and not for local writes.
-    [[nodiscard]] subscription on_change_elsewhere(change_feed::callback told) {
-        return changes_.subscribe(std::move(told), false);
-    }
+    [[nodiscard]] subscription on_change_elsewhere(change_callback told);
 
     /// Calls `told` whenever a link to a peer comes up or goes down.
-    [[nodiscard]] subscription on_peer(peer_feed::callback told);
+    [[nodiscard]] subscription on_peer(std::function<void(const peer_event&)> told);
 
     /// The identity of this node: its id and current incarnation.
     [[nodiscard]] const crdt::replica_id& self() const noexcept { return objects_.self(); }

@@ -20,7 +20,7 @@
 
 #include <phoenix/net/task.hpp>
 #include <phoenix/net/time.hpp>
-#include <phoenix/replication/change_feed.hpp>
+#include <phoenix/replication/change.hpp>
 #include <phoenix/replication/store/object_store.hpp>
 
 #include <algorithm>
@@ -163,8 +163,8 @@ public:
     [[nodiscard]] subscription on_change(Told told) const {
         using value = decltype(**this);
         constexpr bool wants_news = std::is_invocable_v<Told&, value, value>;
-        return changes_->subscribe(
-            *type_, key_,
+        return detail::subscribe(
+            *changes_, *type_, key_,
             [told = std::move(told), store = store_](const replication::change& seen) mutable {
                 value state = visible(static_cast<const typed_object<T>&>(seen.object).state(), *store);
                 if constexpr (!wants_news) {

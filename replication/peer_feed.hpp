@@ -1,27 +1,14 @@
-// Notifications when a link to a peer starts or ends.
-//
-//   subscription watching = self.on_peer([](const peer_event& seen) { ... seen.peer.node, seen.is_up ... });
-//
-// Events are delivered in the order in which they happened. There is no event if a new connection to the same process
-// replaces the previous one. Not thread-safe.
+// Delivers peer events to their subscribers, in the order in which they happened. Not thread-safe.
 #pragma once
 
-#include <phoenix/crdt/replica.hpp>
+#include <phoenix/replication/core/callback_list.hpp>
 #include <phoenix/replication/core/subscription.hpp>
+#include <phoenix/replication/peer_event.hpp>
 
-#include <string>
 #include <utility>
 #include <vector>
 
 namespace phoenix::replication {
-
-/// The start or the end of a link to a process.
-struct peer_event {
-    crdt::replica_id peer;
-    bool is_up = false;
-    /// Human-readable reason for the end of the link; empty if `is_up` is set.
-    std::string reason;
-};
 
 class peer_feed {
 public:

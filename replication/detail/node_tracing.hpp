@@ -2,6 +2,7 @@
 #pragma once
 
 #include <phoenix/net/loop.hpp>
+#include <phoenix/replication/core/callback_list.hpp>
 #include <phoenix/replication/core/subscription.hpp>
 #include <phoenix/replication/delta/delta_machine.hpp>
 #include <phoenix/replication/store/object_store.hpp>

@@ -8,6 +8,7 @@
 // Not thread-safe.
 #pragma once
 
+#include <phoenix/replication/core/callback_list.hpp>
 #include <phoenix/replication/core/subscription.hpp>
 #include <phoenix/replication/presence/presence_registry.hpp>
 

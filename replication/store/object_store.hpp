@@ -279,9 +279,9 @@ public:
 
     /// Notifies an observer of all later changes. Observers are called in the order in which they were added. Remove
     /// them before they are destroyed, but not during a notification.
-    void add_observer(change_observer& added) { observers_.push_back(&added); }
+    void add_observer(change_observer& added);
 
-    void remove_observer(change_observer& gone) noexcept { std::erase(observers_, &gone); }
+    void remove_observer(change_observer& gone) noexcept;
 
     void add_erasure_observer(erasure_observer& added);
     void remove_erasure_observer(erasure_observer& gone) noexcept;

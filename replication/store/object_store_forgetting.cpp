@@ -73,6 +73,14 @@ bool object_store::forget(std::size_t place, const crdt::byte_source& stable) {
     return true;
 }
 
+void object_store::add_observer(change_observer& added) {
+    observers_.push_back(&added);
+}
+
+void object_store::remove_observer(change_observer& gone) noexcept {
+    std::erase(observers_, &gone);
+}
+
 void object_store::add_erasure_observer(erasure_observer& added) {
     erasure_observers_.push_back(&added);
 }

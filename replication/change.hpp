@@ -1,0 +1,43 @@
+// The notification that an object has changed.
+//
+//   subscription watching = self.on_change([](const change& seen) { ... seen.state<crdt::pn_counter>() ... });
+#pragma once
+
+#include <phoenix/replication/core/subscription.hpp>
+#include <phoenix/replication/store/typed_object.hpp>
+
+#include <functional>
+#include <string>
+
+namespace phoenix::replication {
+
+class change_feed;
+
+struct change {
+    const stored_object& object;
+    /// True if a local write changed the object.
+    bool here = false;
+    /// True if a delta or a state from another node changed the object.
+    bool elsewhere = false;
+    /// The join of all changes since the last notification; null unless a subscriber of this object has asked for it.
+    const object_news* news = nullptr;
+
+    /// Returns the object's state; null if the state is not a `T`.
+    template <class T>
+    [[nodiscard]] const T* state() const noexcept {
+        const auto* const typed = dynamic_cast<const typed_object<T>*>(&object);
+        return typed != nullptr ? &typed->state() : nullptr;
+    }
+};
+
+using change_callback = std::function<void(const change&)>;
+
+namespace detail {
+
+/// Calls change_feed::subscribe(), so that object.hpp need not include change_feed.hpp.
+[[nodiscard]] subscription subscribe(change_feed& changes, const object_type& type, std::string key,
+                                     change_callback told, bool wants_news);
+
+} // namespace detail
+
+} // namespace phoenix::replication
