@@ -2,8 +2,8 @@ rapidcheck = declare_dependency(
   dependencies: cxx.find_library('rapidcheck', has_headers: 'rapidcheck.h', required: true))
 phoenix_tests_crdt = executable('phoenix_tests_crdt', fs.read('sources.txt').strip().split('\n'),
   dependencies: [phoenix_crdt_dep, boost_test, rapidcheck], cpp_pch: 'pch/precompiled.hpp',
-  # These sources are slow to compile, so a unity build combines fewer of them. g++ needs more memory than clang.
-  override_options: [cxx.get_id() == 'clang' ? 'unity_size=28' : 'unity_size=13'])
+  # These sources are slow to compile, so a unity build combines fewer of them.
+  override_options: ['unity_size=13'])
 # The suites are split into four tests that run in parallel. The last test runs all remaining suites. It takes
 # longest, so it starts first.
 foreach name, suites : {'laws': ['laws_*'], 'or': ['or_*'], 'sequence': ['sequence_*'],

@@ -1,4 +1,6 @@
 phoenix_boost_tests(net phoenix::net)
+# In a single batch, some helpers of the conformance tests would clash with those of the TLS tests.
+set_target_properties(phoenix_tests_net PROPERTIES UNITY_BUILD_BATCH_SIZE 48)
 if(PHOENIX_SANITIZE STREQUAL "thread")
   # Keep only the tests that start threads, and the conformance suite, in which the I/O drivers start threads.
   get_target_property(sources phoenix_tests_net SOURCES)
