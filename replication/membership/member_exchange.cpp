@@ -74,8 +74,9 @@ void member_exchange::check_rows(std::span<const codec::member> rows) const {
                                                       std::to_string(each.listing));
         }
         if (!each.uncovered.empty() && each.uncovered.back().origin.incarnation > number_max) {
-            throw_error(errc::protocol_violation, "adding uncovered batches of node " + std::to_string(each.node) +
-                                                      ": expected incarnations of at most " + std::to_string(number_max));
+            throw_error(errc::protocol_violation,
+                        "adding uncovered batches of node " + std::to_string(each.node) +
+                            ": expected incarnations of at most " + std::to_string(number_max));
         }
         const auto known = members_.rows().find(each.node);
         nodes += known == members_.rows().end() ? 1 : 0;
