@@ -93,11 +93,10 @@ constexpr int depth_max = 4;
 }
 
 /// True if an error of net::connect() means that nothing accepts connections. Others, such as a socket that this user
-/// may not open, say nothing about the server.
+/// may not open or a network without a route, say nothing about the server.
 [[nodiscard]] bool means_unreachable(const std::error_code& code) noexcept {
     constexpr std::array causes{std::errc::connection_refused, std::errc::host_unreachable,
-                                std::errc::network_unreachable, std::errc::timed_out,
-                                std::errc::no_such_file_or_directory};
+                                std::errc::timed_out, std::errc::no_such_file_or_directory};
     return std::ranges::any_of(causes, [&](std::errc each) { return code == each; });
 }
 
