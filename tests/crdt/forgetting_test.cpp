@@ -238,8 +238,8 @@ BOOST_AUTO_TEST_CASE(restricting_a_state_to_some_writers_keeps_their_data_and_al
 }
 
 BOOST_AUTO_TEST_CASE(a_state_names_the_writers_of_removed_data_until_it_forgets_the_removal) {
-    expiring<names> set;
-    set.change(first, 0, [](names& value) { return value.add(first, "tea"); });
+    names set;
+    set.add(first, "tea");
     folding_counter hits;
     hits.increment(first, 2);
     const auto check = [](auto state) {
@@ -251,6 +251,10 @@ BOOST_AUTO_TEST_CASE(a_state_names_the_writers_of_removed_data_until_it_forgets_
     };
     check(set);
     check(hits);
+
+    expiring<names> timed;
+    timed.change(first, 0, [](names& value) { return value.add(first, "tea"); });
+    BOOST_TEST((timed.has_writes_of(first) && !timed.has_writes_of(second)));
 }
 
 BOOST_AUTO_TEST_CASE(the_latest_concurrent_deadline_wins_and_a_change_after_expiry_starts_from_zero) {
