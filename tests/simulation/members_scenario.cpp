@@ -458,9 +458,16 @@ private:
         }
     }
 
+    /// True if node 1 names a former member that is switched off as the reason why it cannot forget.
+    [[nodiscard]] bool pins_objects(const member_machine& own) const {
+        const member_process* const first = machines_.front().running;
+        return !own.is_wanted && !judge_.members().contains(own.id) && first != nullptr &&
+               first->peer.status().forgetting.blocked_by == own.id;
+    }
+
     /// Does what an operator must do once the faults have ended.
     void attend(member_machine& own) {
-        if (own.is_gone) {
+        if (own.is_gone || pins_objects(own)) {
             return ask_to_remove(own, departure::for_good);
         }
         if (own.is_wanted || own.id == 1) {
