@@ -4,7 +4,7 @@
 //   children.spawn(certificates.watch());
 //   const client_certificates::entry watched(certificates, peer, generation, disconnect);
 //
-// A certificate is verified again within a second after it expires or the credentials are replaced. It is also verified
+// A certificate is verified again soon after it expires or the credentials are replaced. It is also verified
 // every ten minutes, since its issuer's certificate or revocation list may expire. Not thread-safe.
 #pragma once
 

@@ -11,7 +11,7 @@ namespace {
 
 namespace net = phoenix::net;
 
-/// Precondition: the address is one of IPv6.
+/// Precondition: the address is an IPv6 address.
 [[nodiscard]] const in6_addr& v6_host_of(const net::endpoint& address) noexcept {
     return reinterpret_cast<const sockaddr_in6*>(address.data())->sin6_addr;
 }

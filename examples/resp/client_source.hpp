@@ -1,4 +1,4 @@
-// Where a client connects from.
+// The origin of a client's connection.
 #pragma once
 
 #include <phoenix/net/endpoint.hpp>

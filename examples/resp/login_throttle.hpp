@@ -1,9 +1,11 @@
 // Slows down the guessing of passwords, for each source of clients separately.
 //
-//   if (throttle.applies_to(source, now)) { co_await sleep_for(login_throttle::delay); }
+//   if (throttle.applies_to(source, now)) {
+//       co_await sleep_for(login_throttle::delay);
+//   }
 //   if (!user.accepts(password)) { throttle.count_failure(source, now); }
 //
-// The delay comes before the check, and so also applies to right passwords. Otherwise, a guesser would take a missing
+// The delay comes before the check, and so also applies to correct passwords. Otherwise, a guesser would take a missing
 // reply for a refusal. Delays do not queue up, so nobody is locked out by a guesser at the same address.
 #pragma once
 

@@ -3,8 +3,8 @@
 //   if (room.size() >= limit && !room.evict_for(source, now)) { co_return; }
 //   const waiting_room::seat taken(room, source, now, [&] { evicted.set(); });
 //
-// The oldest connection of the source that has the most is evicted first. So a flood from one source displaces only its
-// own connections. Not thread-safe.
+// The oldest connection of the source with the most connections is evicted first. So a flood from one source displaces
+// only its own connections. Not thread-safe.
 #pragma once
 
 #include <phoenix/net/time.hpp>
@@ -60,7 +60,7 @@ private:
     /// The seats of one source by their numbers, and so by age.
     using queue = std::map<std::uint64_t, const seat*>;
 
-    /// Puts the source first that is the next to lose a seat.
+    /// Sorts sources so that the next one to lose a seat comes first.
     struct eviction_order {
         [[nodiscard]] bool operator()(const queue* a, const queue* b) const noexcept;
     };

@@ -269,7 +269,7 @@ void collector::describe(net::monotonic_time now, forgetting_status& status) con
             status.blocked_by = with_.objects.self().node;
         }
     }
-    // A collection that is not overdue says less than the pinned objects do.
+    // Pinned objects take precedence in the status, unless the present collection is overdue.
     const std::uint64_t absent = with_.delta.reports().members().find_absent();
     if (!pinned_by_.empty() && absent != 0 && status.waiting <= with_.options.interval) {
         status.waiting = now - pinned_since_;
