@@ -56,6 +56,8 @@ task<> small_writes_share_a_record() {
     loop& here = co_await this_loop();
     tls_lab lab(here);
     co_await lab.greet();
+    // The completion of the greeting's send may arrive after the answer.
+    co_await lab.client->flush();
     for (int count = 0; count < 100; ++count) {
         BOOST_TEST(lab.client->try_write(bytes_of("0123456789")));
     }
