@@ -66,7 +66,9 @@ void reply_members(const replication::members_status& now, const replication::fo
         co_await keys.allow_stale_read();
     }
     const replication::raft::group_status now = keys.status();
-    if (now.members.is_voter(now.self)) {
+    // The leader may have promoted a joining learner already.
+    const replication::raft::member* const learner = find_node(now.members.learners, now.self.node);
+    if (now.members.is_voter(now.self) || (learner != nullptr && learner->is_joining)) {
         refuse("ERR this peer is a voter for the keys that begin with raft:. Run PHOENIX.RAFT REMOVE " +
                std::to_string(now.self.node) + " first" +
                (now.members.voters.size() == 1 ? ", after PHOENIX.RAFT ADD of another peer" : ""));

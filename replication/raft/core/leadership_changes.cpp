@@ -17,9 +17,14 @@ void leadership::add_peers(log_index next) {
 }
 
 void leadership::drop_former_peers(net::monotonic_time now) {
+    // A member that has removed itself waits for the commit. It is told even if it is slow, or its link was replaced.
+    if (log_.committed() < log_.members_since()) {
+        return;
+    }
     std::erase_if(peers_, [&](const replica_progress& each) {
         return !log_.members().has(each.id) &&
-               (each.told_commit >= log_.members_since() || !is_responsive(each, now));
+               (each.told_commit >= log_.members_since() || is_silent(each, now) ||
+                each.state() == replication_state::unreliable);
     });
 }
 

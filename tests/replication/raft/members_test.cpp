@@ -132,6 +132,14 @@ BOOST_AUTO_TEST_CASE(a_member_that_removes_itself_refuses_requests_and_the_other
     }
 }
 
+BOOST_AUTO_TEST_CASE(a_member_that_removes_itself_learns_of_its_success_even_if_it_is_paused_meanwhile) {
+    service_lab here;
+    here.all.stall_disk(here.machine(2), 600ms);
+    here.all.after(50ms, [&] { here.all.pause(here.machine(3), 1s); });
+    here.await(3, here.group(3).remove_member(3));
+    BOOST_TEST(here.status(1).members.voters.size() == 2U);
+}
+
 BOOST_AUTO_TEST_CASE(changes_that_would_stop_the_group_are_refused) {
     service_lab here;
     here.kill(3);
