@@ -71,8 +71,7 @@ node_impl::node_impl(net::loop& owner, type_registry types, const node_options& 
       objects_(types_, begin_life(owner, how), how.store),
       delta_(objects_, delta_options_of(how), how.members), domains_(domain_settings_of(how)),
       repair_(objects_, delta_.reports(), how.repair, how.delta.frames, domains_.repair_key),
-      timed_repair_(owner, repair_), durable_(objects_.self(), how.delta.frames),
-      quorum_(delta_.reports(), [this] { return expects_peers(); }),
+      timed_repair_(owner, repair_), durable_(objects_.self(), how.delta.frames), quorum_(delta_.reports()),
       writes_(owner, delta_, durable_, quorum_), tokens_(owner, delta_, how.cluster),
       life_(delta_.reports(), how.life, owner.now(), wall_us(owner)),
       mesh_(owner, handshake_of(how, types_, objects_.self()), how.session, *this),
@@ -92,6 +91,7 @@ node_impl::node_impl(net::loop& owner, type_registry types, const node_options& 
       reads_(owner, delta_, barriers_, quorum_, work_), memory_(memory_shares_of(how)),
       updates_(how.updates_kept) {
     objects_.set_wall_clock([this] { return cluster_time(); });
+    delta_.reports().set_expectation([this] { return expects_peers(); });
     delta_.set_corruption_check(
         [this](const stored_object& object) { return repair_.is_corrupt(object.place()); });
     collectors_.push_back(

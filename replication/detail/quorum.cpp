@@ -24,7 +24,7 @@ acknowledgements quorum::count(level wanted, bool has_self,
     std::vector<std::uint64_t>& list = has_self ? found.nodes : found.missing;
     list.insert(std::ranges::lower_bound(list, self), self);
 
-    found.knows_members = knows_members();
+    found.knows_members = reports_.knows_members();
     found.is_met = (found.knows_members || !wanted.depends_on_members()) &&
                    wanted.is_met_by(has_self, found.others, found.nodes.size() + found.missing.size());
     return found;
@@ -38,13 +38,6 @@ const known_peer* quorum::find_latest(std::uint64_t node) const {
     const bool is_former =
         known != nullptr && row != rows.end() && row->second.incarnation > known->replica.incarnation;
     return is_former ? nullptr : known;
-}
-
-bool quorum::knows_members() const {
-    // A node learns the members from its peers. If it has met none of them, it must not take itself for a majority.
-    return !reports_.members().configured().empty() ||
-           (reports_.has_opened() &&
-            (reports_.members().rows().size() > 1 || !reports_.peers().all().empty() || !expects_peers_()));
 }
 
 net::task<bool> change_signal::wait_until(net::monotonic_time deadline) {

@@ -13,15 +13,13 @@
 
 #include <cstdint>
 #include <functional>
-#include <utility>
 
 namespace phoenix::replication::detail {
 
 class quorum {
 public:
-    /// `reports` must outlive this object. `expects_peers` returns true if this node may be dialling another node.
-    quorum(const report_exchange& reports, std::function<bool()> expects_peers)
-        : reports_(reports), expects_peers_(std::move(expects_peers)) {}
+    /// `reports` must outlive this object.
+    explicit quorum(const report_exchange& reports) noexcept : reports_(reports) {}
 
     /// Stops counting this process, because a later one has taken over its node id.
     void exclude_self() noexcept { counts_self_ = false; }
@@ -34,10 +32,8 @@ public:
 private:
     /// Returns null unless this node has a report of the latest incarnation of `node`.
     [[nodiscard]] const known_peer* find_latest(std::uint64_t node) const;
-    [[nodiscard]] bool knows_members() const;
 
     const report_exchange& reports_;
-    std::function<bool()> expects_peers_;
     bool counts_self_ = true;
 };
 

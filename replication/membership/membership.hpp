@@ -28,6 +28,10 @@ public:
     /// The members, and what each of them supports.
     [[nodiscard]] virtual const member_list& members() const noexcept = 0;
 
+    /// False while there may be members of which this node has not heard. Unless the members are configured or agreed,
+    /// this is so while the node is loading, and while it dials other nodes but has never met one.
+    [[nodiscard]] virtual bool knows_members() const = 0;
+
     /// Returns how many other nodes have joined all batches in `batches`. A node counts even if it lacks objects that
     /// exceed its limits. A node does not count if it lacks a type that this node knows, and has skipped changes of
     /// that type.

@@ -36,8 +36,10 @@
 #include <algorithm>
 #include <chrono>
 #include <cstdint>
+#include <functional>
 #include <map>
 #include <optional>
+#include <utility>
 #include <vector>
 
 namespace phoenix::replication {
@@ -121,6 +123,9 @@ public:
     /// True once the node has finished loading (phase `open`). Stays false if the node stops while it is loading.
     [[nodiscard]] bool has_opened() const noexcept { return has_opened_; }
 
+    /// `expects_peers` must return true if this node may be dialling another node. knows_members() needs this.
+    void set_expectation(std::function<bool()> expects_peers) { expects_peers_ = std::move(expects_peers); }
+
     /// Asks one peer to report everything that it has, and returns the number of the question (question_log.hpp).
     /// Precondition: the link is up.
     [[nodiscard]] std::uint64_t ask(link_id id) {
@@ -148,6 +153,11 @@ public:
     [[nodiscard]] const member_list& members() const noexcept override { return members_; }
 
     [[nodiscard]] member_list& members() noexcept { return members_; }
+
+    [[nodiscard]] bool knows_members() const override {
+        return !members_.configured().empty() ||
+               (has_opened_ && (members_.rows().size() > 1 || !peers_.all().empty() || !expects_peers_()));
+    }
 
     /// False if the peer has skipped objects or changes that this node can read (member_list::has_all_for).
     [[nodiscard]] bool is_complete(const peer_link& peer) const noexcept {
@@ -212,6 +222,9 @@ private:
     net::monotonic_time all_due_ = net::no_deadline;
     codec::node_phase phase_ = codec::node_phase::open;
     bool has_opened_ = true;
+    std::function<bool()> expects_peers_ = [] {
+        return false;
+    };
     std::uint64_t refused_timestamps_ = 0;
 };
 

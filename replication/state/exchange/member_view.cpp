@@ -18,14 +18,13 @@ void member_view::attach(const membership& others) {
 bool member_view::refresh() {
     PHOENIX_ASSERT(others_ != nullptr, "a protocol is attached before its node calls it");
     const member_list& list = others_->members();
-    const version now{list.changes().count(), list.number(), others_->peers().all().size(), others_->phase()};
+    const version now{list.changes().count(), list.number(), others_->peers().all().size(),
+                      others_->knows_members()};
     if (now == copied_ && !all_.empty()) {
         return false;
     }
     all_ = other_members(others_->peers(), list);
     all_.insert(std::ranges::lower_bound(all_, self_), self_);
-    is_complete_ = !list.configured().empty() || now.phase == codec::node_phase::open ||
-                   (is_complete_ && now.phase != codec::node_phase::loading);
     copied_ = now;
     return true;
 }

@@ -4,8 +4,6 @@
 //   if (view.refresh()) { ... }         // in protocol::tick()
 #pragma once
 
-#include <phoenix/codec/delta_messages.hpp>
-
 #include <cstddef>
 #include <cstdint>
 #include <vector>
@@ -32,17 +30,16 @@ public:
 
     [[nodiscard]] bool contains(std::uint64_t node) const noexcept;
 
-    /// True if the members are configured or agreed, or if the node has finished loading. A node that has finished
-    /// loading without meeting a peer takes itself for the only member.
-    [[nodiscard]] bool is_complete() const noexcept { return is_complete_; }
+    /// See membership::knows_members().
+    [[nodiscard]] bool is_complete() const noexcept { return copied_.is_complete; }
 
 private:
-    /// The list can change only if one of these numbers does.
+    /// The list can change only if one of these values does.
     struct version {
         std::uint64_t changes = 0;
         std::uint64_t agreed_list = 0;
         std::size_t peers = 0;
-        codec::node_phase phase = codec::node_phase::loading;
+        bool is_complete = false;
 
         friend bool operator==(const version&, const version&) = default;
     };
@@ -52,7 +49,6 @@ private:
     std::uint64_t self_ = 0;
     /// Empty until the list is copied for the first time.
     std::vector<std::uint64_t> all_;
-    bool is_complete_ = false;
 };
 
 } // namespace phoenix::replication::state

@@ -233,6 +233,20 @@ BOOST_AUTO_TEST_CASE(nodes_with_the_same_fields_know_each_other_and_have_no_disp
     BOOST_TEST((one->schema.members() == ids{1, 2, 3}));
 }
 
+BOOST_AUTO_TEST_CASE(a_node_that_has_met_none_of_its_peers_does_not_take_itself_for_the_only_member) {
+    exchange_lab here;
+    const agent_host& one = here.add({request_count});
+    const agent_host& two = here.add({request_count});
+    here.all.isolate(*two.machine);
+    here.all.run_for(15s);
+    BOOST_TEST_REQUIRE(!two->self.is_loading());
+    BOOST_TEST(!two->schema.knows_members());
+
+    here.all.rejoin(*two.machine);
+    here.all.run_for(15s);
+    BOOST_TEST((one->schema.knows_members() && two->schema.knows_members()));
+}
+
 BOOST_AUTO_TEST_CASE(a_field_is_disputed_if_it_differs_or_is_missing_unless_it_is_local_everywhere) {
     exchange_lab here;
     agent_host& one = here.add({{"w.same", "int", "crdt"},
