@@ -22,10 +22,12 @@ struct flat_list_row {
 
 constexpr std::uint64_t dismissed_row_flag = 1;
 constexpr std::uint64_t voting_row_flag = 2;
+constexpr std::uint64_t data_row_flag = 4;
 
 [[nodiscard]] flat_list_row flatten(const list_row& row) noexcept {
     return {row.node, row.revision, row.listing,
-            (row.is_dismissed ? dismissed_row_flag : 0) | (row.can_vote ? voting_row_flag : 0)};
+            (row.is_dismissed ? dismissed_row_flag : 0) | (row.can_vote ? voting_row_flag : 0) |
+                (row.keeps_data ? data_row_flag : 0)};
 }
 
 [[nodiscard]] list_row expand(const flat_list_row& row, std::string_view address) {
@@ -34,7 +36,8 @@ constexpr std::uint64_t voting_row_flag = 2;
             .listing = row.listing,
             .address = std::string(address),
             .can_vote = (row.flags & voting_row_flag) != 0,
-            .is_dismissed = (row.flags & dismissed_row_flag) != 0};
+            .is_dismissed = (row.flags & dismissed_row_flag) != 0,
+            .keeps_data = (row.flags & data_row_flag) != 0};
 }
 
 void check_list_rows(std::string_view place, std::span<const list_row> all, const limits& bounds) {

@@ -28,6 +28,8 @@ struct list_row {
     bool can_vote = false;
     /// True if the node was removed for good.
     bool is_dismissed = false;
+    /// True if the node keeps its objects on disk. In a list, only the rows of members have this flag.
+    bool keeps_data = false;
 
     [[nodiscard]] bool is_member() const noexcept { return listing % 2 == 0; }
 

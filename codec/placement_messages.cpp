@@ -56,13 +56,13 @@ frame encode(const placement_copies& message, const limits& bounds) {
     detail::message_builder out(placement_copies::kind, bounds, std::span(rows).size_bytes());
     const auto copies = out.rows<wire::PlacementCopy, wire::PlacementCopy>(rows);
     return out.finish(wire::CreatePlacementCopies(out.flat(), message.space, message.groups, message.factor,
-                                                  message.view, copies));
+                                                  message.view, copies, message.is_leaving));
 }
 
 template <>
 placement_copies decode<placement_copies>(std::span<const std::byte> payload, const limits& bounds) {
     const auto& flat = detail::verified<wire::PlacementCopies>(placement_copies::kind, payload, bounds);
-    placement_copies message{flat.space(), flat.groups(), flat.factor(), flat.view()};
+    placement_copies message{flat.space(), flat.groups(), flat.factor(), flat.view(), {}, flat.is_leaving()};
     for (const auto& row : detail::rows<wire::PlacementCopy>("placement_copies.copies", flat.copies())) {
         message.copies.push_back({row.group(),
                                   checked_enum("placement_copies.stage", row.stage(), copy_stage::loaded),

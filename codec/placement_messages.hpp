@@ -50,10 +50,13 @@ struct placement_copies {
     std::uint64_t space = 0;
     std::uint32_t groups = 0;
     std::uint32_t factor = 0;
-    /// A hash of the sender's member list; 0 if further messages follow at once.
+    /// A hash of the nodes among which the sender chooses the holders; 0 if further messages follow at once.
     std::uint64_t view = 0;
     /// Each group is below `groups`.
     std::vector<placement_copy> copies = {};
+    /// True if the sender is about to leave the member list, and wants other members to hold its groups. Ignored if
+    /// `view` is 0.
+    bool is_leaving = false;
 
     friend bool operator==(const placement_copies&, const placement_copies&) = default;
 };

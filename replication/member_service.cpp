@@ -205,7 +205,7 @@ std::string member_service::parts::diagnose() const {
         }
     }
     if (exchange.is_leaving() && !exchange.has_handed_over()) {
-        return "too few members have all data of this node" + missing;
+        return exchange.handover_obstacle() + missing;
     }
     return "the voters have not agreed on the change" + (has_member(list, exchange.self()) ? missing : "");
 }
@@ -332,7 +332,9 @@ net::task<list_outcome> member_service::leave(net::nanoseconds timeout) {
                                               : "no other member can vote: add one with a disk first");
         }
         if (lists.has_handed_over() && !has_member(lists.current(), lists.self())) {
-            return list_outcome::committed(lists.current().number);
+            list_outcome left = list_outcome::committed(lists.current().number);
+            left.reason = lists.has_left_with_last_disk() ? list_exchange::last_disk_warning : "";
+            return left;
         }
         return std::nullopt;
     };

@@ -71,7 +71,7 @@ struct [[nodiscard]] list_outcome {
     result kind = result::unknown;
     /// The number of a list that contains the change; 0 unless the change was committed.
     std::uint64_t number = 0;
-    /// The reason, unless the change was committed.
+    /// The reason, unless the change was committed. A committed leave() may have a warning here.
     std::string reason = {};
 
     static list_outcome committed(std::uint64_t number) { return {result::committed, number}; }
@@ -136,10 +136,14 @@ public:
     /// is full. To wait for the data, too, use node::caught_up().
     [[nodiscard]] net::task<list_outcome> until_joined(net::nanoseconds timeout = default_timeout);
 
-    /// Refuses further writes with errc::stopping, hands this node's data to a majority of the other members, and takes
-    /// the node off the list for good. Rejected if no other member can vote, even if the last one leaves during the
-    /// call; the node then accepts writes again. If the outcome is unknown, the node still refuses writes and goes on
-    /// leaving; call again to wait. A restarted node joins again.
+    /// Refuses further writes with errc::stopping, hands over this node's data, and takes the node off the list for
+    /// good. Key groups move to their new holders. All other objects must reach every linked member, and a majority of
+    /// the other members. If this node keeps its objects on disk, the same holds for the disks of the members that do so,
+    /// too. If there is no such member, the node leaves only departure::for_now, and the outcome has a warning.
+    ///
+    /// Rejected if no other member can vote, even if the last one leaves during the call; the node then accepts writes
+    /// again. If the outcome is unknown, the node still refuses writes and goes on leaving; call again to wait. A
+    /// restarted node joins again.
     [[nodiscard]] net::task<list_outcome> leave(net::nanoseconds timeout = default_timeout);
 
     /// Takes an unreachable node off the list, so that the others no longer wait for it. If the node returns, it joins

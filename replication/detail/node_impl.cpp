@@ -141,6 +141,9 @@ void node_impl::add(protocol& added) {
     if (std::ranges::count(added.kinds(), codec::frame_kind::conflict_request) > 0) {
         mesh_.announce_feature(codec::feature::conflicts);
     }
+    if (const auto* const host = dynamic_cast<const placement::domain_host*>(&added)) {
+        domain_hosts_.push_back(host);
+    }
     if (auto* const source = dynamic_cast<member_source*>(&added)) {
         set_source(*source);
     }

@@ -207,6 +207,14 @@ private:
     void close_link(link_id link, const std::string& why) override;
     [[nodiscard]] std::optional<crdt::version_vector> refuse_writes() override;
     void accept_writes() noexcept override;
+    [[nodiscard]] bool holds_key_groups() const noexcept override;
+
+    [[nodiscard]] bool keeps_data() const noexcept override { return disk_.has_value(); }
+
+    [[nodiscard]] bool is_durable_at(const crdt::replica_id& peer,
+                                     const crdt::version_vector& batches) const noexcept override {
+        return durable_.is_durable_at(peer, batches);
+    }
 
     bool dial(const std::string& address) override { return mesh_.dial(address); }
 
@@ -244,6 +252,7 @@ private:
     object_store objects_;
     delta_machine delta_;
     const placement::domain_settings domains_;
+    std::vector<const placement::domain_host*> domain_hosts_;
     anti_entropy repair_;
     timed_protocol timed_repair_;
     durable_vectors durable_;

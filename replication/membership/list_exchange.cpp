@@ -79,6 +79,7 @@ void list_exchange::use(codec::agreed_list list) {
 }
 
 void list_exchange::adopt(codec::agreed_list list, protocol_output& out) {
+    const bool was_member = has_member(current_, self_);
     current_ = std::move(list);
     has_adopted_ = is_unsettled_ = true;
     retry_due_ = {};
@@ -100,6 +101,9 @@ void list_exchange::adopt(codec::agreed_list list, protocol_output& out) {
                     std::to_string(count_members(current_)) + " members" +
                     (has_member(current_, self_) ? "" : ", but not this node"),
                 {{"list", current_.number}, {"members", count_members(current_)}});
+    }
+    if (was_member && has_left_with_last_disk()) {
+        out.log(net::log_level::warning, "left_for_now", std::string(last_disk_warning));
     }
     changed_();
 }
@@ -166,7 +170,7 @@ std::string list_exchange::founding_obstacle() const {
 
 codec::agreed_list list_exchange::draft_first() const {
     codec::agreed_list first = first_list(*others_);
-    put_row(first, joining_row(first, self_, address_, can_vote_));
+    put_row(first, own_row(first));
     return first;
 }
 

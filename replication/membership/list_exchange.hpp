@@ -17,6 +17,7 @@
 
 #include <phoenix/codec/list_messages.hpp>
 #include <phoenix/replication/core/protocol.hpp>
+#include <phoenix/replication/membership/departure.hpp>
 #include <phoenix/replication/membership/member_source.hpp>
 #include <phoenix/replication/membership/membership_client.hpp>
 #include <phoenix/replication/telemetry/metric_writer.hpp>
@@ -29,6 +30,8 @@
 #include <set>
 #include <span>
 #include <string>
+#include <string_view>
+#include <vector>
 
 namespace phoenix::replication {
 
@@ -42,6 +45,11 @@ public:
 
     /// The pause between two attempts of a request.
     static constexpr net::nanoseconds retry_interval = std::chrono::milliseconds(250);
+
+    /// The advice for a node for which has_left_with_last_disk() is true.
+    static constexpr std::string_view last_disk_warning =
+        "no other member keeps data on disk, so keep the directory of this node. Counters are not folded, "
+        "and pinned objects are not forgotten, until this node returns or is removed for good";
 
     /// `address` and `can_vote` are the values for this node's row. `changed` is called after a list or a request has
     /// arrived, and after a list was adopted.
@@ -70,11 +78,11 @@ public:
     /// Returns the requests that have arrived since the last call. A node that cannot vote collects none.
     [[nodiscard]] requests take_requests() noexcept;
 
-    /// Refuses all further writes. Requests this node's removal once a majority of the other members have all of its
-    /// data. If no other member can vote any more, the node stays, and accepts writes again.
+    /// Refuses all further writes, and requests this node's removal once it has handed over its data
+    /// (member_service::leave). If no other member can vote any more, the node stays, and accepts writes again.
     void leave();
 
-    [[nodiscard]] bool is_leaving() const noexcept { return is_leaving_; }
+    [[nodiscard]] bool is_leaving() const noexcept override { return is_leaving_; }
 
     [[nodiscard]] bool has_handed_over() const noexcept override { return has_handed_over_; }
 
@@ -85,6 +93,12 @@ public:
     /// Returns the number of the list that a node uses. Returns nothing if there is no open link to that node, or if
     /// the node does not support lists.
     [[nodiscard]] std::optional<std::uint64_t> list_at(std::uint64_t node) const noexcept;
+
+    /// Returns the reason why a leaving node has not handed over its data yet.
+    [[nodiscard]] std::string handover_obstacle() const;
+
+    /// True if this node has left, and was the last member that keeps its objects on disk.
+    [[nodiscard]] bool has_left_with_last_disk() const;
 
     /// Returns the reason why this node cannot propose the first list; empty if it can.
     [[nodiscard]] std::string founding_obstacle() const;
@@ -138,10 +152,19 @@ private:
     void open_if_admitted(link_id id, link_state& link);
     [[nodiscard]] bool may_link(std::uint64_t node) const noexcept;
     [[nodiscard]] bool is_foreign(const link_state& link) const noexcept;
+    /// Returns the request that gives this node an up-to-date row in a list.
+    [[nodiscard]] codec::list_row own_row(const codec::agreed_list& in) const;
     [[nodiscard]] std::optional<codec::list_row> own_request() const;
     void advance_leaving();
     /// Sets `to_hand_over_` if it is missing. Returns true once enough members have these batches.
     [[nodiscard]] bool try_hand_over();
+    /// True if all linked nodes among `members` pass the test, and so does a majority of `members`.
+    [[nodiscard]] bool is_held_by(const std::vector<std::uint64_t>& members,
+                                  const std::function<bool(std::uint64_t)>& holds) const;
+    /// Returns the members whose disks need this node's data; none if this node keeps no data on disk itself.
+    [[nodiscard]] std::vector<std::uint64_t> other_disks() const;
+    /// True if a member would have `to_hand_over_` after a crash. Precondition: `to_hand_over_` is set.
+    [[nodiscard]] bool is_on_disk_of(std::uint64_t node) const noexcept;
     void cancel_leaving(protocol_output& out);
     void send_requests(protocol_output& out);
     void check() const noexcept;
@@ -177,6 +200,8 @@ private:
     std::optional<crdt::version_vector> to_hand_over_;
     bool is_in_second_round_ = false;
     bool has_handed_over_ = false;
+    /// Decided when the handover ends.
+    departure departure_ = departure::for_good;
     /// False as long as no link or list has changed since the last tick().
     bool is_unsettled_ = false;
 };

@@ -9,6 +9,11 @@
 
 namespace phoenix::replication {
 
+codec::list_row list_exchange::own_row(const codec::agreed_list& in) const {
+    return joining_row(
+        in, {.node = self_, .address = address_, .can_vote = can_vote_, .keeps_data = node_->keeps_data()});
+}
+
 std::optional<codec::list_row> list_exchange::own_request() const {
     // The row of an overtaken process belongs to its successor.
     if (current_.number == 0 || node_->is_overtaken()) {
@@ -16,13 +21,17 @@ std::optional<codec::list_row> list_exchange::own_request() const {
     }
     const codec::list_row* const own = find_row(current_, self_);
     const bool is_member = own != nullptr && own->is_member();
-    if (has_handed_over_) {
-        return is_member ? std::optional(removing_row(*own, departure::for_good)) : std::nullopt;
+    if (!has_handed_over_) {
+        const bool is_up_to_date = is_member && own->address == address_ && own->can_vote == can_vote_ &&
+                                   own->keeps_data == node_->keeps_data();
+        return is_up_to_date ? std::nullopt : std::optional(own_row(current_));
     }
-    if (is_member && own->address == address_ && own->can_vote == can_vote_) {
+    if (!is_member) {
         return std::nullopt;
     }
-    return joining_row(current_, self_, address_, can_vote_);
+    codec::list_row removed = removing_row(*own, departure_);
+    removed.keeps_data = node_->keeps_data();
+    return removed;
 }
 
 void list_exchange::request(const codec::list_row& wanted) {
@@ -96,13 +105,24 @@ void list_exchange::leave() {
 }
 
 void list_exchange::advance_leaving() {
+    if (node_->holds_key_groups()) {
+        is_in_second_round_ = false;
+        return;
+    }
     // The first round may take long, and the node acknowledges further writes meanwhile. A second round hands these
     // over. Waiting until nothing is left would never end while the others keep writing.
     if (!is_in_second_round_ && try_hand_over()) {
         is_in_second_round_ = true;
         to_hand_over_.reset();
     }
-    if (is_in_second_round_ && try_hand_over()) {
+    if (!is_in_second_round_ || !try_hand_over()) {
+        return;
+    }
+    // If the data stayed only in the memory of the others, their crash would lose durable writes. This node could then
+    // also return with changes that no member has. So without another disk, the members must expect its return.
+    const std::vector<std::uint64_t> disks = other_disks();
+    if (disks.empty() || is_held_by(disks, [this](std::uint64_t node) { return is_on_disk_of(node); })) {
+        departure_ = node_->keeps_data() && disks.empty() ? departure::for_now : departure::for_good;
         has_handed_over_ = true;
         retry_due_ = {};
     }
@@ -117,18 +137,58 @@ bool list_exchange::try_hand_over() {
     if (!to_hand_over_ || !has_member(current_, self_)) {
         return false;
     }
-    // A majority of the remaining members is needed, so that their majority reads see all writes of this node.
-    const std::vector<std::uint64_t> remaining = other_members(others_->peers(), others_->members());
-    const auto holds = [this](std::uint64_t node) {
+    return is_held_by(other_members(others_->peers(), others_->members()), [this](std::uint64_t node) {
         const known_peer* const known = others_->peers().find(node);
         return known != nullptr && to_hand_over_->leq(known->has.entries());
+    });
+}
+
+bool list_exchange::is_held_by(const std::vector<std::uint64_t>& members,
+                               const std::function<bool(std::uint64_t)>& holds) const {
+    // A majority is needed, so that majority reads see all writes of this node. A member that has skipped objects
+    // does not count.
+    const auto counts = [&](std::uint64_t node) {
+        return holds(node) && others_->members().has_all_for(node, self_);
     };
     // The nodes of that majority may be leaving, too. So every linked member needs the data as well.
     const auto lags = [&](std::uint64_t node) {
         return list_at(node) && !holds(node);
     };
-    return 2 * static_cast<std::size_t>(std::ranges::count_if(remaining, holds)) > remaining.size() &&
-           std::ranges::none_of(remaining, lags);
+    return 2 * static_cast<std::size_t>(std::ranges::count_if(members, counts)) > members.size() &&
+           std::ranges::none_of(members, lags);
+}
+
+std::vector<std::uint64_t> list_exchange::other_disks() const {
+    return node_->keeps_data() ? other_members_with_data(current_, self_) : std::vector<std::uint64_t>();
+}
+
+bool list_exchange::is_on_disk_of(std::uint64_t node) const noexcept {
+    const known_peer* const known = others_->peers().find(node);
+    return known != nullptr && node_->is_durable_at(known->replica, *to_hand_over_);
+}
+
+std::string list_exchange::handover_obstacle() const {
+    if (node_->holds_key_groups()) {
+        return "the new holders have not taken over all key groups of this node";
+    }
+    std::string text = "too few members have all data of this node";
+    for (const std::uint64_t node : other_members(others_->peers(), others_->members())) {
+        if (!others_->members().has_all_for(node, self_)) {
+            text += "; node " + std::to_string(node) + " lacks a type or has lower limits";
+        }
+    }
+    for (const std::uint64_t node : other_disks()) {
+        if (is_in_second_round_ && to_hand_over_ && !is_on_disk_of(node)) {
+            text += "; node " + std::to_string(node) + " has not confirmed that the data is on its disk";
+        }
+    }
+    return text;
+}
+
+bool list_exchange::has_left_with_last_disk() const {
+    const codec::list_row* const own = find_row(current_, self_);
+    return has_handed_over_ && own != nullptr && !own->is_member() && !own->is_dismissed &&
+           node_->keeps_data() && (departure_ == departure::for_now || other_disks().empty());
 }
 
 void list_exchange::cancel_leaving(protocol_output& out) {

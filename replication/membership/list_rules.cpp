@@ -37,13 +37,20 @@ bool has_room_for(const codec::agreed_list& in, std::uint64_t node) noexcept {
                                     (find_row(in, node) != nullptr || in.rows.size() < list_rows_max));
 }
 
-codec::list_row joining_row(const codec::agreed_list& in, std::uint64_t node, std::string address,
-                            bool can_vote) {
-    codec::list_row wanted{.node = node, .revision = 1, .address = std::move(address), .can_vote = can_vote};
-    if (const codec::list_row* const present = find_row(in, node)) {
-        wanted.revision = present->revision + 1;
-        wanted.listing = present->listing + present->listing % 2;
+std::vector<std::uint64_t> other_members_with_data(const codec::agreed_list& in, std::uint64_t node) {
+    std::vector<std::uint64_t> found;
+    for (const codec::list_row& each : in.rows) {
+        if (each.is_member() && each.keeps_data && each.node != node) {
+            found.push_back(each.node);
+        }
     }
+    return found;
+}
+
+codec::list_row joining_row(const codec::agreed_list& in, codec::list_row wanted) {
+    const codec::list_row* const present = find_row(in, wanted.node);
+    wanted.revision = present != nullptr ? present->revision + 1 : 1;
+    wanted.listing = present != nullptr ? present->listing + present->listing % 2 : 0;
     return wanted;
 }
 
@@ -61,12 +68,15 @@ bool is_applicable(const codec::agreed_list& to, const codec::list_row& request)
            (request.is_member() ? has_room_for(to, request.node) : present != nullptr);
 }
 
-void put_row(codec::agreed_list& into, const codec::list_row& row) {
+void put_row(codec::agreed_list& into, codec::list_row row) {
+    if (!row.is_member() && std::exchange(row.keeps_data, false)) {
+        row.is_dismissed = row.is_dismissed && !other_members_with_data(into, row.node).empty();
+    }
     const auto place = std::ranges::lower_bound(into.rows, row.node, {}, &codec::list_row::node);
     if (place != into.rows.end() && place->node == row.node) {
-        *place = row;
+        *place = std::move(row);
     } else {
-        into.rows.insert(place, row);
+        into.rows.insert(place, std::move(row));
     }
 }
 
@@ -81,7 +91,7 @@ codec::agreed_list first_list(const membership& known) {
     }
     for (const std::uint64_t node : other_members(known.peers(), members)) {
         if (!has_member(first, node)) {
-            put_row(first, joining_row(first, node, {}, false));
+            put_row(first, joining_row(first, {.node = node}));
         }
     }
     return first;

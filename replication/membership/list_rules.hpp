@@ -1,6 +1,6 @@
 // The rules for reading and changing an agreed member list.
 //
-//   const codec::list_row wanted = joining_row(list, 7, "10.0.0.7:7001", true);
+//   const codec::list_row wanted = joining_row(list, {.node = 7, .address = "10.0.0.7:7001"});
 //   if (is_applicable(list, wanted)) { put_row(list, wanted); }
 //
 // A request for a change is the row that the requester wants. It applies only if its revision directly follows that of
@@ -14,6 +14,7 @@
 #include <cstddef>
 #include <cstdint>
 #include <string>
+#include <vector>
 
 namespace phoenix::replication {
 
@@ -36,17 +37,22 @@ inline constexpr std::size_t list_rows_max = codec::limits().peers_max;
 /// True if the list contains the node, or can take it without exceeding a limit.
 [[nodiscard]] bool has_room_for(const codec::agreed_list& in, std::uint64_t node) noexcept;
 
-/// Returns the request that adds a node, or updates its row.
-[[nodiscard]] codec::list_row joining_row(const codec::agreed_list& in, std::uint64_t node,
-                                          std::string address, bool can_vote);
+/// Returns the members other than `node` that keep their objects on disk, ascending.
+[[nodiscard]] std::vector<std::uint64_t> other_members_with_data(const codec::agreed_list& in,
+                                                                 std::uint64_t node);
+
+/// Returns the request that adds a node, or updates its row: `wanted` with the next revision and a member's listing.
+[[nodiscard]] codec::list_row joining_row(const codec::agreed_list& in, codec::list_row wanted);
 
 /// Returns the request that removes the node of the row `present`.
 [[nodiscard]] codec::list_row removing_row(const codec::list_row& present, departure how);
 
 [[nodiscard]] bool is_applicable(const codec::agreed_list& to, const codec::list_row& request) noexcept;
 
-/// Adds a row, or replaces the row of the same node.
-void put_row(codec::agreed_list& into, const codec::list_row& row);
+/// Adds a row, or replaces the row of the same node. A removal with `keeps_data` is the request of a leaving node. It
+/// counts as departure::for_good only if another member keeps its objects on disk: two nodes may have handed their data
+/// to each other.
+void put_row(codec::agreed_list& into, codec::list_row row);
 
 /// Returns a list of the members and former members that a node knows. The list has no number and no addresses.
 [[nodiscard]] codec::agreed_list first_list(const membership& known);

@@ -50,6 +50,16 @@ public:
     virtual void accept_writes() noexcept = 0;
 
     [[nodiscard]] virtual bool is_overtaken() const noexcept = 0;
+
+    /// True while the node has key groups (placement/README.md) that no other holders have taken over.
+    [[nodiscard]] virtual bool holds_key_groups() const noexcept = 0;
+
+    /// True if the node keeps its objects on disk.
+    [[nodiscard]] virtual bool keeps_data() const noexcept = 0;
+
+    /// True if the process `peer` is linked, and would have all of these batches after a crash.
+    [[nodiscard]] virtual bool is_durable_at(const crdt::replica_id& peer,
+                                             const crdt::version_vector& batches) const noexcept = 0;
 };
 
 class member_source {
@@ -58,6 +68,8 @@ public:
 
     /// Called once, by node::add().
     virtual void set_node(member_host& node) = 0;
+
+    [[nodiscard]] virtual bool is_leaving() const noexcept = 0;
 
     /// True if this node is leaving, and enough members have its data.
     [[nodiscard]] virtual bool has_handed_over() const noexcept = 0;

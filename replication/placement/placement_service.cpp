@@ -34,8 +34,9 @@ struct placement_service::parts {
     detail::request_client client{shared};
     std::map<std::uint64_t, hosted_space> spaces;
     /// The node's condition at the last observe_node(): the changes of its member list, its number of peers, its
-    /// identity, its phase, and whether it was overtaken.
-    std::optional<std::tuple<std::uint64_t, std::size_t, crdt::replica_id, codec::node_phase, bool>> observed;
+    /// identity, its phase, whether it is leaving, and whether it is retiring.
+    std::optional<std::tuple<std::uint64_t, std::size_t, crdt::replica_id, codec::node_phase, bool, bool>>
+        observed;
 };
 
 placement_service::placement_service(const placement_options& how) : parts_(std::make_unique<parts>()) {
@@ -98,8 +99,11 @@ void placement_service::attach_detector(const failure_detector& detector) {
 void placement_service::observe_node(net::monotonic_time now) {
     detail::service_state& shared = parts_->shared;
     const member_list& list = others_->members();
+    shared.is_leaving = shared.node.is_leaving();
+    shared.is_retiring = others_->phase() == codec::node_phase::stopping || shared.node.is_overtaken() ||
+                         shared.node.has_handed_over();
     const std::tuple condition(list.changes().count(), others_->peers().all().size(), *node_self_,
-                               others_->phase(), shared.node.is_overtaken());
+                               others_->phase(), shared.is_leaving, shared.is_retiring);
     if (parts_->observed == condition) {
         return;
     }
@@ -109,10 +113,8 @@ void placement_service::observe_node(net::monotonic_time now) {
     }
     const bool was_alone = shared.members.size() == 1 && members.size() > 1;
     shared.self = *node_self_;
-    shared.view = crdt::bytes_hash(members) | 1U;
     shared.members = std::move(members);
     shared.has_started = shared.has_started || others_->phase() == codec::node_phase::open;
-    shared.is_retiring = others_->phase() == codec::node_phase::stopping || shared.node.is_overtaken();
     shared.key_bytes_max = list.lowest_limits(shared.node.delta.frames).key_bytes_max;
     shared.members_without.clear();
     for (const std::uint64_t type : shared.node.types.ids()) {
@@ -213,6 +215,11 @@ std::uint64_t placement_service::bulk_window() const noexcept {
 bool placement_service::delays_stop() const noexcept {
     return std::ranges::any_of(parts_->spaces,
                                [](const auto& each) { return each.second.machine.delays_stop(); });
+}
+
+bool placement_service::delays_leaving() const noexcept {
+    return std::ranges::any_of(parts_->spaces,
+                               [](const auto& each) { return each.second.machine.delays_leaving(); });
 }
 
 void placement_service::write_metrics(telemetry::metric_writer& out) const {

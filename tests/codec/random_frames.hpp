@@ -232,7 +232,8 @@ inline barrier some(random_frames& from) {
 }
 
 [[nodiscard]] inline list_row some_list_row(random_frames& from, std::uint64_t node) {
-    return {node, from.number(), from.number(), from.text(from.below(20)), from.coin(), from.coin()};
+    return {node,        from.number(), from.number(), from.text(from.below(20)),
+            from.coin(), from.coin(),   from.coin()};
 }
 
 template <>
@@ -313,8 +314,12 @@ inline conflict_reply some(random_frames& from) {
 
 template <>
 inline placement_copies some(random_frames& from) {
-    placement_copies made{from.number(), static_cast<std::uint32_t>(1 + from.below(4096)),
-                          static_cast<std::uint32_t>(from.below(9)), from.number()};
+    placement_copies made{from.number(),
+                          static_cast<std::uint32_t>(1 + from.below(4096)),
+                          static_cast<std::uint32_t>(from.below(9)),
+                          from.number(),
+                          {},
+                          from.coin()};
     for (std::size_t left = from.below(4); left > 0; --left) {
         made.copies.push_back({static_cast<std::uint32_t>(from.below(made.groups)),
                                static_cast<copy_stage>(from.below(4)), from.coin(), from.coin(),

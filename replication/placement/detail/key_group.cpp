@@ -27,7 +27,7 @@ constexpr std::uint64_t copies_max = 1024;
 void key_group::reassign(net::monotonic_time now, bool was_alone) {
     const service_state& shared = space_.shared;
     const std::vector<std::uint64_t> before =
-        std::exchange(holders_, holders_of(space_.id, number_, shared.members, space_.options.factor));
+        std::exchange(holders_, holders_of(space_.id, number_, space_.candidates, space_.options.factor));
     const bool was_holder =
         std::exchange(is_holder_, shared.has_started && !shared.is_retiring &&
                                       std::ranges::binary_search(holders_, shared.self.node));
@@ -98,9 +98,10 @@ net::monotonic_time key_group::tick(net::monotonic_time now, bool is_in_use, ann
     net::monotonic_time due = net::no_deadline;
     if (domain_ != nullptr) {
         update_channels(now);
+        is_dispensable_ = !is_holder_ && is_handed_over(now) && !is_in_use;
         if (is_holder_) {
             advance_loading(now);
-        } else if (is_handed_over(now) && !is_in_use && copies_ < copies_max) {
+        } else if (is_dispensable_ && copies_ < copies_max) {
             drop_copy();
         }
     }

@@ -71,6 +71,11 @@ public:
     /// True while a peer with a channel lacks batches that this node had when it gave up the group.
     [[nodiscard]] bool is_handing_over() const noexcept;
 
+    /// True if this node is a holder, or has a copy that the holders have not taken over.
+    [[nodiscard]] bool is_needed() const noexcept {
+        return is_holder_ || (stage() != codec::copy_stage::absent && !is_dispensable_);
+    }
+
     [[nodiscard]] group_status status() const;
 
 private:
@@ -120,6 +125,8 @@ private:
     vector_probe load_probe_;
     /// Set only while this node is not a holder.
     std::optional<handover> handover_;
+    /// True if the copy could have been dropped in the last tick.
+    bool is_dispensable_ = false;
 };
 
 } // namespace phoenix::replication::placement::detail

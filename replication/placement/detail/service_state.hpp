@@ -54,14 +54,14 @@ struct service_state {
     crdt::replica_id self;
     /// Ascending. This node is missing if it is not a member.
     std::vector<std::uint64_t> members;
-    /// A hash of `members`; 0 before the first tick.
-    std::uint64_t view = 0;
     std::map<std::uint64_t, std::uint64_t> members_without;
     /// The longest key that all members accept.
     std::size_t key_bytes_max = 0;
     /// True once the node has caught up with its peers. Until then, its member list may be incomplete.
     bool has_started = false;
-    /// True if the node is stopping or was overtaken. It then gives up its groups.
+    /// True if the node is about to leave the member list. Its groups then move to other members.
+    bool is_leaving = false;
+    /// True if the node is stopping, was overtaken, or has asked to be taken off the list. It then gives up its groups.
     bool is_retiring = false;
 
     // --- Output, which the next tick passes on.
@@ -78,6 +78,10 @@ struct space_state {
     service_state& shared;
     const space_options options;
     const std::uint64_t id;
+    /// The nodes among which the holders are chosen, ascending: the members, except linked ones that are leaving.
+    std::vector<std::uint64_t> candidates = {};
+    /// A hash of `candidates`; 0 before the first tick.
+    std::uint64_t view = 0;
     /// The other members that have not announced the same view as this node, ascending; and the number of them that
     /// have announced no view at all.
     std::vector<std::uint64_t> awaited = {};

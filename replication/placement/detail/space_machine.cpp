@@ -33,9 +33,27 @@ space_machine::space_machine(service_state& shared, const space_options& how)
 
 void space_machine::reassign(net::monotonic_time now, bool was_alone) {
     is_census_due_ = true;
+    space_.candidates = find_candidates();
+    space_.view = crdt::bytes_hash(space_.candidates) | 1U;
     for (slot& each : slots_) {
         each.group.reassign(now, was_alone);
     }
+}
+
+std::vector<std::uint64_t> space_machine::find_candidates() const {
+    // A leaving node is left out only while it is linked. So its copies are known, and a new holder waits for them.
+    std::map<std::uint64_t, bool> is_leaving;
+    for (const auto& [link, peer] : links_) {
+        is_leaving[shared().links.at(link).process.replica.node] = peer.is_leaving;
+    }
+    is_leaving[shared().self.node] = shared().is_leaving;
+    std::vector<std::uint64_t> found = shared().members;
+    std::erase_if(found, [&](std::uint64_t node) { return is_leaving[node]; });
+    // If all members want to leave, one of them must wait until the others are gone.
+    if (found.empty() && !shared().members.empty()) {
+        found.push_back(shared().members.front());
+    }
+    return found;
 }
 
 void space_machine::link_up(link_id link) {
@@ -75,7 +93,9 @@ void space_machine::receive(net::monotonic_time now, link_id link, const codec::
         schedule(each.group, at_once);
         slots_[each.group].group.receive(now, link, each);
     }
-    if (message.view != 0 && std::exchange(from.view, message.view) != message.view) {
+    if (message.view != 0 && (from.view != message.view || from.is_leaving != message.is_leaving)) {
+        from.view = message.view;
+        from.is_leaving = message.is_leaving;
         is_census_due_ = true;
     }
 }
@@ -121,7 +141,7 @@ void space_machine::take_census() {
         }
     }
     for (const std::uint64_t node : shared().members) {
-        if (node != shared().self.node && views[node] != shared().view) {
+        if (node != shared().self.node && views[node] != space_.view) {
             space_.awaited.push_back(node);
             space_.unreachable += views[node] == 0 ? 1 : 0;
         }
@@ -135,6 +155,9 @@ void space_machine::take_census() {
 void space_machine::tick(net::monotonic_time now, protocol_output& out) {
     const bool has_changed = is_census_due_;
     if (has_changed) {
+        if (find_candidates() != space_.candidates) {
+            reassign(now, false);
+        }
         take_census();
     }
     std::vector<std::uint32_t> due;
@@ -176,14 +199,17 @@ void space_machine::tick_group(net::monotonic_time now, std::uint32_t group) {
 void space_machine::send_announcements(protocol_output& out) {
     for (auto& [link, peer] : links_) {
         std::span<const codec::placement_copy> rest = news_[link];
-        while (!rest.empty() || peer.told_view != shared().view) {
+        while (!rest.empty() || peer.told_view != space_.view || peer.told_leaving != shared().is_leaving) {
             const auto page = rest.first(std::min(rest.size(), codec::placement_copies::page_size));
             rest = rest.subspan(page.size());
-            peer.told_view = rest.empty() ? shared().view : 0;
-            out.send(
-                link,
-                codec::encode(codec::placement_copies{
-                    id(), options().groups, options().factor, peer.told_view, {page.begin(), page.end()}}));
+            peer.told_view = rest.empty() ? space_.view : 0;
+            peer.told_leaving = shared().is_leaving;
+            out.send(link, codec::encode(codec::placement_copies{id(),
+                                                                 options().groups,
+                                                                 options().factor,
+                                                                 peer.told_view,
+                                                                 {page.begin(), page.end()},
+                                                                 peer.told_leaving}));
         }
     }
     news_.clear();
@@ -201,6 +227,10 @@ net::monotonic_time space_machine::next_tick() const noexcept {
 bool space_machine::delays_stop() const noexcept {
     return std::ranges::any_of(
         slots_, [](const slot& each) { return each.group.is_handing_over() || !each.requests.empty(); });
+}
+
+bool space_machine::delays_leaving() const noexcept {
+    return std::ranges::any_of(slots_, [](const slot& each) { return each.group.is_needed(); });
 }
 
 void space_machine::expect_node() const {

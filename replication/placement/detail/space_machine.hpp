@@ -43,6 +43,9 @@ public:
 
     [[nodiscard]] bool delays_stop() const noexcept;
 
+    /// True if the node is a holder of any group, or has a copy that the holders still need.
+    [[nodiscard]] bool delays_leaving() const noexcept;
+
     /// Throws errc::invalid_options unless the service was added to a node.
     void expect_node() const;
 
@@ -75,11 +78,15 @@ private:
         /// The last view that was announced in each direction; 0 before the first.
         std::uint64_t view = 0;
         std::uint64_t told_view = 0;
+        /// The last value of codec::placement_copies::is_leaving in each direction.
+        bool is_leaving = false;
+        bool told_leaving = false;
         /// True if the peer has other options for this key space. Its announcements are then ignored.
         bool is_mismatched = false;
     };
 
     void schedule(std::uint32_t group, net::monotonic_time due);
+    [[nodiscard]] std::vector<std::uint64_t> find_candidates() const;
     /// Recounts the awaited members, and makes all groups due.
     void take_census();
     void tick_group(net::monotonic_time now, std::uint32_t group);

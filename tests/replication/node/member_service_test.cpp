@@ -1,132 +1,23 @@
-#include <phoenix/crdt/or_set.hpp>
-#include <phoenix/net/file_system.hpp>
-#include <phoenix/net/signals.hpp>
-#include <phoenix/net/sim/world.hpp>
 #include <phoenix/net/sleep.hpp>
 #include <phoenix/net/when_any.hpp>
-#include <phoenix/net/with_scope.hpp>
 #include <phoenix/replication/core/error.hpp>
-#include <phoenix/replication/core/scope_exit.hpp>
-#include <phoenix/replication/durability/data_directory.hpp>
 #include <phoenix/replication/level.hpp>
-#include <phoenix/replication/member_service.hpp>
 #include <phoenix/replication/membership/list_rules.hpp>
-#include <phoenix/replication/node.hpp>
-#include <phoenix/replication/node_status.hpp>
 #include <phoenix/replication/raft/group/raft_service.hpp>
+
+#include "member_lab.hpp"
 
 #include <boost/test/unit_test.hpp>
 
 #include <array>
-#include <chrono>
 #include <csignal>
-#include <deque>
 #include <optional>
-#include <set>
 #include <string>
 #include <system_error>
-#include <vector>
 
-namespace phoenix::replication {
+namespace phoenix::replication::listed {
+
 namespace {
-namespace listed {
-
-using namespace std::chrono_literals;
-using names = crdt::or_set<std::string>;
-using ids = std::vector<std::uint64_t>;
-
-enum class equipment : std::uint8_t { disk, memory, no_service };
-
-/// A simulated machine. Its settings apply from the next start on.
-struct host {
-    std::uint64_t id = 0;
-    equipment has = equipment::disk;
-    std::vector<std::string> peers = {};
-    std::uint16_t port = 7000;
-    /// Changing the directory empties the disk.
-    std::string directory = "/first";
-    /// If true, the file with the member list is deleted.
-    bool forgets_list = false;
-    delta_options delta = {};
-    net::sim::node* machine = nullptr;
-    node* self = nullptr;
-    member_service* members = nullptr;
-    /// The events of all log records.
-    std::set<std::string> events = {};
-
-    [[nodiscard]] std::string address() const {
-        return "10.0.0." + std::to_string(id) + ":" + std::to_string(port);
-    }
-
-    [[nodiscard]] ids listed() const {
-        ids all;
-        for (const members_status::member& each : members->status().members) {
-            all.push_back(each.node);
-        }
-        return all;
-    }
-
-    void write(const std::string& key) const {
-        self->open<names>(key).edit([](auto set) { set.add("tea"); });
-    }
-
-    [[nodiscard]] bool holds(const std::string& key) const { return self->open<names>(key)->contains("tea"); }
-
-    [[nodiscard]] std::size_t links() const { return self->status().links.size(); }
-
-    [[nodiscard]] bool has_logged(const std::string& event) const { return events.contains(event); }
-};
-
-net::task<> run_parts(net::scope& children, host* own, raft::raft_service* voting) {
-    children.spawn(own->self->run());
-    if (own->has == equipment::disk) {
-        children.spawn(voting->run());
-    }
-    if (own->has != equipment::no_service) {
-        children.spawn(own->members->run());
-    }
-    co_await children.join();
-}
-
-net::task<> run_host(net::loop& here, host* own) {
-    const bool has_disk = own->has == equipment::disk;
-    const bool has_directory = co_await exists(own->directory + "/disk");
-    if (has_disk && !has_directory) {
-        co_await net::create_directory(own->directory);
-    }
-    if (has_directory && own->forgets_list) {
-        co_await net::remove_file(own->directory + "/members");
-    }
-    raft::service_options raft_how{.directory = own->directory};
-    raft_how.log.journal.segment_bytes = 16UL * 1024;
-    raft::raft_service voting(here, own->id, raft_how);
-    const member_options how{
-        .address = own->address(), .directory = has_disk ? own->directory : "", .voters_max = 3};
-    member_service members(here, how, has_disk ? &voting : nullptr);
-    type_registry types;
-    types.add<names>("names");
-    node self(here, std::move(types),
-              {.id = own->id,
-               .cluster = "tea",
-               .secret = "a secret of some length",
-               .listen = net::endpoint::any_v4(own->port),
-               .peers = own->peers,
-               .delta = own->delta});
-    if (has_disk) {
-        self.add(voting);
-    }
-    if (own->has != equipment::no_service) {
-        self.add(members.exchange());
-    }
-    own->self = &self;
-    own->members = &members;
-    const scope_exit at_end([own] { own->self = nullptr; });
-    co_await net::when_any(net::until_signal(), net::with_scope(&run_parts, own, &voting));
-}
-
-net::task<> store_outcome(net::task<list_outcome> change, std::optional<list_outcome>* into) {
-    *into = co_await std::move(change);
-}
 
 net::task<> until_voter(const member_service* members) {
     while (members->status().voters.empty()) {
@@ -138,62 +29,7 @@ net::task<> found_until_group_exists(member_service* members, std::optional<list
     co_await net::when_any(store_outcome(members->found(), into), until_voter(members));
 }
 
-struct lab {
-    /// Starts a node that knows at most one address.
-    host& add(equipment has, const host* through = nullptr) {
-        host& added = hosts.emplace_back(host{hosts.size() + 1, has});
-        added.delta = delta;
-        if (through != nullptr) {
-            added.peers = {through->address()};
-        }
-        net::loop_options logged;
-        logged.log.sink = [&added](const net::log_record& each) {
-            added.events.emplace(each.event);
-        };
-        added.machine =
-            &all.add_node([&added](net::sim::node& on) { return run_host(on.here(), &added); }, logged);
-        all.run_for(1s);
-        return added;
-    }
-
-    /// Founds a list on node 1, and lets further nodes join through it.
-    void found(std::initializer_list<equipment> others) {
-        const host& first = add(equipment::disk);
-        BOOST_REQUIRE(finish(first, first.members->found()).is_committed());
-        for (const equipment has : others) {
-            add(has, &first);
-        }
-        all.run_for(4s);
-    }
-
-    list_outcome finish(const host& on, net::task<list_outcome> change) {
-        std::optional<list_outcome> found;
-        on.machine->here().spawn(store_outcome(std::move(change), &found));
-        BOOST_REQUIRE(all.run_until([&] { return found.has_value(); }, 1min));
-        return found.value_or(list_outcome());
-    }
-
-    void restart(const host& which) {
-        all.kill(*which.machine);
-        all.run_for(10ms);
-        all.start(*which.machine);
-    }
-
-    host& operator[](std::size_t id) { return hosts.at(id - 1); }
-
-    /// Applies to the nodes that are added from now on.
-    delta_options delta;
-    std::deque<host> hosts;
-    net::sim::world all{1};
-};
-
-[[nodiscard]] bool is_outcome(const list_outcome& found, list_outcome::result kind, std::string_view reason) {
-    BOOST_TEST_INFO(found.reason);
-    return found.kind == kind && found.reason.find(reason) != std::string::npos;
-}
-
-using enum equipment;
-using enum list_outcome::result;
+} // namespace
 
 BOOST_AUTO_TEST_SUITE(member_service_test)
 
@@ -507,113 +343,6 @@ BOOST_AUTO_TEST_CASE(voters_find_each_other_after_all_of_them_have_moved) {
     BOOST_TEST(here[4].self->status().targets.size() == 4U); // the new addresses, and its configured peer
 }
 
-BOOST_AUTO_TEST_CASE(a_leaving_leader_hands_over_its_writes_and_its_vote) {
-    lab here;
-    here.found({disk, memory});
-    const host& first = here[1];
-    here.all.cut(*first.machine, *here[3].machine);
-    first.write("last");
-    first.self->cut(2);
-    BOOST_TEST(is_outcome(here.finish(first, first.members->leave(1s)), unknown, "too few members have"));
-    BOOST_CHECK_THROW(first.write("late"), std::system_error);
-
-    first.self->heal(2);
-    BOOST_TEST(here.finish(first, first.members->leave()).is_committed());
-    BOOST_TEST(here[3].holds("last"));
-    here.all.stop(*first.machine);
-    here.all.run_for(1500ms);
-    BOOST_TEST(!first.machine->is_up());
-
-    BOOST_TEST(
-        is_outcome(here.finish(here[2], here[2].members->leave()), rejected, "no other member can vote"));
-    BOOST_TEST(here.add(memory, &here[3]).listed() == (ids{2, 3, 4}));
-}
-
-BOOST_AUTO_TEST_CASE(if_the_last_two_voters_leave_at_once_one_stays_and_writes_again) {
-    lab here;
-    here.found({disk, memory});
-    std::optional<list_outcome> first;
-    here[1].machine->here().spawn(store_outcome(here[1].members->leave(), &first));
-    const list_outcome second = here.finish(here[2], here[2].members->leave());
-    here.all.run_for(10s);
-    const list_outcome other = first.value_or(list_outcome());
-    BOOST_TEST_REQUIRE(other.is_committed() != second.is_committed());
-    BOOST_TEST(is_outcome(second.is_committed() ? other : second, rejected, "no other member can vote"));
-
-    const host& staying = here[second.is_committed() ? 1 : 2];
-    staying.write("again");
-    const host& newcomer = here.add(disk, &staying);
-    here.all.run_for(4s);
-    BOOST_TEST(newcomer.holds("again"));
-    BOOST_TEST(staying.members->status().voters == (ids{staying.id, 4}));
-    BOOST_TEST(here.finish(staying, staying.members->leave()).is_committed());
-}
-
-BOOST_AUTO_TEST_CASE(a_leaving_node_waits_for_every_linked_member_since_a_majority_may_be_leaving_too) {
-    lab here;
-    here.found({memory, memory, memory});
-    for (const std::size_t id : {2, 3, 4}) {
-        here.all.clog(*here[id].machine, *here[1].machine);
-    }
-    here[4].write("last");
-    BOOST_TEST(is_outcome(here.finish(here[4], here[4].members->leave(1s)), unknown, "too few members have"));
-    BOOST_TEST((here[2].holds("last") && here[3].holds("last")));
-
-    here.all.unclog(*here[4].machine, *here[1].machine);
-    BOOST_TEST(here.finish(here[4], here[4].members->leave()).is_committed());
-    BOOST_TEST(here[1].holds("last"));
-}
-
-BOOST_AUTO_TEST_CASE(a_leaving_node_also_hands_over_the_writes_that_it_has_acknowledged_while_waiting) {
-    lab here;
-    here.found({memory, memory, memory, memory});
-    const host& leaving = here[5];
-    here.all.kill(*here[3].machine);
-    here.all.kill(*here[4].machine);
-    leaving.write("early");
-    BOOST_TEST(is_outcome(here.finish(leaving, leaving.members->leave(1s)), unknown, "too few members have"));
-    here.all.isolate(*here[2].machine);
-    here[1].write("late");
-    here.all.run_for(7s);
-
-    // Nodes 1 and 2 become a majority of the other members. Both have the early write, but node 2 lacks the late one.
-    BOOST_TEST(here.finish(here[1], here[1].members->remove(4)).is_committed());
-    BOOST_TEST(is_outcome(here.finish(leaving, leaving.members->leave(2s)), unknown, "too few members have"));
-    here.all.rejoin(*here[2].machine);
-    BOOST_TEST(here.finish(leaving, leaving.members->leave()).is_committed());
-    BOOST_TEST(here[2].holds("late"));
-}
-
-BOOST_AUTO_TEST_CASE(a_leaving_node_that_stops_while_it_is_listed_hands_over_later_data_too) {
-    lab here;
-    here.found({disk, memory, memory});
-    const host& leaving = here[3];
-    here.all.kill(*here[2].machine);
-    BOOST_TEST(is_outcome(here.finish(leaving, leaving.members->leave(1s)), unknown, "the voters"));
-    here[1].self->cut(3);
-    here[1].self->cut(4);
-    here[4].write("later");
-    here.all.run_for(100ms);
-    here.all.kill(*here[4].machine);
-    here.all.run_for(100ms);
-    here.all.after(1500ms, [&] { here[1].self->heal(3); });
-    here.all.stop(*leaving.machine);
-    here.all.run_for(3s);
-    BOOST_TEST(here[1].holds("later"));
-}
-
-BOOST_AUTO_TEST_CASE(of_two_voters_that_leave_at_the_same_moment_one_succeeds) {
-    lab here;
-    here.found({disk});
-    std::optional<list_outcome> first;
-    std::optional<list_outcome> second;
-    here[1].machine->here().spawn(store_outcome(here[1].members->leave(5s), &first));
-    here[2].machine->here().spawn(store_outcome(here[2].members->leave(5s), &second));
-    here.all.run_for(6s);
-    BOOST_TEST(first.value_or(list_outcome()).is_committed() !=
-               second.value_or(list_outcome()).is_committed());
-}
-
 BOOST_AUTO_TEST_CASE(a_node_gets_no_vote_while_the_list_that_removes_it_waits_for_the_disk) {
     lab here;
     here.found({memory, memory});
@@ -633,73 +362,6 @@ BOOST_AUTO_TEST_CASE(a_node_gets_no_vote_while_the_list_that_removes_it_waits_fo
     here.all.run_for(3s);
     BOOST_TEST(here[1].members->status().voters == ids{1});
     BOOST_TEST(here.add(memory, &here[2]).listed() == (ids{1, 2, 4}));
-}
-
-BOOST_AUTO_TEST_CASE(a_removed_node_that_leaves_does_not_bring_back_the_objects_of_an_interrupted_transfer) {
-    lab here;
-    here.delta.buffer_batches_max = 2;
-    here.delta.transfer_window_bytes = 1;
-    here.found({memory});
-    const host& absent = here[2];
-    const auto key = [](int i) {
-        return std::string(30'000, 'x') + std::to_string(i);
-    };
-    for (int i = 0; i < 20; ++i) {
-        here[1].write(key(i));
-        here.all.run_for(10ms);
-    }
-    here.restart(absent);
-    BOOST_TEST_REQUIRE(
-        here.all.run_until([&] { return absent.self != nullptr && absent.self->status().objects > 0; }, 1s));
-    here.all.isolate(*absent.machine);
-    here.all.run_for(7s);
-    BOOST_TEST_REQUIRE(absent.self->status().has.empty());
-    BOOST_TEST(here.finish(here[1], here[1].members->remove(2)).is_committed());
-    for (int i = 0; i < 20; ++i) {
-        here[1].self->open<names>(key(i)).remove();
-    }
-    BOOST_TEST(is_outcome(here.finish(absent, absent.members->leave(5s)), unknown, "too few members have"));
-    BOOST_TEST_REQUIRE(here[1].self->status().objects == 0U);
-
-    here.all.rejoin(*absent.machine);
-    BOOST_TEST(here.finish(absent, absent.members->leave(20s)).is_committed());
-    BOOST_TEST(here[1].self->status().objects == 0U);
-}
-
-BOOST_AUTO_TEST_CASE(a_node_can_leave_although_the_changes_that_it_handed_over_before_a_reload_are_lost) {
-    lab here;
-    here.found({memory, memory});
-    const host& absent = here[3];
-    here[1].write("deleted");
-    here.all.run_for(1s);
-    here.all.isolate(*absent.machine);
-    absent.write("lost");
-    BOOST_TEST(is_outcome(here.finish(absent, absent.members->leave(7s)), unknown, "too few members have"));
-    BOOST_TEST(here.finish(here[1], here[1].members->remove(3)).is_committed());
-    here[1].self->open<names>("deleted").remove();
-    here.all.run_for(5s);
-
-    here.all.kill(*here[2].machine);
-    here.all.rejoin(*absent.machine);
-    BOOST_TEST_REQUIRE(
-        here.all.run_until([&] { return absent.self->status().forgetting.reloads == 1; }, 15s));
-    here.restart(here[1]);
-    here.all.start(*here[2].machine);
-    BOOST_TEST(here.finish(absent, absent.members->leave(30s)).is_committed());
-}
-
-BOOST_AUTO_TEST_CASE(a_voter_that_has_left_joins_again_with_its_old_directory) {
-    lab here;
-    here.found({disk, disk});
-    for (int round = 0; round < 2; ++round) {
-        BOOST_TEST(here.finish(here[3], here[3].members->leave()).is_committed());
-        here.all.run_for(5s);
-        BOOST_TEST(here[1].listed() == (ids{1, 2}));
-
-        here.restart(here[3]);
-        here.all.run_for(5s);
-        BOOST_TEST(here[3].members->status().voters == (ids{1, 2, 3}));
-    }
 }
 
 BOOST_AUTO_TEST_CASE(an_absent_member_blocks_forgetting_until_it_is_removed_and_loses_nothing) {
@@ -817,13 +479,13 @@ BOOST_AUTO_TEST_CASE(the_failure_detector_watches_the_members_of_an_agreed_list)
 
 BOOST_AUTO_TEST_CASE(a_delayed_request_undoes_no_later_change) {
     codec::agreed_list list;
-    const codec::list_row joining = joining_row(list, 7, "tea:1", false);
+    const codec::list_row joining = joining_row(list, {.node = 7, .address = "tea:1"});
     put_row(list, joining);
     const codec::list_row removing = removing_row(joining, departure::for_now);
     BOOST_TEST(is_applicable(list, removing));
     put_row(list, removing);
     BOOST_TEST(!is_applicable(list, joining));
-    put_row(list, joining_row(list, 7, "tea:2", false));
+    put_row(list, joining_row(list, {.node = 7, .address = "tea:2"}));
     BOOST_TEST(has_member(list, 7));
     BOOST_TEST(!is_applicable(list, removing));
 }
@@ -831,16 +493,18 @@ BOOST_AUTO_TEST_CASE(a_delayed_request_undoes_no_later_change) {
 BOOST_AUTO_TEST_CASE(the_largest_list_fits_into_a_command_and_takes_no_further_node) {
     codec::agreed_list list;
     for (std::uint64_t node = 1; node <= list_members_max; ++node) {
-        put_row(list, joining_row(list, node, std::string(250, 'a') + ":7000", true));
+        put_row(
+            list,
+            joining_row(list, {.node = node, .address = std::string(250, 'a') + ":7000", .can_vote = true}));
     }
-    BOOST_TEST(!is_applicable(list, joining_row(list, 9'999, {}, false)));
+    BOOST_TEST(!is_applicable(list, joining_row(list, {.node = 9'999})));
     for (std::uint64_t node = list_members_max + 1; node <= list_rows_max; ++node) {
         put_row(list, {.node = node, .revision = 2, .listing = 1});
     }
     BOOST_TEST(codec::encode(list).payload().size() <= raft::command_bytes_max);
     put_row(list, removing_row(list.rows.front(), departure::for_good));
-    BOOST_TEST(is_applicable(list, joining_row(list, 1, {}, false)));
-    BOOST_TEST(!is_applicable(list, joining_row(list, 9'999, {}, false)));
+    BOOST_TEST(is_applicable(list, joining_row(list, {.node = 1})));
+    BOOST_TEST(!is_applicable(list, joining_row(list, {.node = 9'999})));
 }
 
 BOOST_AUTO_TEST_CASE(an_address_that_others_cannot_dial_is_refused) {
@@ -853,6 +517,4 @@ BOOST_AUTO_TEST_CASE(an_address_that_others_cannot_dial_is_refused) {
 
 BOOST_AUTO_TEST_SUITE_END()
 
-} // namespace listed
-} // namespace
-} // namespace phoenix::replication
+} // namespace phoenix::replication::listed

@@ -1,0 +1,401 @@
+// Nodes leave an agreed member list, and hand over their data, their key groups and their votes.
+#include <phoenix/net/sleep.hpp>
+#include <phoenix/replication/level.hpp>
+
+#include "member_lab.hpp"
+
+#include <boost/test/unit_test.hpp>
+
+#include <array>
+#include <optional>
+#include <string>
+#include <system_error>
+
+namespace phoenix::replication::listed {
+
+namespace {
+
+/// Increments 40 placed counters in turn, until it is told to stop.
+struct placed_load {
+    static constexpr int keys = 40;
+
+    net::task<> run(placed_counters* through) {
+        for (int next = 0; !is_stopping; ++next) {
+            const std::string key = std::to_string(next % keys);
+            const placement::write_result written =
+                co_await through->space.write(through->increment, key, 1, level::majority, 1s);
+            ++(written ? acknowledged : unacknowledged);
+            co_await net::sleep_for(2ms);
+        }
+    }
+
+    /// Adds the counters to `total`. A read that fails counts as 0.
+    net::task<> add_up(placed_counters* through) {
+        for (int next = 0; next < keys; ++next) {
+            const std::string key = std::to_string(next);
+            const auto found = co_await through->space.read<crdt::folding_counter>(key, level::majority, 1s);
+            total += found && found.value ? found.value->value() : 0;
+        }
+    }
+
+    bool is_stopping = false;
+    std::int64_t acknowledged = 0;
+    std::int64_t unacknowledged = 0;
+    std::int64_t total = 0;
+};
+
+} // namespace
+
+BOOST_AUTO_TEST_SUITE(leaving_test)
+
+BOOST_AUTO_TEST_CASE(a_leaving_leader_hands_over_its_writes_and_its_vote) {
+    lab here;
+    here.found({disk, memory});
+    const host& first = here[1];
+    here.all.cut(*first.machine, *here[3].machine);
+    first.write("last");
+    first.self->cut(2);
+    BOOST_TEST(is_outcome(here.finish(first, first.members->leave(1s)), unknown, "too few members have"));
+    BOOST_CHECK_THROW(first.write("late"), std::system_error);
+
+    first.self->heal(2);
+    BOOST_TEST(here.finish(first, first.members->leave()).is_committed());
+    BOOST_TEST(here[3].holds("last"));
+    here.all.stop(*first.machine);
+    here.all.run_for(1500ms);
+    BOOST_TEST(!first.machine->is_up());
+
+    BOOST_TEST(
+        is_outcome(here.finish(here[2], here[2].members->leave()), rejected, "no other member can vote"));
+    BOOST_TEST(here.add(memory, &here[3]).listed() == (ids{2, 3, 4}));
+}
+
+BOOST_AUTO_TEST_CASE(if_the_last_two_voters_leave_at_once_one_stays_and_writes_again) {
+    lab here;
+    here.found({disk, memory});
+    std::optional<list_outcome> first;
+    here[1].machine->here().spawn(store_outcome(here[1].members->leave(), &first));
+    const list_outcome second = here.finish(here[2], here[2].members->leave());
+    here.all.run_for(10s);
+    const list_outcome other = first.value_or(list_outcome());
+    BOOST_TEST_REQUIRE(other.is_committed() != second.is_committed());
+    BOOST_TEST(is_outcome(second.is_committed() ? other : second, rejected, "no other member can vote"));
+
+    const host& staying = here[second.is_committed() ? 1 : 2];
+    staying.write("again");
+    const host& newcomer = here.add(disk, &staying);
+    here.all.run_for(4s);
+    BOOST_TEST(newcomer.holds("again"));
+    BOOST_TEST(staying.members->status().voters == (ids{staying.id, 4}));
+    BOOST_TEST(here.finish(staying, staying.members->leave()).is_committed());
+}
+
+BOOST_AUTO_TEST_CASE(a_leaving_node_waits_for_every_linked_member_since_a_majority_may_be_leaving_too) {
+    lab here;
+    here.found({memory, memory, memory});
+    for (const std::size_t id : {2, 3, 4}) {
+        here.all.clog(*here[id].machine, *here[1].machine);
+    }
+    here[4].write("last");
+    BOOST_TEST(is_outcome(here.finish(here[4], here[4].members->leave(1s)), unknown, "too few members have"));
+    BOOST_TEST((here[2].holds("last") && here[3].holds("last")));
+
+    here.all.unclog(*here[4].machine, *here[1].machine);
+    BOOST_TEST(here.finish(here[4], here[4].members->leave()).is_committed());
+    BOOST_TEST(here[1].holds("last"));
+}
+
+BOOST_AUTO_TEST_CASE(a_leaving_node_also_hands_over_the_writes_that_it_has_acknowledged_while_waiting) {
+    lab here;
+    here.found({memory, memory, memory, memory});
+    const host& leaving = here[5];
+    here.all.kill(*here[3].machine);
+    here.all.kill(*here[4].machine);
+    leaving.write("early");
+    BOOST_TEST(is_outcome(here.finish(leaving, leaving.members->leave(1s)), unknown, "too few members have"));
+    here.all.isolate(*here[2].machine);
+    here[1].write("late");
+    here.all.run_for(7s);
+
+    // Nodes 1 and 2 become a majority of the other members. Both have the early write, but node 2 lacks the late one.
+    BOOST_TEST(here.finish(here[1], here[1].members->remove(4)).is_committed());
+    BOOST_TEST(is_outcome(here.finish(leaving, leaving.members->leave(2s)), unknown, "too few members have"));
+    here.all.rejoin(*here[2].machine);
+    BOOST_TEST(here.finish(leaving, leaving.members->leave()).is_committed());
+    BOOST_TEST(here[2].holds("late"));
+}
+
+BOOST_AUTO_TEST_CASE(a_durable_write_survives_a_power_failure_right_after_its_node_has_left) {
+    lab here;
+    here.found({disk_with_data, disk_with_data});
+    const host& staying = here[2];
+    const host& leaving = here[3];
+    here.all.stall_disk(*staying.machine, 4s);
+    leaving.write("last");
+    BOOST_TEST(is_outcome(here.finish(leaving, leaving.members->leave(2s)), unknown,
+                          "node 2 has not confirmed that the data is on its disk"));
+
+    BOOST_TEST(here.finish(leaving, leaving.members->leave()).is_committed());
+    for (const host& each : here.hosts) {
+        here.all.lose_power(*each.machine);
+    }
+    here.all.run_for(10ms);
+    here.all.start(*staying.machine);
+    here.all.run_for(1s);
+    BOOST_TEST(staying.holds("last"));
+    BOOST_TEST(!leaving.has_logged("left_for_now"));
+}
+
+BOOST_AUTO_TEST_CASE(the_last_node_with_data_on_disk_can_return_with_the_only_copy_of_a_reset) {
+    lab here;
+    here.found({disk_with_data, memory});
+    const host& leaving = here[2];
+    const host& counting = here[3];
+    for (int run = 0; run < 2; ++run) {
+        here.restart(counting);
+        here.all.run_for(4s);
+        counting.hits().edit([](auto hits) { hits.increment(); });
+        here.all.run_for(1s);
+    }
+    // A fourth node keeps the counts, and misses the reset.
+    const host& keeping = here.add(memory, &here[1]);
+    here.all.run_for(4s);
+    here.all.isolate(*keeping.machine);
+    here.all.run_for(7s);
+    leaving.hits().edit([](auto hits) { hits.reset(); });
+    BOOST_TEST(is_outcome(here.finish(leaving, leaving.members->leave()), committed, "keep the directory"));
+    BOOST_TEST(leaving.has_logged("left_for_now"));
+    here.all.stop(*leaving.machine);
+    here.all.run_for(2s);
+
+    here.all.kill(*counting.machine);
+    here.restart(here[1]);
+    here.all.start(*counting.machine);
+    here.all.rejoin(*keeping.machine);
+    here.all.run_for(20s);
+    BOOST_TEST_REQUIRE(counting.hits()->value() == 2);
+    BOOST_TEST(counting.self->status().forgetting.fold_blocked_by == 2U);
+
+    here.all.start(*leaving.machine);
+    here.all.run_for(20s);
+    BOOST_TEST(counting.hits()->value() == 0);
+}
+
+BOOST_AUTO_TEST_CASE(if_the_last_two_nodes_with_data_on_disk_leave_at_once_one_is_expected_back) {
+    lab here;
+    here.found({disk_with_data, disk_with_data});
+    std::optional<list_outcome> other;
+    here[2].machine->here().spawn(store_outcome(here[2].members->leave(), &other));
+    BOOST_TEST(here.finish(here[3], here[3].members->leave()).is_committed());
+    here.all.run_for(10s);
+    BOOST_TEST(other.value_or(list_outcome()).is_committed());
+    BOOST_TEST(here[2].has_logged("left_for_now") != here[3].has_logged("left_for_now"));
+}
+
+BOOST_AUTO_TEST_CASE(nodes_that_leave_at_once_wait_for_the_disk_of_the_one_that_stays) {
+    lab here;
+    here.found({disk_with_data, disk_with_data, disk_with_data, disk_with_data});
+    here.all.stall_disk(*here[5].machine, 5s);
+    here[2].write("last");
+    std::array<std::optional<list_outcome>, 3> left;
+    for (std::size_t place = 0; place < left.size(); ++place) {
+        const host& leaving = here[2 + place];
+        here.all.run_for(10ms);
+        leaving.machine->here().spawn(store_outcome(leaving.members->leave(4s), &left.at(place)));
+    }
+    here.all.run_for(4500ms);
+    for (const std::optional<list_outcome>& each : left) {
+        BOOST_TEST(is_outcome(each.value_or(list_outcome()), unknown, "node 5 has not confirmed"));
+    }
+}
+
+BOOST_AUTO_TEST_CASE(a_member_that_lacks_a_type_cannot_take_over_the_objects_of_a_leaving_node) {
+    lab here;
+    here.found({});
+    const host& leaving = here[1];
+    leaving.hits().edit([](auto hits) { hits.increment(); });
+    here.can_count = false;
+    host& staying = here.add(disk, &leaving);
+    here.all.run_for(4s);
+    BOOST_TEST(is_outcome(here.finish(leaving, leaving.members->leave(3s)), unknown, "node 2 lacks a type"));
+
+    staying.can_count = true;
+    here.restart(staying);
+    BOOST_TEST(here.finish(leaving, leaving.members->leave()).is_committed());
+    BOOST_TEST(staying.hits()->value() == 1);
+}
+
+BOOST_AUTO_TEST_CASE(nodes_that_leave_under_load_hand_over_their_key_groups) {
+    for (const std::uint32_t factor : {1U, 2U, 3U}) {
+        BOOST_TEST_INFO_SCOPE("factor " << factor);
+        lab here;
+        here.factor = factor;
+        here.found({memory, memory, memory, memory, memory});
+        placed_load load;
+        here[1].machine->here().spawn(load.run(here[1].placed));
+        here.all.run_for(200ms);
+
+        // Each node is switched off as soon as it has left.
+        std::array<std::optional<list_outcome>, 3> left;
+        for (std::size_t place = 0; place < left.size(); ++place) {
+            const host& leaving = here[4 + place];
+            leaving.machine->here().spawn(store_outcome(leaving.members->leave(), &left.at(place)));
+        }
+        for (std::size_t place = 0; place < left.size(); ++place) {
+            BOOST_TEST_REQUIRE(here.all.run_until([&] { return left.at(place).has_value(); }, 15s));
+            BOOST_TEST(left.at(place).value_or(list_outcome()).is_committed());
+            here.all.kill(*here[4 + place].machine);
+        }
+        here.all.run_for(200ms);
+        load.is_stopping = true;
+        here.all.run_for(2s);
+
+        here[2].machine->here().spawn(load.add_up(here[2].placed));
+        here.all.run_for(1s);
+        BOOST_TEST(here[2].placed->space.status().is_settled());
+        BOOST_TEST(load.acknowledged > 2 * placed_load::keys);
+        BOOST_TEST(load.total >= load.acknowledged);
+        BOOST_TEST(load.total <= load.acknowledged + load.unacknowledged);
+    }
+}
+
+BOOST_AUTO_TEST_CASE(a_leaving_node_keeps_its_key_groups_while_a_new_holder_is_down) {
+    lab here;
+    here.factor = 1;
+    here.found({memory, memory, memory});
+    placed_load load;
+    here[1].machine->here().spawn(load.run(here[1].placed));
+    here.all.run_for(200ms);
+    load.is_stopping = true;
+    here.all.isolate(*here[2].machine);
+    const host& leaving = here[4];
+    BOOST_TEST(is_outcome(here.finish(leaving, leaving.members->leave()), unknown,
+                          "all key groups of this node; no link to node 2"));
+
+    here.all.rejoin(*here[2].machine);
+    BOOST_TEST(here.finish(leaving, leaving.members->leave(20s)).is_committed());
+    here.all.kill(*leaving.machine);
+    here[3].machine->here().spawn(load.add_up(here[3].placed));
+    here.all.run_for(2s);
+    BOOST_TEST(load.total >= load.acknowledged);
+}
+
+BOOST_AUTO_TEST_CASE(if_all_nodes_leave_at_once_the_one_that_must_stay_gets_all_key_groups) {
+    lab here;
+    here.factor = 1;
+    here.found({disk});
+    placed_load load;
+    here[1].machine->here().spawn(load.run(here[1].placed));
+    here.all.run_for(200ms);
+    load.is_stopping = true;
+    std::optional<list_outcome> first;
+    here[1].machine->here().spawn(store_outcome(here[1].members->leave(), &first));
+    BOOST_TEST(here.finish(here[2], here[2].members->leave()).is_committed());
+    here.all.kill(*here[2].machine);
+
+    here[1].machine->here().spawn(load.add_up(here[1].placed));
+    here.all.run_for(2s);
+    BOOST_TEST(is_outcome(first.value_or(list_outcome()), rejected, "no other member can vote"));
+    BOOST_TEST(load.total == load.acknowledged);
+}
+
+BOOST_AUTO_TEST_CASE(a_leaving_node_that_stops_while_it_is_listed_hands_over_later_data_too) {
+    lab here;
+    here.found({disk, memory, memory});
+    const host& leaving = here[3];
+    here.all.kill(*here[2].machine);
+    BOOST_TEST(is_outcome(here.finish(leaving, leaving.members->leave(1s)), unknown, "the voters"));
+    here[1].self->cut(3);
+    here[1].self->cut(4);
+    here[4].write("later");
+    here.all.run_for(100ms);
+    here.all.kill(*here[4].machine);
+    here.all.run_for(100ms);
+    here.all.after(1500ms, [&] { here[1].self->heal(3); });
+    here.all.stop(*leaving.machine);
+    here.all.run_for(3s);
+    BOOST_TEST(here[1].holds("later"));
+}
+
+BOOST_AUTO_TEST_CASE(of_two_voters_that_leave_at_the_same_moment_one_succeeds) {
+    lab here;
+    here.found({disk});
+    std::optional<list_outcome> first;
+    std::optional<list_outcome> second;
+    here[1].machine->here().spawn(store_outcome(here[1].members->leave(5s), &first));
+    here[2].machine->here().spawn(store_outcome(here[2].members->leave(5s), &second));
+    here.all.run_for(6s);
+    BOOST_TEST(first.value_or(list_outcome()).is_committed() !=
+               second.value_or(list_outcome()).is_committed());
+}
+
+BOOST_AUTO_TEST_CASE(a_removed_node_that_leaves_does_not_bring_back_the_objects_of_an_interrupted_transfer) {
+    lab here;
+    here.delta.buffer_batches_max = 2;
+    here.delta.transfer_window_bytes = 1;
+    here.found({memory});
+    const host& absent = here[2];
+    const auto key = [](int i) {
+        return std::string(30'000, 'x') + std::to_string(i);
+    };
+    for (int i = 0; i < 20; ++i) {
+        here[1].write(key(i));
+        here.all.run_for(10ms);
+    }
+    here.restart(absent);
+    BOOST_TEST_REQUIRE(
+        here.all.run_until([&] { return absent.self != nullptr && absent.self->status().objects > 0; }, 1s));
+    here.all.isolate(*absent.machine);
+    here.all.run_for(7s);
+    BOOST_TEST_REQUIRE(absent.self->status().has.empty());
+    BOOST_TEST(here.finish(here[1], here[1].members->remove(2)).is_committed());
+    for (int i = 0; i < 20; ++i) {
+        here[1].self->open<names>(key(i)).remove();
+    }
+    BOOST_TEST(is_outcome(here.finish(absent, absent.members->leave(5s)), unknown, "too few members have"));
+    BOOST_TEST_REQUIRE(here[1].self->status().objects == 0U);
+
+    here.all.rejoin(*absent.machine);
+    BOOST_TEST(here.finish(absent, absent.members->leave(20s)).is_committed());
+    BOOST_TEST(here[1].self->status().objects == 0U);
+}
+
+BOOST_AUTO_TEST_CASE(a_node_can_leave_although_the_changes_that_it_handed_over_before_a_reload_are_lost) {
+    lab here;
+    here.found({memory, memory});
+    const host& absent = here[3];
+    here[1].write("deleted");
+    here.all.run_for(1s);
+    here.all.isolate(*absent.machine);
+    absent.write("lost");
+    BOOST_TEST(is_outcome(here.finish(absent, absent.members->leave(7s)), unknown, "too few members have"));
+    BOOST_TEST(here.finish(here[1], here[1].members->remove(3)).is_committed());
+    here[1].self->open<names>("deleted").remove();
+    here.all.run_for(5s);
+
+    here.all.kill(*here[2].machine);
+    here.all.rejoin(*absent.machine);
+    BOOST_TEST_REQUIRE(
+        here.all.run_until([&] { return absent.self->status().forgetting.reloads == 1; }, 15s));
+    here.restart(here[1]);
+    here.all.start(*here[2].machine);
+    BOOST_TEST(here.finish(absent, absent.members->leave(30s)).is_committed());
+}
+
+BOOST_AUTO_TEST_CASE(a_voter_that_has_left_joins_again_with_its_old_directory) {
+    lab here;
+    here.found({disk, disk});
+    for (int round = 0; round < 2; ++round) {
+        BOOST_TEST(here.finish(here[3], here[3].members->leave()).is_committed());
+        here.all.run_for(5s);
+        BOOST_TEST(here[1].listed() == (ids{1, 2}));
+
+        here.restart(here[3]);
+        here.all.run_for(5s);
+        BOOST_TEST(here[3].members->status().voters == (ids{1, 2, 3}));
+    }
+}
+
+BOOST_AUTO_TEST_SUITE_END()
+
+} // namespace phoenix::replication::listed

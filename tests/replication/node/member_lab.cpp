@@ -1,0 +1,78 @@
+#include "member_lab.hpp"
+
+#include <phoenix/net/file_system.hpp>
+#include <phoenix/net/signals.hpp>
+#include <phoenix/net/when_any.hpp>
+#include <phoenix/net/with_scope.hpp>
+#include <phoenix/replication/core/scope_exit.hpp>
+#include <phoenix/replication/durability/data_directory.hpp>
+#include <phoenix/replication/raft/group/raft_service.hpp>
+
+namespace phoenix::replication::listed {
+
+namespace {
+
+net::task<> run_parts(net::scope& children, host* own, raft::raft_service* voting) {
+    children.spawn(own->self->run());
+    if (own->has_disk()) {
+        children.spawn(voting->run());
+    }
+    if (own->has != equipment::no_service) {
+        children.spawn(own->members->run());
+    }
+    co_await children.join();
+}
+
+} // namespace
+
+net::task<> run_host(net::loop& here, host* own) {
+    const bool has_disk = own->has_disk();
+    const bool has_directory = co_await exists(own->directory + "/disk");
+    if (has_disk && !has_directory) {
+        co_await net::create_directory(own->directory);
+        co_await net::create_directory(own->directory + "-data");
+        co_await net::sync_directory("/");
+    }
+    if (has_directory && own->forgets_list) {
+        co_await net::remove_file(own->directory + "/members");
+    }
+    raft::service_options raft_how{.directory = own->directory};
+    raft_how.log.journal.segment_bytes = 16UL * 1024;
+    raft::raft_service voting(here, own->id, raft_how);
+    const member_options how{
+        .address = own->address(), .directory = has_disk ? own->directory : "", .voters_max = 3};
+    member_service members(here, how, has_disk ? &voting : nullptr);
+    type_registry types;
+    types.add<names>("names");
+    if (own->can_count) {
+        types.add<crdt::folding_counter>("counter");
+    }
+    std::optional<placed_counters> placed;
+    node_options options{.id = own->id,
+                         .cluster = "tea",
+                         .secret = "a secret of some length",
+                         .listen = net::endpoint::any_v4(own->port),
+                         .peers = own->peers,
+                         .delta = own->delta};
+    if (own->has == equipment::disk_with_data) {
+        options.directory = own->directory + "-data";
+        options.durability.journal.segment_bytes = 32UL * 1024;
+    }
+    node self(here, std::move(types), options);
+    if (has_disk) {
+        self.add(voting);
+    }
+    if (own->has != equipment::no_service) {
+        self.add(members.exchange());
+    }
+    if (own->factor > 0) {
+        own->placed = &placed.emplace(own->factor);
+        self.add(placed->service);
+    }
+    own->self = &self;
+    own->members = &members;
+    const scope_exit at_end([own] { own->self = nullptr; });
+    co_await net::when_any(net::until_signal(), net::with_scope(&run_parts, own, &voting));
+}
+
+} // namespace phoenix::replication::listed

@@ -1,0 +1,160 @@
+// Nodes with an agreed member list, on simulated machines.
+#pragma once
+
+#include <phoenix/crdt/folding_counter.hpp>
+#include <phoenix/crdt/or_set.hpp>
+#include <phoenix/net/sim/world.hpp>
+#include <phoenix/replication/member_service.hpp>
+#include <phoenix/replication/node.hpp>
+#include <phoenix/replication/node_status.hpp>
+#include <phoenix/replication/placement/placement_service.hpp>
+
+#include <boost/test/unit_test.hpp>
+
+#include <chrono>
+#include <deque>
+#include <optional>
+#include <set>
+#include <string>
+#include <vector>
+
+namespace phoenix::replication::listed {
+
+using namespace std::chrono_literals;
+using names = crdt::or_set<std::string>;
+using ids = std::vector<std::uint64_t>;
+
+/// `disk` is a disk for the list and its Raft group. With `disk_with_data`, the objects are on disk, too.
+enum class equipment : std::uint8_t { disk, disk_with_data, memory, no_service };
+
+struct placed_counters {
+    explicit placed_counters(std::uint32_t factor) : space(service.add_space({"placed", 16, factor})) {}
+
+    placement::placement_service service;
+    placement::key_space& space;
+    placement::operation<crdt::folding_counter, std::uint32_t> increment =
+        service.define<crdt::folding_counter, std::uint32_t>(
+            "increment", [](auto counter, std::uint32_t amount) { counter.increment(amount); });
+};
+
+/// A simulated machine. Its settings apply from the next start on.
+struct host {
+    std::uint64_t id = 0;
+    equipment has = equipment::disk;
+    std::vector<std::string> peers = {};
+    std::uint16_t port = 7000;
+    /// Changing the directory empties the disk.
+    std::string directory = "/first";
+    /// If true, the file with the member list is deleted.
+    bool forgets_list = false;
+    delta_options delta = {};
+    /// The factor of the key space; 0 for a node without one.
+    std::uint32_t factor = 0;
+    /// If false, the node does not know the type of hits().
+    bool can_count = true;
+    net::sim::node* machine = nullptr;
+    node* self = nullptr;
+    member_service* members = nullptr;
+    placed_counters* placed = nullptr;
+    /// The events of all log records.
+    std::set<std::string> events = {};
+
+    [[nodiscard]] std::string address() const {
+        return "10.0.0." + std::to_string(id) + ":" + std::to_string(port);
+    }
+
+    [[nodiscard]] bool has_disk() const { return has == equipment::disk || has == equipment::disk_with_data; }
+
+    [[nodiscard]] ids listed() const {
+        ids all;
+        for (const members_status::member& each : members->status().members) {
+            all.push_back(each.node);
+        }
+        return all;
+    }
+
+    void write(const std::string& key) const {
+        self->open<names>(key).edit([](auto set) { set.add("tea"); });
+    }
+
+    [[nodiscard]] bool holds(const std::string& key) const { return self->open<names>(key)->contains("tea"); }
+
+    [[nodiscard]] object<crdt::folding_counter> hits() const {
+        return self->open<crdt::folding_counter>("hits");
+    }
+
+    [[nodiscard]] std::size_t links() const { return self->status().links.size(); }
+
+    [[nodiscard]] bool has_logged(const std::string& event) const { return events.contains(event); }
+};
+
+/// Runs one process of a machine.
+net::task<> run_host(net::loop& here, host* own);
+
+inline net::task<> store_outcome(net::task<list_outcome> change, std::optional<list_outcome>* into) {
+    *into = co_await std::move(change);
+}
+
+struct lab {
+    /// Starts a node that knows at most one address.
+    host& add(equipment has, const host* through = nullptr) {
+        host& added = hosts.emplace_back(host{hosts.size() + 1, has});
+        added.delta = delta;
+        added.factor = factor;
+        added.can_count = can_count;
+        if (through != nullptr) {
+            added.peers = {through->address()};
+        }
+        net::loop_options logged;
+        logged.log.sink = [&added](const net::log_record& each) {
+            added.events.emplace(each.event);
+        };
+        added.machine =
+            &all.add_node([&added](net::sim::node& on) { return run_host(on.here(), &added); }, logged);
+        all.run_for(1s);
+        return added;
+    }
+
+    /// Founds a list on node 1, and lets further nodes join through it.
+    void found(std::initializer_list<equipment> others) {
+        const host& first = add(equipment::disk);
+        BOOST_REQUIRE(finish(first, first.members->found()).is_committed());
+        for (const equipment has : others) {
+            add(has, &first);
+        }
+        all.run_for(4s);
+    }
+
+    list_outcome finish(const host& on, net::task<list_outcome> change) {
+        std::optional<list_outcome> found;
+        on.machine->here().spawn(store_outcome(std::move(change), &found));
+        BOOST_REQUIRE(all.run_until([&] { return found.has_value(); }, 1min));
+        return found.value_or(list_outcome());
+    }
+
+    void restart(const host& which) {
+        all.kill(*which.machine);
+        all.run_for(10ms);
+        all.start(*which.machine);
+    }
+
+    host& operator[](std::size_t id) { return hosts.at(id - 1); }
+
+    /// These apply to the nodes that are added from now on.
+    delta_options delta;
+    std::uint32_t factor = 0;
+    bool can_count = true;
+    std::deque<host> hosts;
+    net::sim::world all{1};
+};
+
+[[nodiscard]] inline bool is_outcome(const list_outcome& found, list_outcome::result kind,
+                                     std::string_view reason) {
+    BOOST_TEST_INFO(found.reason);
+    return found.kind == kind && found.reason.find(reason) != std::string::npos;
+}
+
+using enum equipment;
+using enum list_outcome::result;
+
+} // namespace phoenix::replication::listed
