@@ -137,9 +137,10 @@ public:
     [[nodiscard]] net::task<list_outcome> until_joined(net::nanoseconds timeout = default_timeout);
 
     /// Refuses further writes with errc::stopping, hands over this node's data, and takes the node off the list for
-    /// good. Key groups move to their new holders. All other objects must reach every linked member, and a majority of
-    /// the other members. If this node keeps its objects on disk, the same holds for the disks of the members that do so,
-    /// too. If there is no such member, the node leaves only departure::for_now, and the outcome has a warning.
+    /// good. Key groups move to their new holders; placed writes are forwarded, not refused. All other objects must reach
+    /// every linked member, and a majority of the other members. If this node keeps data on disk, the same rule applies
+    /// to the disks of the other members that keep data on disk. If there is no such member, the node leaves only
+    /// departure::for_now, and the outcome has a warning.
     ///
     /// Rejected if no other member can vote, even if the last one leaves during the call; the node then accepts writes
     /// again. If the outcome is unknown, the node still refuses writes and goes on leaving; call again to wait. A

@@ -32,6 +32,8 @@ struct causal_service::parts {
     detail::operation_fetcher fetcher{shared, order};
     /// The time at which loading stops waiting for a peer that has loaded.
     net::monotonic_time load_deadline = net::no_deadline;
+    /// The operations that this node had delivered when it began to leave.
+    crdt::version_vector to_hand_over;
     /// Counts all causes of work, other than time and the node itself.
     std::uint64_t events = 0;
     /// The events, the changes of the member list and the node's phase that the last complete tick has handled.
@@ -68,8 +70,9 @@ void causal_service::schedule_tick() {
 }
 
 void causal_service::expect_writable() const {
-    if (is_stopping_) {
-        throw_error(errc::stopping, "publishing an operation: the node is stopping");
+    if (is_stopping_ || is_leaving_) {
+        throw_error(errc::stopping, std::string("publishing an operation: the node is ") +
+                                        (is_stopping_ ? "stopping" : "leaving"));
     }
     if (has_loaded_ && is_overtaken_) {
         throw_error(errc::overtaken, "publishing an operation: a later process runs with this node's id");
@@ -108,7 +111,7 @@ void causal_service::advance_queue(net::monotonic_time now) {
         return has_loaded_ && each.after.leq(delivered());
     };
     const auto is_due = [&](const detail::queued_operation& each) {
-        return is_stopping_ || is_ready(each);
+        return is_stopping_ || is_leaving_ || is_ready(each);
     };
     const auto drop = [&](const detail::queued_operation& each, const std::system_error& why) {
         ++shared.counters.dropped;
@@ -267,6 +270,25 @@ bool causal_service::delays_stop() const noexcept {
         has_peer = has_peer || link.report;
     }
     return has_peer;
+}
+
+void causal_service::set_leaving(leaving_step step) {
+    is_leaving_ = step != leaving_step::none;
+    parts_->to_hand_over = delivered();
+    schedule_tick();
+}
+
+std::string causal_service::leaving_obstacle() const {
+    // Some peers may be leaving, too, so all of them need the operations.
+    bool has_peer = false;
+    for (const auto& [id, link] : parts_->shared.links) {
+        if (link.report && !parts_->to_hand_over.leq(link.report->delivered)) {
+            return "node " + std::to_string(link.peer.node) +
+                   " has not delivered all causal operations of this node";
+        }
+        has_peer = has_peer || link.report;
+    }
+    return has_peer || parts_->to_hand_over.empty() ? "" : "no linked member has a causal_service";
 }
 
 // --- Status.

@@ -24,6 +24,7 @@
 #include <cstdint>
 #include <memory>
 #include <span>
+#include <string>
 #include <vector>
 
 namespace phoenix::replication::causal {
@@ -49,7 +50,8 @@ public:
     ///
     /// Throws errc::limit_exceeded if the queue is full, or if the operation does not fit into a frame that all members
     /// accept. Throws errc::compacted while this node cannot load (causal_status::failure). Also throws errc::overtaken
-    /// and errc::stopping. Propagates the exceptions of handler::prepare(). After an exception, nothing was published.
+    /// and errc::stopping; the latter also while the node leaves its cluster. Propagates the exceptions of
+    /// handler::prepare(). After an exception, nothing was published.
     publish_result publish(std::vector<std::byte> payload, const crdt::version_vector& after = {});
 
     /// The operations that this node has delivered, or whose effects it has merged.
@@ -77,6 +79,8 @@ private:
     [[nodiscard]] net::monotonic_time next_tick() const noexcept override;
     [[nodiscard]] std::uint64_t bulk_window() const noexcept override;
     [[nodiscard]] bool delays_stop() const noexcept override;
+    void set_leaving(leaving_step step) override;
+    [[nodiscard]] std::string leaving_obstacle() const override;
     void write_metrics(telemetry::metric_writer& out) const override;
 
     /// Copies the node's identity, phase and members, so that publish() never needs the node.
@@ -98,6 +102,7 @@ private:
     bool has_loaded_ = false;
     bool is_overtaken_ = false;
     bool is_stopping_ = false;
+    bool is_leaving_ = false;
     /// True during each call that can reach the handler.
     bool is_busy_ = false;
 };

@@ -53,6 +53,13 @@ struct link_peer {
     [[nodiscard]] bool is_visitor() const noexcept { return (features & codec::feature::visitor) != 0; }
 };
 
+/// The progress of a node that leaves an agreed member list (member_service::leave).
+enum class leaving_step : std::uint8_t {
+    none,         ///< the node is not leaving, or has given up leaving
+    handing_over, ///< the node waits until no protocol has an obstacle
+    done,         ///< the node has asked for its removal; its links can close at any time
+};
+
 /// The frames, failures and log records that a protocol produces in one tick.
 class protocol_output {
 public:
@@ -165,6 +172,12 @@ public:
     /// True while this protocol still needs its links to finish its work. A stopping node waits up to a second for the
     /// protocol to finish.
     [[nodiscard]] virtual bool delays_stop() const noexcept { return false; }
+
+    /// Called at each step of leaving. A protocol that keeps data should stop accepting more, and hand it over.
+    virtual void set_leaving(leaving_step /*step*/) {}
+
+    /// Returns the reason why other nodes still depend on this protocol of a leaving node; empty if they do not.
+    [[nodiscard]] virtual std::string leaving_obstacle() const { return {}; }
 
     void set_host(std::function<void()> request_tick) noexcept { request_tick_ = std::move(request_tick); }
 

@@ -91,7 +91,7 @@ node_impl::node_impl(net::loop& owner, type_registry types, const node_options& 
       reads_(owner, delta_, barriers_, quorum_, work_), memory_(memory_shares_of(how)),
       updates_(how.updates_kept) {
     objects_.set_wall_clock([this] { return cluster_time(); });
-    delta_.reports().set_expectation([this] { return expects_peers(); });
+    delta_.reports().set_expects_peers([this] { return expects_peers(); });
     delta_.set_corruption_check(
         [this](const stored_object& object) { return repair_.is_corrupt(object.place()); });
     collectors_.push_back(
@@ -140,9 +140,6 @@ void node_impl::add(protocol& added) {
     }
     if (std::ranges::count(added.kinds(), codec::frame_kind::conflict_request) > 0) {
         mesh_.announce_feature(codec::feature::conflicts);
-    }
-    if (const auto* const host = dynamic_cast<const placement::domain_host*>(&added)) {
-        domain_hosts_.push_back(host);
     }
     if (auto* const source = dynamic_cast<member_source*>(&added)) {
         set_source(*source);

@@ -207,7 +207,9 @@ private:
     void close_link(link_id link, const std::string& why) override;
     [[nodiscard]] std::optional<crdt::version_vector> refuse_writes() override;
     void accept_writes() noexcept override;
-    [[nodiscard]] bool holds_key_groups() const noexcept override;
+    void set_leaving(leaving_step step) override;
+
+    [[nodiscard]] std::string leaving_obstacle() const override { return protocols_.leaving_obstacle(); }
 
     [[nodiscard]] bool keeps_data() const noexcept override { return disk_.has_value(); }
 
@@ -252,7 +254,6 @@ private:
     object_store objects_;
     delta_machine delta_;
     const placement::domain_settings domains_;
-    std::vector<const placement::domain_host*> domain_hosts_;
     anti_entropy repair_;
     timed_protocol timed_repair_;
     durable_vectors durable_;

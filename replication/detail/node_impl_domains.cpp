@@ -2,7 +2,6 @@
 #include <phoenix/replication/detail/node_impl.hpp>
 #include <phoenix/replication/session/mac.hpp>
 
-#include <algorithm>
 #include <span>
 
 namespace phoenix::replication::detail {
@@ -17,12 +16,6 @@ placement::domain_settings node_impl::domain_settings_of(const node_options& how
     made.is_overtaken = [this] {
         return is_overtaken_;
     };
-    made.is_leaving = [this] {
-        return source_ != nullptr && source_->is_leaving();
-    };
-    made.has_handed_over = [this] {
-        return source_ != nullptr && source_->has_handed_over();
-    };
     return made;
 }
 
@@ -30,10 +23,6 @@ void node_impl::share_settings(protocol& added) const {
     if (auto* const host = dynamic_cast<placement::domain_host*>(&added)) {
         host->configure(domains_);
     }
-}
-
-bool node_impl::holds_key_groups() const noexcept {
-    return std::ranges::any_of(domain_hosts_, &placement::domain_host::delays_leaving);
 }
 
 } // namespace phoenix::replication::detail

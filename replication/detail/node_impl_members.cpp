@@ -117,6 +117,11 @@ std::optional<crdt::version_vector> node_impl::refuse_writes() {
     return delta_.joined();
 }
 
+void node_impl::set_leaving(leaving_step step) {
+    protocols_.set_leaving(step);
+    work_.set();
+}
+
 void node_impl::accept_writes() noexcept {
     if (!is_overtaken_ && life_.phase() != codec::node_phase::stopping) {
         objects_.thaw();

@@ -217,6 +217,21 @@ bool protocol_host::delays_stop() const noexcept {
     return std::ranges::any_of(protocols_, [](const hosted& each) { return each.self->delays_stop(); });
 }
 
+void protocol_host::set_leaving(leaving_step step) {
+    for (const hosted& each : protocols_) {
+        each.self->set_leaving(step);
+    }
+}
+
+std::string protocol_host::leaving_obstacle() const {
+    for (const hosted& each : protocols_) {
+        if (std::string found = each.self->leaving_obstacle(); !found.empty()) {
+            return found;
+        }
+    }
+    return {};
+}
+
 bool protocol_host::has_unsent() const noexcept {
     return std::ranges::any_of(links_, [](const auto& each) { return each.second->has_unsent(); });
 }

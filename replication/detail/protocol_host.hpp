@@ -71,6 +71,11 @@ public:
     /// True if delays_stop() is true for any protocol.
     [[nodiscard]] bool delays_stop() const noexcept;
 
+    void set_leaving(leaving_step step);
+
+    /// Returns the first protocol::leaving_obstacle() that is not empty, if any.
+    [[nodiscard]] std::string leaving_obstacle() const;
+
     /// True if some outgoing frames have not been handed to the kernel yet.
     [[nodiscard]] bool has_unsent() const noexcept;
 

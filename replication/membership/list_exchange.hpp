@@ -82,7 +82,7 @@ public:
     /// (member_service::leave). If no other member can vote any more, the node stays, and accepts writes again.
     void leave();
 
-    [[nodiscard]] bool is_leaving() const noexcept override { return is_leaving_; }
+    [[nodiscard]] bool is_leaving() const noexcept { return is_leaving_; }
 
     [[nodiscard]] bool has_handed_over() const noexcept override { return has_handed_over_; }
 

@@ -101,11 +101,11 @@ void list_exchange::send_requests(protocol_output& out) {
 void list_exchange::leave() {
     is_leaving_ = true;
     to_hand_over_ = node_->refuse_writes();
-    request_tick();
+    node_->set_leaving(leaving_step::handing_over);
 }
 
 void list_exchange::advance_leaving() {
-    if (node_->holds_key_groups()) {
+    if (!node_->leaving_obstacle().empty()) {
         is_in_second_round_ = false;
         return;
     }
@@ -125,6 +125,7 @@ void list_exchange::advance_leaving() {
         departure_ = node_->keeps_data() && disks.empty() ? departure::for_now : departure::for_good;
         has_handed_over_ = true;
         retry_due_ = {};
+        node_->set_leaving(leaving_step::done);
     }
 }
 
@@ -168,10 +169,11 @@ bool list_exchange::is_on_disk_of(std::uint64_t node) const noexcept {
 }
 
 std::string list_exchange::handover_obstacle() const {
-    if (node_->holds_key_groups()) {
-        return "the new holders have not taken over all key groups of this node";
+    std::string text = node_->leaving_obstacle();
+    if (!text.empty()) {
+        return text;
     }
-    std::string text = "too few members have all data of this node";
+    text = "too few members have all data of this node";
     for (const std::uint64_t node : other_members(others_->peers(), others_->members())) {
         if (!others_->members().has_all_for(node, self_)) {
             text += "; node " + std::to_string(node) + " lacks a type or has lower limits";
@@ -198,6 +200,7 @@ void list_exchange::cancel_leaving(protocol_output& out) {
     outgoing_.erase(self_);
     collected_.erase(self_);
     node_->accept_writes();
+    node_->set_leaving(leaving_step::none);
     changed_();
     out.log(net::log_level::warning, "leaving_cancelled",
             "this node stays a member, and accepts writes again: no other member can vote any more");

@@ -51,8 +51,9 @@ public:
 
     [[nodiscard]] virtual bool is_overtaken() const noexcept = 0;
 
-    /// True while the node has key groups (placement/README.md) that no other holders have taken over.
-    [[nodiscard]] virtual bool holds_key_groups() const noexcept = 0;
+    /// Like the functions of the same names in `protocol`, for all protocols of the node.
+    virtual void set_leaving(leaving_step step) = 0;
+    [[nodiscard]] virtual std::string leaving_obstacle() const = 0;
 
     /// True if the node keeps its objects on disk.
     [[nodiscard]] virtual bool keeps_data() const noexcept = 0;
@@ -68,8 +69,6 @@ public:
 
     /// Called once, by node::add().
     virtual void set_node(member_host& node) = 0;
-
-    [[nodiscard]] virtual bool is_leaving() const noexcept = 0;
 
     /// True if this node is leaving, and enough members have its data.
     [[nodiscard]] virtual bool has_handed_over() const noexcept = 0;

@@ -124,7 +124,7 @@ public:
     [[nodiscard]] bool has_opened() const noexcept { return has_opened_; }
 
     /// `expects_peers` must return true if this node may be dialling another node. knows_members() needs this.
-    void set_expectation(std::function<bool()> expects_peers) { expects_peers_ = std::move(expects_peers); }
+    void set_expects_peers(std::function<bool()> expects_peers) { expects_peers_ = std::move(expects_peers); }
 
     /// Asks one peer to report everything that it has, and returns the number of the question (question_log.hpp).
     /// Precondition: the link is up.

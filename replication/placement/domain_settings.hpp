@@ -2,7 +2,6 @@
 //
 //   class archive final : public protocol, public domain_host {
 //       void configure(const domain_settings& node) override { ... }
-//       bool delays_leaving() const noexcept override { ... }
 //   };
 //   here.add(own_archive);                          // calls configure()
 #pragma once
@@ -31,12 +30,9 @@ struct domain_settings {
     repair_options repair = {};
     /// The key for the hashes of anti-entropy.
     std::vector<std::byte> repair_key = {};
-    /// These functions refer to the node. A protocol outlives its node, so use them only during calls from the node.
+    /// Both functions refer to the node. A protocol outlives its node, so use them only during calls from the node.
     std::function<std::uint64_t()> cluster_time = {};
     std::function<bool()> is_overtaken = {};
-    /// See member_source.
-    std::function<bool()> is_leaving = {};
-    std::function<bool()> has_handed_over = {};
 };
 
 class domain_host {
@@ -45,9 +41,6 @@ public:
 
     /// Called once, by node::add(). If this throws, the protocol is not added.
     virtual void configure(const domain_settings& node) = 0;
-
-    /// True while other nodes rely on this node's data in these domains. A node leaves the member list only afterwards.
-    [[nodiscard]] virtual bool delays_leaving() const noexcept = 0;
 };
 
 } // namespace phoenix::replication::placement

@@ -33,9 +33,11 @@ struct placement_service::parts {
     detail::service_state shared;
     detail::request_client client{shared};
     std::map<std::uint64_t, hosted_space> spaces;
+    leaving_step leaving = leaving_step::none;
     /// The node's condition at the last observe_node(): the changes of its member list, its number of peers, its
-    /// identity, its phase, whether it is leaving, and whether it is retiring.
-    std::optional<std::tuple<std::uint64_t, std::size_t, crdt::replica_id, codec::node_phase, bool, bool>>
+    /// identity, its phase, whether it was overtaken, and `leaving`.
+    std::optional<
+        std::tuple<std::uint64_t, std::size_t, crdt::replica_id, codec::node_phase, bool, leaving_step>>
         observed;
 };
 
@@ -99,11 +101,8 @@ void placement_service::attach_detector(const failure_detector& detector) {
 void placement_service::observe_node(net::monotonic_time now) {
     detail::service_state& shared = parts_->shared;
     const member_list& list = others_->members();
-    shared.is_leaving = shared.node.is_leaving();
-    shared.is_retiring = others_->phase() == codec::node_phase::stopping || shared.node.is_overtaken() ||
-                         shared.node.has_handed_over();
     const std::tuple condition(list.changes().count(), others_->peers().all().size(), *node_self_,
-                               others_->phase(), shared.is_leaving, shared.is_retiring);
+                               others_->phase(), shared.node.is_overtaken(), parts_->leaving);
     if (parts_->observed == condition) {
         return;
     }
@@ -115,6 +114,9 @@ void placement_service::observe_node(net::monotonic_time now) {
     shared.self = *node_self_;
     shared.members = std::move(members);
     shared.has_started = shared.has_started || others_->phase() == codec::node_phase::open;
+    shared.is_leaving = parts_->leaving != leaving_step::none;
+    shared.is_retiring = others_->phase() == codec::node_phase::stopping || shared.node.is_overtaken() ||
+                         parts_->leaving == leaving_step::done;
     shared.key_bytes_max = list.lowest_limits(shared.node.delta.frames).key_bytes_max;
     shared.members_without.clear();
     for (const std::uint64_t type : shared.node.types.ids()) {
@@ -217,9 +219,17 @@ bool placement_service::delays_stop() const noexcept {
                                [](const auto& each) { return each.second.machine.delays_stop(); });
 }
 
-bool placement_service::delays_leaving() const noexcept {
-    return std::ranges::any_of(parts_->spaces,
-                               [](const auto& each) { return each.second.machine.delays_leaving(); });
+void placement_service::set_leaving(leaving_step step) {
+    parts_->leaving = step;
+}
+
+std::string placement_service::leaving_obstacle() const {
+    for (const auto& [id, space] : parts_->spaces) {
+        if (std::string found = space.machine.leaving_obstacle(); !found.empty()) {
+            return found;
+        }
+    }
+    return {};
 }
 
 void placement_service::write_metrics(telemetry::metric_writer& out) const {

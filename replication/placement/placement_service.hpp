@@ -118,7 +118,8 @@ private:
     [[nodiscard]] net::monotonic_time next_tick() const noexcept override;
     [[nodiscard]] std::uint64_t bulk_window() const noexcept override;
     [[nodiscard]] bool delays_stop() const noexcept override;
-    [[nodiscard]] bool delays_leaving() const noexcept override;
+    void set_leaving(leaving_step step) override;
+    [[nodiscard]] std::string leaving_obstacle() const override;
     void write_metrics(telemetry::metric_writer& out) const override;
 
     /// Copies the node's identity, phase and members, and reassigns the groups if these have changed.

@@ -31,7 +31,7 @@ public:
 
     // --- Input. The group needs a tick after each call.
 
-    /// Applies the node's member list. If `was_alone`, the copy has loaded without knowing any other node.
+    /// Chooses the holders among space_state::candidates. If `was_alone`, the copy has loaded without knowing any other node.
     void reassign(net::monotonic_time now, bool was_alone);
     void link_up(link_id link);
     void link_down(net::monotonic_time now, link_id link) noexcept;
@@ -94,7 +94,7 @@ private:
     void create_copy(net::monotonic_time now);
     void drop_copy();
     void begin_loading(net::monotonic_time now, codec::copy_stage first);
-    /// True once all members have announced this node's member list, or the load timeout has passed.
+    /// True once all members have announced the same view as this node, or the load timeout has passed.
     [[nodiscard]] bool has_waited(net::monotonic_time now) const noexcept;
     void advance_empty(net::monotonic_time now);
     [[nodiscard]] std::optional<link_id> choose_source() const;

@@ -78,7 +78,7 @@ struct space_state {
     service_state& shared;
     const space_options options;
     const std::uint64_t id;
-    /// The nodes among which the holders are chosen, ascending: the members, except linked ones that are leaving.
+    /// The nodes among which the holders are chosen, ascending: the members, except those known to be leaving.
     std::vector<std::uint64_t> candidates = {};
     /// A hash of `candidates`; 0 before the first tick.
     std::uint64_t view = 0;

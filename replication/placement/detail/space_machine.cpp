@@ -41,8 +41,11 @@ void space_machine::reassign(net::monotonic_time now, bool was_alone) {
 }
 
 std::vector<std::uint64_t> space_machine::find_candidates() const {
-    // A leaving node is left out only while it is linked. So its copies are known, and a new holder waits for them.
+    // A leaving node with copies is left out only while it is linked. So a new holder knows these copies, and loads them.
     std::map<std::uint64_t, bool> is_leaving;
+    for (const auto& [node, until] : departed_) {
+        is_leaving[node] = true;
+    }
     for (const auto& [link, peer] : links_) {
         is_leaving[shared().links.at(link).process.replica.node] = peer.is_leaving;
     }
@@ -59,6 +62,7 @@ std::vector<std::uint64_t> space_machine::find_candidates() const {
 void space_machine::link_up(link_id link) {
     is_census_due_ = true;
     links_[link] = {};
+    departed_.erase(shared().links.at(link).process.replica.node);
     for (slot& each : slots_) {
         each.group.link_up(link);
     }
@@ -66,6 +70,14 @@ void space_machine::link_up(link_id link) {
 
 void space_machine::link_down(net::monotonic_time now, link_id link) noexcept {
     is_census_due_ = true;
+    const auto has_freed_copy = [link](const slot& each) {
+        return each.group.peers().at(link).theirs.stage == codec::copy_stage::absent;
+    };
+    if (const auto closed = links_.find(link);
+        closed != links_.end() && closed->second.is_leaving && std::ranges::all_of(slots_, has_freed_copy)) {
+        departed_[shared().links.at(link).process.replica.node] =
+            net::later(now, shared().options.load_timeout);
+    }
     links_.erase(link);
     news_.erase(link);
     for (slot& each : slots_) {
@@ -153,7 +165,9 @@ void space_machine::take_census() {
 }
 
 void space_machine::tick(net::monotonic_time now, protocol_output& out) {
-    const bool has_changed = is_census_due_;
+    const bool has_changed =
+        std::erase_if(departed_, [now](const auto& each) { return each.second <= now; }) > 0 ||
+        is_census_due_;
     if (has_changed) {
         if (find_candidates() != space_.candidates) {
             reassign(now, false);
@@ -219,7 +233,11 @@ net::monotonic_time space_machine::next_tick() const noexcept {
     if (is_census_due_) {
         return at_once;
     }
-    return timers_.empty() ? net::no_deadline : timers_.begin()->first;
+    net::monotonic_time next = timers_.empty() ? net::no_deadline : timers_.begin()->first;
+    for (const auto& [node, until] : departed_) {
+        next = std::min(next, until);
+    }
+    return next;
 }
 
 // --- Status.
@@ -229,8 +247,14 @@ bool space_machine::delays_stop() const noexcept {
         slots_, [](const slot& each) { return each.group.is_handing_over() || !each.requests.empty(); });
 }
 
-bool space_machine::delays_leaving() const noexcept {
-    return std::ranges::any_of(slots_, [](const slot& each) { return each.group.is_needed(); });
+std::string space_machine::leaving_obstacle() const {
+    for (std::uint32_t number = 0; number < slots_.size(); ++number) {
+        if (group(number).is_needed()) {
+            return "group " + std::to_string(number) + " of '" + options().name +
+                   "' has not moved to other members" + describe_holders(number);
+        }
+    }
+    return {};
 }
 
 void space_machine::expect_node() const {
@@ -241,8 +265,12 @@ void space_machine::expect_node() const {
 }
 
 std::string space_machine::describe_unserved(std::uint32_t number) const {
-    std::string text = "no holder of group " + std::to_string(number) +
-                       " was linked, loaded and ready for a request in time";
+    return "no holder of group " + std::to_string(number) +
+           " was linked, loaded and ready for a request in time" + describe_holders(number);
+}
+
+std::string space_machine::describe_holders(std::uint32_t number) const {
+    std::string text;
     const auto add_nodes = [&text](const char* label, const std::vector<std::uint64_t>& nodes) {
         for (const std::uint64_t node : nodes) {
             text += (node == nodes.front() ? label : ", ") + std::to_string(node);

@@ -10,7 +10,9 @@
 #include <deque>
 #include <map>
 #include <set>
+#include <string>
 #include <utility>
+#include <vector>
 
 namespace phoenix::replication::placement::detail {
 
@@ -43,8 +45,8 @@ public:
 
     [[nodiscard]] bool delays_stop() const noexcept;
 
-    /// True if the node is a holder of any group, or has a copy that the holders still need.
-    [[nodiscard]] bool delays_leaving() const noexcept;
+    /// Names a group that this node holds, or whose holders still need its copy. Returns an empty string if there is none.
+    [[nodiscard]] std::string leaving_obstacle() const;
 
     /// Throws errc::invalid_options unless the service was added to a node.
     void expect_node() const;
@@ -87,6 +89,8 @@ private:
 
     void schedule(std::uint32_t group, net::monotonic_time due);
     [[nodiscard]] std::vector<std::uint64_t> find_candidates() const;
+    /// Returns the holders of a group and the awaited members, as the end of an error message.
+    [[nodiscard]] std::string describe_holders(std::uint32_t number) const;
     /// Recounts the awaited members, and makes all groups due.
     void take_census();
     void tick_group(net::monotonic_time now, std::uint32_t group);
@@ -97,6 +101,9 @@ private:
     /// An entry for each slot whose `due` is not net::no_deadline.
     std::set<std::pair<net::monotonic_time, std::uint32_t>> timers_;
     std::map<link_id, space_link> links_;
+    /// Leaving members whose link has closed after they had freed all copies, and the time until which they do not count
+    /// as candidates. Such a node closes its links a moment before this node adopts the list without it.
+    std::map<std::uint64_t, net::monotonic_time> departed_;
     announcements news_;
     /// True if a link, a view or the member list has changed since the last tick.
     bool is_census_due_ = false;

@@ -17,13 +17,17 @@ void leadership::add_peers(log_index next) {
 }
 
 void leadership::drop_former_peers(net::monotonic_time now) {
-    // A member that has removed itself waits for the commit. It is told even if it is slow, or its link was replaced.
+    // A member that has removed itself waits for the commit. So it is kept until then, even if it is slow.
     if (log_.committed() < log_.members_since()) {
         return;
     }
+    for (replica_progress& each : peers_) {
+        const net::monotonic_time limit = net::later(now, 4 * options_.election_timeout);
+        each.kept_until = log_.members().has(each.id) ? net::no_deadline : std::min(each.kept_until, limit);
+    }
     std::erase_if(peers_, [&](const replica_progress& each) {
         return !log_.members().has(each.id) &&
-               (each.told_commit >= log_.members_since() || is_silent(each, now) ||
+               (each.told_commit >= log_.members_since() || each.kept_until <= now || is_silent(each, now) ||
                 each.state() == replication_state::unreliable);
     });
 }

@@ -84,6 +84,8 @@ public:
     log_index told_commit;
     /// The time of the last reply in this term.
     std::optional<net::monotonic_time> heard_at;
+    /// For a former member, the time at which the leader stops trying to tell it of its removal.
+    net::monotonic_time kept_until = net::no_deadline;
     /// The value of `append_reply::is_unfit` in the last reply.
     bool is_unfit = false;
 

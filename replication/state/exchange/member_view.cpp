@@ -18,7 +18,7 @@ void member_view::attach(const membership& others) {
 bool member_view::refresh() {
     PHOENIX_ASSERT(others_ != nullptr, "a protocol is attached before its node calls it");
     const member_list& list = others_->members();
-    const version now{list.changes().count(), list.number(), others_->peers().all().size(),
+    const version now{list.changes().count(), list.number(), others_->peers().all().size(), others_->phase(),
                       others_->knows_members()};
     if (now == copied_ && !all_.empty()) {
         return false;

@@ -4,6 +4,8 @@
 //   if (view.refresh()) { ... }         // in protocol::tick()
 #pragma once
 
+#include <phoenix/codec/delta_messages.hpp>
+
 #include <cstddef>
 #include <cstdint>
 #include <vector>
@@ -18,8 +20,8 @@ class member_view {
 public:
     void attach(const membership& others);
 
-    /// Copies the list again if it may have changed, and returns true in that case. Call this only during a call from
-    /// the node. Precondition: attach() was called.
+    /// Copies the list again if it or the node's phase may have changed, and returns true in that case. Call this only
+    /// during a call from the node. Precondition: attach() was called.
     bool refresh();
 
     /// The id of this node; 0 before attach().
@@ -39,6 +41,7 @@ private:
         std::uint64_t changes = 0;
         std::uint64_t agreed_list = 0;
         std::size_t peers = 0;
+        codec::node_phase phase = codec::node_phase::loading;
         bool is_complete = false;
 
         friend bool operator==(const version&, const version&) = default;

@@ -1,21 +1,37 @@
 // Nodes leave an agreed member list, and hand over their data, their key groups and their votes.
 #include <phoenix/net/sleep.hpp>
+#include <phoenix/replication/causal/causal_service.hpp>
 #include <phoenix/replication/level.hpp>
 
+#include "../from_environment.hpp"
 #include "member_lab.hpp"
 
 #include <boost/test/unit_test.hpp>
 
 #include <array>
+#include <map>
 #include <optional>
+#include <random>
 #include <string>
 #include <system_error>
+#include <tuple>
 
 namespace phoenix::replication::listed {
 
 namespace {
 
-/// Increments 40 placed counters in turn, until it is told to stop.
+struct counting_handler final : causal::handler {
+    void deliver(const causal::operation& /*next*/) override { ++delivered; }
+
+    [[nodiscard]] std::vector<std::byte> save_state() const override { return {}; }
+
+    void merge_state(std::span<const std::byte> /*state*/, const crdt::version_vector& /*covered*/) override {
+    }
+
+    int delivered = 0;
+};
+
+/// Increments and reads 40 placed counters in turn, until it is told to stop.
 struct placed_load {
     static constexpr int keys = 40;
 
@@ -25,6 +41,9 @@ struct placed_load {
             const placement::write_result written =
                 co_await through->space.write(through->increment, key, 1, level::majority, 1s);
             ++(written ? acknowledged : unacknowledged);
+            least[key] += written ? 1 : 0;
+            const auto found = co_await through->space.read<crdt::folding_counter>(key, level::majority, 1s);
+            stale_reads += found && (found.value ? found.value->value() : 0) < least[key] ? 1 : 0;
             co_await net::sleep_for(2ms);
         }
     }
@@ -42,6 +61,9 @@ struct placed_load {
     std::int64_t acknowledged = 0;
     std::int64_t unacknowledged = 0;
     std::int64_t total = 0;
+    /// The acknowledged increments of each key, and the number of reads that have missed any of them.
+    std::map<std::string, std::int64_t> least;
+    int stale_reads = 0;
 };
 
 } // namespace
@@ -253,10 +275,96 @@ BOOST_AUTO_TEST_CASE(nodes_that_leave_under_load_hand_over_their_key_groups) {
         here[2].machine->here().spawn(load.add_up(here[2].placed));
         here.all.run_for(1s);
         BOOST_TEST(here[2].placed->space.status().is_settled());
-        BOOST_TEST(load.acknowledged > 2 * placed_load::keys);
+        BOOST_TEST(load.acknowledged > placed_load::keys);
+        BOOST_TEST(load.stale_reads == 0);
         BOOST_TEST(load.total >= load.acknowledged);
         BOOST_TEST(load.total <= load.acknowledged + load.unacknowledged);
     }
+}
+
+BOOST_AUTO_TEST_CASE(no_placed_write_is_lost_while_nodes_leave_and_return_and_connections_break) {
+    const std::uint64_t first = testing::from_environment("PHOENIX_TEST_SEED", 1);
+    for (std::uint64_t seed = first; seed < first + testing::from_environment("PHOENIX_TEST_CASES", 3);
+         ++seed) {
+        BOOST_TEST_INFO_SCOPE("PHOENIX_TEST_SEED=" << seed);
+        std::mt19937_64 random(seed);
+        placed_load load;
+        std::map<std::uint64_t, std::optional<list_outcome>> leaving;
+        lab here(seed);
+        here.factor = static_cast<std::uint32_t>(1 + seed % 3);
+        here.found({memory, memory, memory, memory, memory});
+        here[1].machine->here().spawn(load.run(here[1].placed));
+        const auto switch_off_former_members = [&] {
+            return std::erase_if(leaving, [&](const auto& each) {
+                       if (each.second) {
+                           BOOST_TEST_REQUIRE(each.second->is_committed(), each.second->reason);
+                           here.all.kill(*here[each.first].machine);
+                       }
+                       return each.second.has_value();
+                   }) > 0;
+        };
+        for (int step = 0; step < 40; ++step) {
+            const host& chosen = here[3 + random() % 4];
+            if (!chosen.machine->is_up()) {
+                here.all.start(*chosen.machine);
+            } else if (random() % 2 == 0) {
+                here.all.reset_connection(*chosen.machine, *here[1 + (chosen.id + random() % 5) % 6].machine);
+            } else if (chosen.members->status().is_member && !leaving.contains(chosen.id)) {
+                chosen.machine->here().spawn(store_outcome(chosen.members->leave(50s), &leaving[chosen.id]));
+            }
+            here.all.run_for(1ms);
+            std::ignore = here.all.run_until(switch_off_former_members,
+                                             1ms * (random() % 2 == 0 ? random() % 10 : random() % 300));
+        }
+        load.is_stopping = true;
+        here.all.run_for(10s);
+        switch_off_former_members();
+        BOOST_TEST(leaving.empty());
+
+        here[2].machine->here().spawn(load.add_up(here[2].placed));
+        here.all.run_for(2s);
+        BOOST_TEST(load.stale_reads == 0);
+        BOOST_TEST(load.total >= load.acknowledged);
+        BOOST_TEST(load.total <= load.acknowledged + load.unacknowledged);
+    }
+}
+
+BOOST_AUTO_TEST_CASE(key_groups_do_not_move_back_while_a_member_saves_the_list_without_their_former_holder) {
+    lab here;
+    here.factor = 1;
+    here.found({disk, disk, disk});
+    const host& slow = here[3];
+    here.all.stall_disk(*slow.machine, 2s);
+    BOOST_TEST(here.finish(here[4], here[4].members->leave()).is_committed());
+    here.all.run_for(100ms);
+    BOOST_TEST_REQUIRE(slow.listed() == (ids{1, 2, 3, 4}));
+    std::size_t held = 0;
+    for (const std::size_t id : {1, 2, 3}) {
+        held += here[id].placed->space.status().holding;
+    }
+    BOOST_TEST(held == 16U);
+}
+
+BOOST_AUTO_TEST_CASE(a_leaving_node_stops_publishing_and_hands_over_its_causal_operations) {
+    counting_handler staying;
+    counting_handler leaving;
+    causal::causal_service at_staying(staying);
+    causal::causal_service at_leaving(leaving, {.window_bytes = 4096});
+    lab here;
+    here.found({memory});
+    here[1].own_protocol = &at_staying;
+    here[2].own_protocol = &at_leaving;
+    here.restart(here[1]);
+    here.restart(here[2]);
+    here.all.run_for(15s);
+
+    const std::vector<std::byte> payload(4000);
+    for (int count = 0; count < 200; ++count) {
+        BOOST_TEST_REQUIRE((at_leaving.publish(payload) == causal::publish_result::delivered));
+    }
+    BOOST_TEST(here.finish(here[2], here[2].members->leave()).is_committed());
+    BOOST_TEST(staying.delivered == 200);
+    BOOST_CHECK_THROW(at_leaving.publish(payload), std::system_error);
 }
 
 BOOST_AUTO_TEST_CASE(a_leaving_node_keeps_its_key_groups_while_a_new_holder_is_down) {
@@ -270,7 +378,7 @@ BOOST_AUTO_TEST_CASE(a_leaving_node_keeps_its_key_groups_while_a_new_holder_is_d
     here.all.isolate(*here[2].machine);
     const host& leaving = here[4];
     BOOST_TEST(is_outcome(here.finish(leaving, leaving.members->leave()), unknown,
-                          "all key groups of this node; no link to node 2"));
+                          "has not moved to other members; holders: 2"));
 
     here.all.rejoin(*here[2].machine);
     BOOST_TEST(here.finish(leaving, leaving.members->leave(20s)).is_committed());

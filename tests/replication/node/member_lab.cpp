@@ -8,6 +8,8 @@
 #include <phoenix/replication/durability/data_directory.hpp>
 #include <phoenix/replication/raft/group/raft_service.hpp>
 
+#include <utility>
+
 namespace phoenix::replication::listed {
 
 namespace {
@@ -68,6 +70,9 @@ net::task<> run_host(net::loop& here, host* own) {
     if (own->factor > 0) {
         own->placed = &placed.emplace(own->factor);
         self.add(placed->service);
+    }
+    if (own->own_protocol != nullptr) {
+        self.add(*std::exchange(own->own_protocol, nullptr));
     }
     own->self = &self;
     own->members = &members;

@@ -56,6 +56,8 @@ struct host {
     node* self = nullptr;
     member_service* members = nullptr;
     placed_counters* placed = nullptr;
+    /// A further protocol for the next process, which the caller owns.
+    protocol* own_protocol = nullptr;
     /// The events of all log records.
     std::set<std::string> events = {};
 
@@ -96,6 +98,8 @@ inline net::task<> store_outcome(net::task<list_outcome> change, std::optional<l
 }
 
 struct lab {
+    explicit lab(std::uint64_t seed = 1) : all(seed) {}
+
     /// Starts a node that knows at most one address.
     host& add(equipment has, const host* through = nullptr) {
         host& added = hosts.emplace_back(host{hosts.size() + 1, has});
@@ -145,7 +149,7 @@ struct lab {
     std::uint32_t factor = 0;
     bool can_count = true;
     std::deque<host> hosts;
-    net::sim::world all{1};
+    net::sim::world all;
 };
 
 [[nodiscard]] inline bool is_outcome(const list_outcome& found, list_outcome::result kind,
