@@ -42,6 +42,7 @@ void durable_vectors::receive(net::monotonic_time /*now*/, link_id link, const c
         found->second.wanted = codec::decode<codec::sync_request>(frame, frames_).last;
     } else {
         found->second.has.merge(from_wire(codec::decode<codec::durable_batches>(frame, frames_).has));
+        found->second.has_disk = true;
         ++changes_;
     }
 }
@@ -91,13 +92,13 @@ void durable_vectors::tick(net::monotonic_time now, protocol_output& out) {
             out.send(to, codec::encode(message, frames_));
             message.has.clear();
         };
-        own_->visit_changes(link.sent, [&](const crdt::replica_id& origin, std::uint64_t number) {
+        own_->visit_changes(link.sent.value_or(0), [&](const crdt::replica_id& origin, std::uint64_t number) {
             message.has.push_back({to_wire(origin), number});
             if (message.has.size() == frames_.vector_entries_max) {
                 send();
             }
         });
-        if (!message.has.empty()) {
+        if (!message.has.empty() || !link.sent) {
             send();
         }
         link.sent = own_->revision();
@@ -106,8 +107,9 @@ void durable_vectors::tick(net::monotonic_time now, protocol_output& out) {
 
 bool durable_vectors::is_durable_at(const crdt::replica_id& peer,
                                     const crdt::version_vector& batches) const noexcept {
-    return std::ranges::any_of(
-        links_, [&](const auto& each) { return each.second.peer == peer && batches.leq(each.second.has); });
+    return std::ranges::any_of(links_, [&](const auto& each) {
+        return each.second.peer == peer && each.second.has_disk && batches.leq(each.second.has);
+    });
 }
 
 } // namespace phoenix::replication

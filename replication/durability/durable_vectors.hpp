@@ -18,6 +18,7 @@
 
 #include <cstdint>
 #include <map>
+#include <optional>
 #include <span>
 
 namespace phoenix::replication {
@@ -55,7 +56,7 @@ public:
         return own_ != nullptr && batches.leq(own_->entries());
     }
 
-    /// True if the process `peer` is linked, and would have all of these batches after a crash.
+    /// True if the process `peer` is linked, has a disk, and would have all of these batches after a crash.
     [[nodiscard]] bool is_durable_at(const crdt::replica_id& peer,
                                      const crdt::version_vector& batches) const noexcept;
 
@@ -68,9 +69,11 @@ private:
     struct link_state {
         crdt::replica_id peer;
         bool takes_sync_requests = false;
+        /// True once the peer has sent a vector, which may be empty.
+        bool has_disk = false;
         crdt::version_vector has = {};
-        /// The revision of this node's vector that was last sent to the peer.
-        std::uint64_t sent = 0;
+        /// The revision of this node's vector that was last sent to the peer; empty before the first message.
+        std::optional<std::uint64_t> sent = {};
         /// The numbers in the last `sync_request` to the peer, and in the last one from the peer.
         std::uint64_t requested = 0;
         std::uint64_t wanted = 0;

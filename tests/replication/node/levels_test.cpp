@@ -270,6 +270,16 @@ BOOST_AUTO_TEST_CASE(a_node_without_a_disk_never_acknowledges_a_durable_write) {
                "level not met: acknowledged by none; missing 1, 2, 3");
 }
 
+BOOST_AUTO_TEST_CASE(only_nodes_with_a_disk_count_for_a_durable_level_before_the_first_write) {
+    levels_lab lab({.has_disks = true});
+    lab[3].how.directory = "";
+    lab.restart(3);
+    lab.until_open(3);
+    lab.all.run_for(1s);
+    BOOST_TEST(to_text(lab[1]->acknowledged({}, level::all.durable())) ==
+               "level not met: acknowledged by 1, 2; missing 3");
+}
+
 // --- Reads.
 
 BOOST_AUTO_TEST_CASE(a_majority_read_does_not_trust_earlier_reports) {
