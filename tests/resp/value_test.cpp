@@ -506,6 +506,21 @@ BOOST_AUTO_TEST_CASE(an_unknown_part_of_a_later_release_is_refused_with_a_clear_
     BOOST_TEST(refusal({1, 2, 0}).find("a part that is not empty") != std::string::npos);
 }
 
+BOOST_AUTO_TEST_CASE(a_deleted_value_knows_who_wrote_it_until_it_is_forgotten) {
+    std::vector<redis_value> all(5);
+    set(all[0], alice, "tea");
+    incr(all[1], alice);
+    sadd(all[2], alice, "tea");
+    hset(all[3], alice, "cups", "two");
+    hincrby(all[4], alice, "cups", 2);
+    for (redis_value& each : all) {
+        del(each, bob);
+        BOOST_TEST((each.has_writes_of(alice) && !each.has_writes_of(carol)));
+        each.forget(redis_value(each), bob);
+        BOOST_TEST(!each.has_writes_of(alice));
+    }
+}
+
 BOOST_AUTO_TEST_SUITE_END()
 
 } // namespace resp

@@ -142,6 +142,18 @@ BOOST_AUTO_TEST_CASE(rows_with_impossible_values_are_refused) {
     }
 }
 
+BOOST_AUTO_TEST_CASE(uncovered_batches_of_an_impossible_incarnation_are_refused) {
+    member_lab node(1);
+    node.link(2);
+    codec::member wrong = row(3);
+    wrong.uncovered = {{{3, ~std::uint64_t{0}}, 1}};
+    BOOST_CHECK_THROW(node.receive({{wrong}}), std::system_error);
+    BOOST_TEST(!node.members.rows().contains(3));
+
+    wrong.uncovered = {{{3, 1}, 1}};
+    BOOST_CHECK_NO_THROW(node.receive({{wrong}}));
+}
+
 BOOST_AUTO_TEST_CASE(a_peer_cannot_make_a_row_grow_without_bound) {
     member_lab node(1);
     node.link(2);
