@@ -207,7 +207,10 @@ std::string member_service::parts::diagnose() const {
     if (exchange.is_leaving() && !exchange.has_handed_over()) {
         return exchange.handover_obstacle() + missing;
     }
-    return "the voters have not agreed on the change" + (has_member(list, exchange.self()) ? missing : "");
+    if (missing.empty() || !has_member(list, exchange.self())) {
+        missing = "; check their disks, and the links between them";
+    }
+    return "the voters have not agreed on the change" + missing;
 }
 
 net::task<list_outcome> member_service::parts::wait(condition is_done, net::nanoseconds timeout,

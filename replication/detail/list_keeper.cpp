@@ -189,7 +189,9 @@ net::task<> list_keeper::serve() {
         co_await dismiss_voter(node);
     } else if (node != 0 && !has_pending_entries()) {
         // A pending list may remove this node. The node would then stop, although the group needs its vote.
-        co_await attempt(group_.add_member(node, raft::member_kind::voter, 0, keeper_timeout));
+        // A timeout is normal here, since the node must first receive the group's state.
+        co_await attempt(group_.add_member(node, raft::member_kind::voter, 0, keeper_timeout),
+                         net::log_level::info);
     }
     // The leader steps down only when its request is repeated. By then, it has served the requests of the others.
     // Otherwise, two leaving voters could pass the leadership back and forth forever.
@@ -225,7 +227,7 @@ net::task<> list_keeper::change_list(list_exchange::requests wanted) {
         ++next.number;
         const list_outcome made = co_await commit(std::move(next), keeper_timeout);
         if (!made.is_committed()) {
-            log_delay(made.reason);
+            log_delay(made.reason, net::log_level::warning);
         }
     }
 }
@@ -246,7 +248,7 @@ net::task<bool> list_keeper::dismiss_voter(std::uint64_t node) {
     co_return false;
 }
 
-net::task<bool> list_keeper::attempt(net::task<> request) {
+net::task<bool> list_keeper::attempt(net::task<> request, net::log_level level) {
     try {
         co_await std::move(request);
         co_return true;
@@ -254,14 +256,14 @@ net::task<bool> list_keeper::attempt(net::task<> request) {
         if (net::is_canceled(e.code())) {
             throw;
         }
-        log_delay(e.what());
+        log_delay(e.what(), level);
     }
     co_return false;
 }
 
-void list_keeper::log_delay(const std::string& why) const {
-    loop_.log(net::log_level::warning, node_component, "member_change_delayed",
-              "a change of the members is delayed: " + why, {{"node", exchange_.self()}, {"reason", why}});
+void list_keeper::log_delay(const std::string& why, net::log_level level) const {
+    loop_.log(level, node_component, "member_change_delayed", "a change of the members is delayed: " + why,
+              {{"node", exchange_.self()}, {"reason", why}});
 }
 
 } // namespace phoenix::replication::detail

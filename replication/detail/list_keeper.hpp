@@ -63,8 +63,9 @@ private:
     [[nodiscard]] net::task<bool> dismiss_voter(std::uint64_t node);
     [[nodiscard]] net::task<list_outcome> commit(codec::agreed_list next, net::nanoseconds timeout);
     /// Runs a request to the group. Logs its failure and returns false.
-    [[nodiscard]] net::task<bool> attempt(net::task<> request);
-    void log_delay(const std::string& why) const;
+    [[nodiscard]] net::task<bool> attempt(net::task<> request,
+                                          net::log_level level = net::log_level::warning);
+    void log_delay(const std::string& why, net::log_level level) const;
 
     net::loop& loop_;
     list_exchange& exchange_;
