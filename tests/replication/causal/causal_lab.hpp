@@ -69,6 +69,8 @@ private:
 
     [[nodiscard]] const peer_table& peers() const noexcept override { return no_peers_; }
 
+    [[nodiscard]] bool knows_members() const override { return true; }
+
     [[nodiscard]] std::size_t holders(const crdt::version_vector&) const noexcept override { return 0; }
 
     [[nodiscard]] std::uint64_t settled_until() const noexcept override { return 0; }
