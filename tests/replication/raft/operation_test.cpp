@@ -142,6 +142,7 @@ BOOST_AUTO_TEST_CASE(a_node_that_was_removed_while_it_was_down_disturbs_nobody_a
     here.kill(3);
     here.await(1, here.group(1).remove_member(3));
     here.write(1, "tea", 50);
+    here.all.run_for(1s); // the leader gives up telling node 3 of its removal
     const term before = here.status(1).term;
     here.restart(3);
     here.all.run_for(10s);
