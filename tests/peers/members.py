@@ -114,6 +114,16 @@ def check_wait_after_writes_without_effect(one, two, three):
         ask(three, "PHOENIX.LINK", "UP", other)
 
 
+def tries_to_remove_itself(peer, other):
+    """If the leader changes meanwhile, nobody tells the peer of its removal. It is then added again."""
+    try:
+        return ask(peer, "PHOENIX.RAFT", "REMOVE", peer.number)
+    except ReplyError as error:
+        expect("the group is unavailable" in str(error), f"expected the removal to succeed or to time out, found {error}")
+        until_served(other, "PHOENIX.RAFT", "ADD", peer.number)
+        return False
+
+
 def check_leave_of_a_voter(one, two, three):
     ask(one, "PHOENIX.RAFT", "FOUND")
     expect_error(one, "after PHOENIX.RAFT ADD", "PHOENIX.MEMBERS", "LEAVE")
@@ -121,7 +131,7 @@ def check_leave_of_a_voter(one, two, three):
     until(lambda: ask(three, "EXISTS", "new") == 1 and "unknown" not in str(list_of(one)), "peer 3 to be linked again")
     ask(one, "PHOENIX.RAFT", "ADD", 3)
     expect_error(three, "Run PHOENIX.RAFT REMOVE 3 first", "PHOENIX.MEMBERS", "LEAVE")
-    ask(three, "PHOENIX.RAFT", "REMOVE", 3)
+    until(lambda: tries_to_remove_itself(three, one), "peer 3 to learn of its removal")
     ask(three, "PHOENIX.MEMBERS", "LEAVE")
 
 
