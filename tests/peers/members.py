@@ -115,7 +115,7 @@ def check_wait_after_writes_without_effect(one, two, three):
 
 
 def tries_to_remove_itself(peer, other):
-    """On a busy machine, the leader may change meanwhile. The peer then misses its removal, and is added again."""
+    """Returns False if the removal fails or the peer misses it, as after a change of leader. The peer is then added again."""
     try:
         return ask(peer, "PHOENIX.RAFT", "REMOVE", peer.number)
     except ReplyError as error:
