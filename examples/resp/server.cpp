@@ -529,7 +529,8 @@ net::task<bool> connection::wait_for_copies(const outcome& asked) {
     const bool is_met = co_await wait(0ns);
     std::int64_t here = 0;
     if (is_durable && self.brief_status().durability) {
-        here = co_await commit_within(asked.needs_local ? asked.at_most : net::nanoseconds(0));
+        const net::nanoseconds timeout = asked.needs_local ? asked.at_most : net::nanoseconds(0);
+        here = co_await commit_within(timeout);
     }
     if (!is_met) {
         const bool is_there = co_await wait_while_connected(wait, due);

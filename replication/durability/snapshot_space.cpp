@@ -54,7 +54,8 @@ namespace {
         const std::string failure = co_await extend(file, bytes);
         if (failure.empty()) {
             // Of the space beyond `usual` bytes, give half back so that the journal can use it.
-            co_await file.resize(bytes > usual ? std::max(present, usual + (bytes - usual) / 2) : bytes);
+            const std::uint64_t kept = bytes > usual ? std::max(present, usual + (bytes - usual) / 2) : bytes;
+            co_await file.resize(kept);
             co_return;
         }
         co_await file.resize(present);

@@ -38,7 +38,8 @@ net::task<> dialer::run() {
         }
         if (last_.is_self) {
             // The network cannot misdirect a connection to a local address.
-            co_await net::sleep_for(last_.is_local ? options_.recheck_interval : recheck);
+            const net::nanoseconds pause = last_.is_local ? options_.recheck_interval : recheck;
+            co_await net::sleep_for(pause);
             recheck = doubled(recheck, options_.recheck_interval);
         } else if (is_linked() || sessions_.is_cut(peer_.node)) {
             const net::monotonic_time began = loop_.now();
@@ -54,9 +55,11 @@ net::task<> dialer::run() {
                 hurried_until = loop_.now() + options_.recovery_time;
             }
         }
-        const net::nanoseconds pause = pauses.next();
-        co_await net::sleep_for(loop_.now() < hurried_until ? std::min(pause, options_.recovery_time / 50)
-                                                            : pause);
+        net::nanoseconds pause = pauses.next();
+        if (loop_.now() < hurried_until) {
+            pause = std::min(pause, options_.recovery_time / 50);
+        }
+        co_await net::sleep_for(pause);
     }
 }
 

@@ -288,7 +288,8 @@ net::task<> session::watch(session_receiver& receiver) {
         const net::nanoseconds recovery = options_.recovery_time;
         const bool is_hurried = recovery.count() > 0;
         const net::nanoseconds until_ping = options_.ping_interval - (loop_.now() - pinged_);
-        co_await net::sleep_for(is_hurried ? std::min(until_ping, recovery / 20) : until_ping);
+        const net::nanoseconds pause = is_hurried ? std::min(until_ping, recovery / 20) : until_ping;
+        co_await net::sleep_for(pause);
         const net::monotonic_time now = loop_.now();
         if (const std::uint64_t received = connection().received_bytes(); received != heard_bytes_) {
             heard_bytes_ = received;

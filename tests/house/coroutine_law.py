@@ -1,9 +1,9 @@
 """The coroutine law: co_await is used only in forms that g++ 12.2 compiles correctly.
 
 The forms are `co_await x;`, `auto r = co_await x;` (or another declaration with `=`), `r = co_await x;` and
-`co_return co_await x;`, where `x` contains neither a brace nor a lambda. In addition, a lambda with captures must not
-be a coroutine, `co_await` must not be inside a test or assertion macro, and `await_suspend` must return void or bool,
-not a coroutine handle. tests/README.md lists the forbidden forms and their effects. Each such form has a fixture.
+`co_return co_await x;`, where `x` contains no brace, lambda, `?:`, `&&` or `||`. In addition, a lambda with captures
+must not be a coroutine, `co_await` must not be inside a test or assertion macro, and `await_suspend` must return void
+or bool, not a coroutine handle. tests/README.md lists the forbidden forms and their effects. Each form has a fixture.
 """
 
 import re
@@ -29,6 +29,8 @@ OPERAND = re.compile(r"[*&]?\s*(?:\w|::|\.|->|\(\)|\s)+")
 # begins a lambda.
 SUBSCRIPTED = re.compile(r"[\w)\]]\s*\Z")
 LAST_WORD = re.compile(r"(?:\w+|\S|)\Z")
+# The space distinguishes `a && b` from the type `T&&`.
+BRANCH = re.compile(r"\?|\s&&|\|\|")
 OPERATOR_WORDS = re.compile(r"\b(?:and|or|not|xor|bitand|bitor|not_eq|new|delete|throw|sizeof|co_yield|co_return)\b")
 
 OPENING = {")": "(", "]": "[", "}": "{"}
@@ -115,6 +117,8 @@ def judge_await(code, position):
         char = code[place]
         if char == "{" or (char == "[" and not SUBSCRIPTED.search(code, position + len("co_await"), place)):
             return f"a '{char}' in the operand of co_await: move the operand to a statement of its own first"
+        if depth > 0 and (branch := BRANCH.match(code, place)):
+            return f"a '{branch[0].strip()}' in the operand of co_await, which may evaluate both sides: use a variable"
         if char in "([":
             depth += 1
         elif char in ")}]":

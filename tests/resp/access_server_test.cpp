@@ -474,7 +474,7 @@ BOOST_AUTO_TEST_CASE(a_connection_ends_when_its_certificate_is_revoked_or_expire
     visitor& returning = at.connect_with(&branch_tls, at.server); // tries to resume the session
     BOOST_TEST(at.ask(thief, "PING\r\nWAIT 5 0\r\n") == "+PONG\r\n");
 
-    at.store("/root.crl", at.root.revoke({stolen.identities.front().certificates}, 5min));
+    at.store("/root.crl", at.root.revoke({stolen.identities.front().certificates}, {.until = 5min}));
     at.world.run_for(12s);
     BOOST_TEST(thief.received == "<end>");
     BOOST_TEST(at.has_logged("certificate was revoked"));

@@ -154,7 +154,8 @@ private:
             record(machine, observe(self, client, key));
             client.token = self.token().to_text();
         } else if (self.objects().can_change(types_.at<write_log>(), {})) {
-            co_await write(machine, self, client, key, choice == 4 ? level::majority : level::local);
+            const level wanted = choice == 4 ? level::majority : level::local;
+            co_await write(machine, self, client, key, wanted);
         }
     }
 

@@ -120,7 +120,9 @@ net::task<> group_runner::hand_over() {
             each->prepare_stop();
         }
         const bool has_to_wait = std::ranges::any_of(groups_, leads_others);
-        co_await net::sleep_for(has_to_wait ? how.heartbeat_interval / 8 : std::chrono::milliseconds(1));
+        const net::nanoseconds pause =
+            has_to_wait ? how.heartbeat_interval / 8 : std::chrono::milliseconds(1);
+        co_await net::sleep_for(pause);
     } while (is_running_ && std::ranges::any_of(groups_, leads_others) && with_.loop.now() < deadline);
 }
 
