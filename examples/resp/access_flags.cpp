@@ -230,6 +230,16 @@ void access_flags::apply_tls(const CLI::App& app, peer_options& made) const {
     } catch (const std::system_error& e) {
         throw std::runtime_error(std::string("the files for --tls-port: ") + e.what());
     }
+    try {
+        net::verify_dates(ports.credentials, std::chrono::system_clock::now());
+    } catch (const std::system_error& e) {
+        const std::string message = std::string("the files for --tls-port: ") + e.what();
+        if (app.count("--check-config") > 0) {
+            throw std::runtime_error(message);
+        }
+        // The node can still serve its peers and its other ports.
+        made.announce(net::log_level::error, "credentials_invalid", message);
+    }
     made.warn_if_exposed(key_file_);
 }
 

@@ -40,8 +40,9 @@ public:
     /// The number of times that the credentials were replaced. If it grows, call tls_stream::verify_peer().
     [[nodiscard]] std::uint64_t generation() const noexcept { return generation_; }
 
-    /// Reads the files at intervals, and calls replace() if they have changed. Logs each change, and each error; after
-    /// an error, the present credentials stay. Runs until it is cancelled. The context must outlive the task.
+    /// Reads the files at intervals, and calls replace() if they have changed and pass verify_dates(). Logs each change,
+    /// and each error; after an error, the present credentials stay. Runs until it is cancelled. The context must
+    /// outlive the task.
     [[nodiscard]] task<> watch(tls_files files, nanoseconds interval);
 
     /// Returns the certificate of the first identity. Throws errc::invalid_options if there is none.

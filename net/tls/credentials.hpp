@@ -7,6 +7,7 @@
 #pragma once
 
 #include <phoenix/net/task.hpp>
+#include <phoenix/net/time.hpp>
 
 #include <string>
 #include <vector>
@@ -28,7 +29,8 @@ struct tls_credentials {
     std::vector<tls_identity> identities = {};
     /// The root certificates that are trusted to issue the certificates of peers. The system's store is not used.
     std::string authorities = {};
-    /// Certificate revocation lists. An issuer without a list here has revoked nothing.
+    /// Certificate revocation lists. An issuer without a list here has revoked nothing. Delta lists and indirect
+    /// lists are refused.
     std::string revocations = {};
 
     friend bool operator==(const tls_credentials&, const tls_credentials&) = default;
@@ -49,5 +51,9 @@ struct tls_files {
 /// Throws the errors of net::file, and tls_errc::invalid_credentials if a file is empty or exceeds 16 MiB. tls_context
 /// checks the contents.
 [[nodiscard]] task<tls_credentials> read_credentials(tls_files from);
+
+/// Throws tls_errc::invalid_credentials if the certificate of an identity is not valid at the time `when`, or if an issuer
+/// has revocation lists but none that is. A defect that `present` has, too, is ignored, so that it blocks no renewal.
+void verify_dates(const tls_credentials& credentials, wall_time when, const tls_credentials& present = {});
 
 } // namespace phoenix::net

@@ -142,8 +142,10 @@ tls_connection& opened(const shared_connection& connection) {
 
 /// Waits for the earlier writes. With `ends_output`, also sends close_notify.
 [[nodiscard]] task<> flush_all(shared_connection to, bool ends_output) {
+    // Even an acquire() that succeeds may let other tasks run first. Their writes must wait.
+    opened(to).gathered.allow(0);
     {
-        const semaphore::permit turn = co_await opened(to).writing.acquire();
+        const semaphore::permit turn = co_await to->writing.acquire();
         if (opened(to).is_within_write) {
             throw_error(errc::closed, "flush: an earlier write has failed halfway");
         }
@@ -230,6 +232,9 @@ void close_in_background(const shared_connection& gone) noexcept {
 
 } // namespace
 
+tls_stream::tls_stream(std::shared_ptr<tls_connection> connection) noexcept
+    : connection_(std::move(connection)), gathered_(&connection_->gathered) {}
+
 task<tls_stream> tls_stream::connect(stream socket, const tls_context& context, std::string server_name) {
     return shake_hands(std::move(socket), context.setup(), std::move(server_name));
 }
@@ -272,6 +277,7 @@ task<tls_stream> tls_stream::shake_hands(stream socket, std::shared_ptr<detail::
 tls_stream& tls_stream::operator=(tls_stream&& other) noexcept {
     if (this != &other) {
         close_in_background(std::exchange(connection_, std::move(other.connection_)));
+        gathered_ = other.gathered_;
     }
     return *this;
 }
@@ -319,7 +325,7 @@ std::optional<std::span<const std::byte>> tls_stream::try_read_some() {
     }
 }
 
-bool tls_stream::write_awaiter::await_ready() {
+bool tls_stream::write_awaiter::try_append() const {
     return opened(to_).try_append(data_);
 }
 
@@ -328,7 +334,7 @@ task<> tls_stream::write_awaiter::write_later() const {
 }
 
 bool tls_stream::try_write(std::span<const std::byte> data) {
-    return opened(connection_).try_append(data);
+    return write(data).await_ready();
 }
 
 task<> tls_stream::flush() {

@@ -14,6 +14,7 @@
 #include <phoenix/net/stream.hpp>
 #include <phoenix/net/task.hpp>
 #include <phoenix/net/tls/context.hpp>
+#include <phoenix/net/tls/core/open_record.hpp>
 #include <phoenix/net/tls/error.hpp>
 #include <phoenix/net/tls/session.hpp>
 
@@ -104,8 +105,7 @@ public:
     [[nodiscard]] const stream& socket() const;
 
 private:
-    explicit tls_stream(std::shared_ptr<detail::tls_connection> connection) noexcept
-        : connection_(std::move(connection)) {}
+    explicit tls_stream(std::shared_ptr<detail::tls_connection> connection) noexcept;
 
     [[nodiscard]] static task<tls_stream> shake_hands(stream socket, std::shared_ptr<detail::tls_setup> setup,
                                                       std::optional<std::string> server_name,
@@ -113,18 +113,22 @@ private:
 
     /// Shared with waiting tasks, so that they can outlive the stream.
     std::shared_ptr<detail::tls_connection> connection_;
+    /// A part of `connection_`; valid only while that is not null.
+    detail::open_record* gathered_;
 };
 
 /// Starts a coroutine only if the write must wait.
 class tls_stream::write_awaiter {
 public:
-    write_awaiter(detail::tls_connection* to, std::span<const std::byte> data) noexcept
-        : to_(to), data_(data) {}
+    write_awaiter(tls_stream& to, std::span<const std::byte> data) noexcept
+        : to_(to.connection_.get()), gathered_(to.gathered_), data_(data) {}
 
     write_awaiter(const write_awaiter&) = delete;
     write_awaiter& operator=(const write_awaiter&) = delete;
 
-    [[nodiscard]] bool await_ready();
+    [[nodiscard]] bool await_ready() {
+        return (to_ != nullptr && gathered_->try_append(data_)) || try_append();
+    }
 
     template <class Promise>
     [[nodiscard]] bool await_suspend(std::coroutine_handle<Promise> awaiting) {
@@ -146,15 +150,17 @@ private:
         task<>::awaiter awaiter;
     };
 
+    [[nodiscard]] bool try_append() const;
     [[nodiscard]] task<> write_later() const;
 
     detail::tls_connection* to_;
+    detail::open_record* gathered_;
     std::span<const std::byte> data_;
     std::optional<awaited_task> waiting_;
 };
 
 inline tls_stream::write_awaiter tls_stream::write(std::span<const std::byte> data) noexcept {
-    return write_awaiter(connection_.get(), data);
+    return write_awaiter(*this, data);
 }
 
 inline tls_stream::write_awaiter tls_stream::write(std::string_view text) noexcept {

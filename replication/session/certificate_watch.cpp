@@ -67,6 +67,7 @@ net::task<> certificate_watch::watch_files() {
         co_await net::sleep_for(how.check_interval);
         try {
             const net::tls_credentials found = co_await net::read_credentials(how.watched_files);
+            net::verify_dates(found, state_.loop.wall_now(), state_.credentials->source());
             replace(found);
             last_error.clear();
         } catch (const std::system_error& e) {

@@ -27,6 +27,8 @@ public:
     /// Returns false if the credentials are the present ones. Throws like the constructor, and then changes nothing.
     bool replace(const net::tls_credentials& credentials);
 
+    [[nodiscard]] const net::tls_credentials& source() const noexcept { return source_; }
+
     /// Returns the context for accepting (as the server) or for dialling. It is valid until the next replace().
     [[nodiscard]] const net::tls_context& context(net::tls_role role) const noexcept {
         return role == net::tls_role::client && dialling_ != nullptr ? *dialling_ : *accepting_;

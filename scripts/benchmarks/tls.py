@@ -13,7 +13,7 @@ def measure(_, given, find_programs):
     options = ("--seconds", str(given.seconds), *(["--only", given.only] if given.only else []))
     # The handshakes of the idle connections take long, and their memory is the same in every round.
     found = measure_lines(programs, PROGRAM, given.repeat, measured, lambda number: (
-        *options, "--first", "openssl" if number % 2 else "phoenix", "--idle", "no" if number else "yes"))
+        *options, "--idle", "no" if number else "yes"))
     values = {(*name.split(": "), unit): [line["value"] for line in lines] for (name, unit, _), lines in found.items()}
     for (scene, label, unit), own in values.items():
         if label == "phoenix":

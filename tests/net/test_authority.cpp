@@ -102,15 +102,23 @@ tls_identity test_authority::self_signed(const certificate_order& order) const {
 }
 
 std::string test_authority::revoke(const std::vector<std::string>& certificates,
-                                   std::chrono::seconds until) const {
+                                   const list_order& order) const {
     const owned<X509_CRL> list = allocated(X509_CRL_new());
-    const auto issued = asn1_time(now_ - 3600);
+    const auto issued = asn1_time(now_ + order.from.count());
     X509_CRL_set_version(list.get(), X509_CRL_VERSION_2);
     X509_CRL_set_issuer_name(list.get(), X509_get_subject_name(certificate_.get()));
     X509_CRL_set1_lastUpdate(list.get(), issued.get());
-    X509_CRL_set1_nextUpdate(list.get(), asn1_time(now_ + until.count()).get());
+    X509_CRL_set1_nextUpdate(list.get(), asn1_time(now_ + order.until.count()).get());
     require_success(X509_CRL_add_ext(
         list.get(), extension_of(*certificate_, NID_authority_key_identifier, "keyid:always").get(), -1));
+    if (!order.scope.empty()) {
+        require_success(X509_CRL_add_ext(
+            list.get(), extension_of(*certificate_, NID_issuing_distribution_point, order.scope).get(), -1));
+    }
+    if (order.is_delta) {
+        require_success(
+            X509_CRL_add_ext(list.get(), extension_of(*certificate_, NID_delta_crl, "DER:020101").get(), -1));
+    }
     for (const std::string& text : certificates) {
         const owned<BIO> in = allocated(BIO_new_mem_buf(text.data(), static_cast<int>(text.size())));
         const owned<X509> revoked = allocated(PEM_read_bio_X509(in.get(), nullptr, nullptr, nullptr));

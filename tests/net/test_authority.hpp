@@ -24,6 +24,15 @@ struct certificate_order {
     std::string common_name = "leaf";
 };
 
+struct list_order {
+    /// Relative to the authority's creation.
+    std::chrono::seconds from = -std::chrono::hours(1);
+    std::chrono::seconds until = std::chrono::hours(24);
+    /// The value of the issuing distribution point, in OpenSSL's syntax: "onlyuser:TRUE".
+    std::string scope = {};
+    bool is_delta = false;
+};
+
 /// Its keys are Ed25519, whose signatures have a fixed size. So simulated runs repeat exactly.
 class test_authority {
 public:
@@ -43,7 +52,7 @@ public:
 
     /// Returns a list that revokes the first certificate of each text.
     [[nodiscard]] std::string revoke(const std::vector<std::string>& certificates,
-                                     std::chrono::seconds until = std::chrono::hours(24)) const;
+                                     const list_order& order = {}) const;
 
 private:
     /// Without an issuer, the certificate is self-signed. Without names, it is that of an authority.

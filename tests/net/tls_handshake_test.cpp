@@ -7,6 +7,7 @@
 
 #include "conformance/driver_table.hpp"
 #include "conformance/tls_pair.hpp"
+#include "heap_in_use.hpp"
 #include "on_each_driver.hpp"
 #include "random_seed.hpp"
 
@@ -18,6 +19,8 @@
 #include <cstdlib>
 #include <functional>
 #include <string_view>
+#include <utility>
+#include <vector>
 
 #include <openssl/err.h>
 
@@ -175,10 +178,10 @@ BOOST_AUTO_TEST_CASE(an_issuer_needs_no_revocation_list_but_a_list_that_cannot_b
     scene in;
     const test_authority branch("branch", in.around->here().wall_now(), &in.lab.root);
     in.give_server(branch.issue({"DNS:server.test"}));
-    revoke_everywhere(in, in.lab.root.revoke({}, 1h));
+    revoke_everywhere(in, in.lab.root.revoke({}, {.until = 1h}));
     in.greet();
     BOOST_TEST(in.is_connected(), in.lab.client.message);
-    revoke_everywhere(in, in.lab.root.revoke({}, -1s));
+    revoke_everywhere(in, in.lab.root.revoke({}, {.until = -1s}));
     in.greet();
     expect_error(in.lab.client, tls_errc::revocations_unusable, "CRL has expired");
 
@@ -187,6 +190,27 @@ BOOST_AUTO_TEST_CASE(an_issuer_needs_no_revocation_list_but_a_list_that_cannot_b
     revoke_everywhere(in, renewed.revoke({}));
     in.greet();
     expect_error(in.lab.client, tls_errc::revocations_unusable, "unable to get certificate CRL");
+}
+
+BOOST_AUTO_TEST_CASE(a_list_with_a_scope_need_not_cover_the_root_but_all_that_it_has_issued) {
+    scene in;
+    revoke_everywhere(in, in.lab.root.revoke({}, {.scope = "onlyuser:TRUE"}));
+    in.greet();
+    BOOST_TEST(in.is_connected(), in.lab.client.message);
+    in.give_server(
+        test_authority("branch", in.around->here().wall_now(), &in.lab.root).issue({"DNS:server.test"}));
+    in.greet();
+    expect_error(in.lab.client, tls_errc::revocations_unusable, "CN=branch");
+}
+
+BOOST_AUTO_TEST_CASE(an_authority_may_be_labelled_as_a_trusted_certificate) {
+    scene in;
+    std::string& text = in.lab.client_credentials.authorities;
+    text.insert(text.rfind("CERTIFICATE-"), "TRUSTED ").insert(text.find("CERTIFICATE-"), "TRUSTED ");
+    text += test_authority("other", in.around->here().wall_now()).certificate();
+    in.lab.client_context->replace(in.lab.client_credentials);
+    in.greet();
+    BOOST_TEST(in.is_connected(), in.lab.client.message);
 }
 
 BOOST_AUTO_TEST_CASE(a_client_needs_a_certificate_unless_the_server_says_otherwise) {
@@ -224,6 +248,9 @@ BOOST_AUTO_TEST_CASE(unusable_credentials_and_options_are_refused_with_the_part_
     mentions(refusal_of({.authorities = "/etc/authority.crt"}), "the authorities' certificates");
     mentions(refusal_of({.authorities = root.certificate() + damaged}), "the authorities' certificates");
     mentions(refusal_of({.revocations = root.certificate()}), "revocation lists");
+    mentions(refusal_of({.revocations = root.revoke({}) + '\0'}), "found binary data");
+    mentions(refusal_of({.revocations = root.revoke({}, {.is_delta = true})}), "found a delta list");
+    mentions(refusal_of({.revocations = root.revoke({}, {.scope = "indirectCRL:TRUE"})}), "an indirect list");
     mentions(refusal_of({}, {.protocols = {""}}), "tls_options.protocols");
     mentions(refusal_of({}, {.handshake_timeout = 0s}), "tls_options.handshake_timeout");
     BOOST_TEST(refusal_of({{{one.certificates + one.key, one.certificates + one.key}}}) == "accepted");
@@ -413,6 +440,15 @@ task<> renew_step_by_step(tls_lab& lab, const testing::captured_log& log) {
     co_await lab.greet();
     BOOST_TEST(lab.client->session().peer.value().has_dns_name("renewed.test"));
 
+    const tls_identity early = lab.root.issue({"DNS:server.test", 30s});
+    co_await store_text("/node.crt", early.certificates);
+    co_await store_text("/node.key", early.key);
+    co_await sleep_for(5s);
+    BOOST_TEST(log.count("the certificate \"CN=leaf\" is not valid yet") == 1U);
+    BOOST_TEST(lab.server_context->generation() == 1U);
+    co_await sleep_for(15s);
+    BOOST_TEST(lab.server_context->generation() == 2U);
+
     co_await client.write("still here");
     const std::string heard = co_await read_text(server, 10);
     BOOST_TEST(heard == "still here");
@@ -430,6 +466,30 @@ BOOST_AUTO_TEST_CASE(renewed_files_are_used_once_they_fit_together_and_open_stre
     in.around->run(store_text("/root.crt", in.lab.root.certificate()));
     const tls_files files{{{"/node.crt", "/node.key"}}, "/root.crt"};
     in.around->run(until_first(in.lab.server_context->watch(files, 1s), renew_step_by_step(in.lab, log)));
+}
+
+BOOST_AUTO_TEST_CASE(credentials_that_are_out_of_date_are_refused_unless_the_present_ones_are_too) {
+    const wall_time now(1'600'000'000s);
+    const test_authority root("root", now);
+    const auto verdict = [&](const tls_credentials& renewed,
+                             const tls_credentials& present = {}) -> std::string {
+        try {
+            verify_dates(renewed, now, present);
+        } catch (const std::system_error& e) {
+            const std::string whole = e.what();
+            return whole.substr(0, whole.rfind(": ")).substr(whole.find("but ") + 4);
+        }
+        return "accepted";
+    };
+    const tls_identity lasting = root.issue({.names = "DNS:a.test", .until = 24h * 365 * 7000});
+    const tls_identity expired = root.issue({.names = "DNS:a.test", .until = -1s});
+    const std::string stale = root.revoke({}, {.until = -1s});
+    const std::string early = root.revoke({}, {.from = 60s});
+    BOOST_TEST(verdict({{lasting, expired}}) == "the certificate \"CN=leaf\" has expired");
+    BOOST_TEST(verdict({{lasting}, "", stale}) == "the revocation list of \"CN=root\" has expired");
+    BOOST_TEST(verdict({{lasting}, "", early}) == "the revocation list of \"CN=root\" is not valid yet");
+    BOOST_TEST(verdict({{lasting}, "", stale + root.revoke({}) + early}) == "accepted");
+    BOOST_TEST(verdict({{lasting}, "", stale}, {{expired}, "", stale}) == "accepted");
 }
 
 // --- Other peers.
@@ -630,13 +690,13 @@ task<> read_beyond_end(tls_lab& lab) {
     co_await when_all(read_until_set(*lab.server, has_run), set_after_yield(has_run));
 }
 
-/// Passes on seven bytes every 3 ms, so that nearly all pauses fall within a record.
+/// Passes on a byte every 2 ms, so that there is a pause at each position of a record.
 task<> dribble(stream& from, stream& to) {
-    std::array<std::byte, 7> piece{};
+    std::array<std::byte, 1> piece{};
     for (;;) {
         const std::size_t size = co_await from.read(piece);
         co_await to.write(std::span(piece).first(size));
-        co_await sleep_for(3ms);
+        co_await sleep_for(2ms);
     }
 }
 
@@ -645,7 +705,8 @@ task<> read_one_byte(tls_stream& from, std::string& into) {
     into += one;
 }
 
-task<> read_impatiently(tls_lab& lab, stream client, stream server, void (*before_read)()) {
+task<> read_impatiently(tls_lab& lab, stream client, stream server,
+                        const std::function<void()>& before_read) {
     co_await when_all(
         settle(tls_stream::connect(std::move(client), *lab.client_context, "server.test"), lab.client),
         settle(tls_stream::accept(std::move(server), *lab.server_context), lab.server));
@@ -662,7 +723,7 @@ task<> read_impatiently(tls_lab& lab, stream client, stream server, void (*befor
     BOOST_TEST(timeouts > 50);
 }
 
-task<> read_through_slow_relay(tls_lab& lab, void (*before_read)()) {
+task<> read_through_slow_relay(tls_lab& lab, std::function<void()> before_read) {
     connection near = co_await connect_pair(lab.door);
     connection far = co_await connect_pair(lab.door);
     co_await when_any(read_impatiently(lab, std::move(near.client), std::move(far.server), before_read),
@@ -688,6 +749,32 @@ BOOST_AUTO_TEST_CASE(a_task_that_reads_on_after_the_end_does_not_block_the_loop)
 BOOST_AUTO_TEST_CASE(a_read_that_is_cancelled_within_a_record_loses_nothing) {
     scene in;
     in.around->run(read_through_slow_relay(in.lab, [] {}));
+}
+
+// OpenSSL before 3.0.14 does not check this itself.
+BOOST_AUTO_TEST_CASE(a_stream_keeps_its_part_of_a_record_while_others_of_its_context_are_busy) {
+    scene in;
+    in.greet();
+    const tls_end idle = std::move(in.lab.client);
+    tls_end busy = std::move(in.lab.server);
+    in.around->run(read_through_slow_relay(in.lab, [&] { BOOST_TEST(busy->try_write(bytes_of("x"))); }));
+}
+
+BOOST_AUTO_TEST_CASE(idle_streams_hold_no_buffers_for_records) {
+    scene in;
+    std::vector<std::pair<tls_end, tls_end>> pairs;
+    while (pairs.size() < 20) {
+        in.around->run(in.lab.connect("server.test"));
+        pairs.emplace_back(std::move(in.lab.client), std::move(in.lab.server));
+    }
+    in.around->run(sleep_task(1s));
+    const std::size_t before = testing::heap_in_use_bytes();
+    for (auto& [client, server] : pairs) {
+        in.around->run(exchange_greetings(client, server));
+        in.around->run(sleep_task(1s));
+    }
+    // Each pair would hold four buffers of 16 KiB.
+    BOOST_TEST(testing::heap_in_use_bytes() < before + pairs.size() * 8 * 1024);
 }
 
 BOOST_AUTO_TEST_CASE(errors_in_the_queue_of_openssl_pass_neither_into_a_stream_nor_out_of_it) {

@@ -7,7 +7,7 @@ The steps are those of replication/SECURITY.md. The test checks that
 - all peers have every acknowledged write in the end, and each command is accepted within 5 s;
 - after each restart, all peers are linked with each other;
 - while certificates and their authority are replaced, no peer restarts, refuses a command, or is without a link;
-- files that do not fit each other change nothing, and a revoked peer loses its links;
+- files that do not fit each other, or have expired, change nothing, and a revoked peer loses its links;
 - --check-config and phoenix-diff understand certificates.
 Each round replaces the authority once. With --short, the peers do not change back.
 """
@@ -148,6 +148,11 @@ def check_bad_files(peers, authority):
     await_line(peers[0], "the present TLS credentials stay in use")
     install(peers[0], "certificate", authority / "node2.crt")
     await_line(peers[0], f"expected the URI phoenix://{CLUSTER}/node/1")
+    subprocess.run("openssl x509 -in node1.crt -CA authority.crt -CAkey authority.key -days -1 -out expired.crt".split(),
+                   cwd=authority, check=True)
+    install(peers[0], "certificate", authority / "expired.crt")
+    install(peers[0], "key", authority / "node1.key")
+    await_line(peers[0], 'expected credentials that are valid now, but the certificate "CN=node1" has expired')
     install_identity(peers[0], authority)
     expect(len(protections(peers)) == 6, "expected unusable files to end no link")
 

@@ -44,7 +44,8 @@ std::optional<std::size_t> tls_connection::take_into(std::span<std::byte> out) {
         return count;
     }
     returned_ = std::vector<std::byte>();
-
+    // If the engine fails here, the next write must notice it.
+    gathered.allow(0);
     const std::size_t filled = engine.read(out);
     return filled > 0 || engine.has_peer_closed() ? std::optional(filled) : std::nullopt;
 }
@@ -55,6 +56,7 @@ void tls_connection::put_back(std::span<const std::byte> data) noexcept {
         returned_.assign(data.begin(), data.end());
         unread_ = returned_;
     } catch (const std::bad_alloc&) {
+        gathered.allow(0);
         socket.reset();
     }
 }
@@ -69,33 +71,42 @@ void tls_connection::throw_write_error() const {
     throw_error(socket.write_error(), "write");
 }
 
+bool tls_connection::try_append(std::span<const std::byte> data) {
+    gathered.allow(0);
+    check_writable();
+    if (writing.available() == 0 || data.size() > room()) {
+        return false;
+    }
+    append(data);
+    gathered.allow(room());
+    return true;
+}
+
 void tls_connection::append(std::span<const std::byte> data) {
     constexpr std::size_t full = tls_engine::record_bytes_max;
     // Allocates first, so that a write is queued completely or not at all.
-    if (!gathered_ && data.size() % full != 0) {
-        gathered_ = engine.setup()->buffers.take();
-    }
-    if (gathered_ && !scheduled_) {
+    if (!gathered.has_buffer() && data.size() % full != 0) {
+        gathered.exchange_buffer(engine.setup()->buffers.take());
         scheduled_ = shared_from_this();
         socket.owner().at_end_of_turn(*this);
     }
     while (!data.empty()) {
-        const std::span<const std::byte> part = data.first(std::min(data.size(), full - gathered_bytes_));
+        const std::span<const std::byte> part = data.first(std::min(data.size(), gathered.room()));
         data = data.subspan(part.size());
         if (part.size() == full) {
             engine.write(part);
             continue;
         }
-        gather(part);
-        if (gathered_bytes_ == full) {
+        gathered.append(part);
+        if (gathered.room() == 0) {
             seal();
         }
     }
 }
 
 void tls_connection::seal() {
-    if (gathered_bytes_ > 0) {
-        engine.write(std::span(*gathered_).first(std::exchange(gathered_bytes_, 0)));
+    if (const std::span<const std::byte> data = gathered.take(); !data.empty()) {
+        engine.write(data);
     }
 }
 
@@ -105,7 +116,7 @@ void tls_connection::seal_at_end_of_turn(runnable& self) noexcept {
         here->seal();
     } catch (...) { // NOLINT(bugprone-empty-catch): the engine keeps its error for the next call
     }
-    here->engine.setup()->buffers.give_back(std::move(here->gathered_));
+    here->engine.setup()->buffers.give_back(here->gathered.exchange_buffer(nullptr));
 }
 
 void tls_connection::send(std::span<const std::byte> bytes) {

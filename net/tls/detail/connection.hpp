@@ -7,6 +7,7 @@
 #include <phoenix/net/op.hpp>
 #include <phoenix/net/semaphore.hpp>
 #include <phoenix/net/stream.hpp>
+#include <phoenix/net/tls/core/open_record.hpp>
 #include <phoenix/net/tls/detail/engine.hpp>
 
 #include <algorithm>
@@ -45,7 +46,7 @@ public:
     }
 
     [[nodiscard]] std::size_t queued_bytes() const noexcept {
-        return socket.queued_bytes() + gathered_bytes_;
+        return socket.queued_bytes() + gathered.size();
     }
 
     /// The number of bytes that a writer may append now. At least one record fits into an empty queue.
@@ -55,19 +56,7 @@ public:
     }
 
     /// Queues data, unless it exceeds room() or another writer waits. Throws like check_writable().
-    [[nodiscard]] bool try_append(std::span<const std::byte> data) {
-        check_writable();
-        if (writing.available() == 0 || data.size() > room()) {
-            return false;
-        }
-        if (gathered_bytes_ > 0 && !data.empty() &&
-            data.size() < tls_engine::record_bytes_max - gathered_bytes_) {
-            gather(data);
-        } else {
-            append(data);
-        }
-        return true;
-    }
+    [[nodiscard]] bool try_append(std::span<const std::byte> data);
 
     /// Queues data, even beyond room(). A remainder that does not fill a record is encrypted at the end of the loop's turn.
     void append(std::span<const std::byte> data);
@@ -92,6 +81,10 @@ public:
     /// Held by the writer that waits for room, and by shutdown_send(). Later writers queue here.
     semaphore writing{1};
 
+    /// Has a buffer only while `scheduled_` is set, and an allowance only while try_append() would succeed. One
+    /// exception: after an error of the socket, the allowance lasts until the end of the turn.
+    open_record gathered;
+
     /// True while only a part of a write is queued.
     bool is_within_write = false;
 
@@ -101,17 +94,8 @@ private:
     void send(std::span<const std::byte> bytes) override;
     [[noreturn]] void throw_write_error() const;
 
-    /// Precondition: `gathered_` has room for the data.
-    void gather(std::span<const std::byte> data) noexcept {
-        copy_message(gathered_->data() + gathered_bytes_, data.data(), data.size());
-        gathered_bytes_ += data.size();
-    }
-
-    // An idle connection has neither buffer.
+    /// Null while the connection is idle.
     std::unique_ptr<record_pool::buffer> decrypted_;
-    std::unique_ptr<record_pool::buffer> gathered_;
-    /// Above 0 only while `scheduled_` is set.
-    std::size_t gathered_bytes_ = 0;
     /// Data from put_back(), and its part that was not read again.
     std::vector<std::byte> returned_;
     std::span<const std::byte> unread_;

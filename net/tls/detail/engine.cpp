@@ -34,6 +34,20 @@ long control_channel(BIO* /*channel*/, int command, long /*number*/, void* /*poi
     return sk_X509_CRL_num(lists.get()) > 0;
 }
 
+/// True if the present error only says that no revocation list covers a certificate which needs none.
+[[nodiscard]] bool needs_no_list(const X509_STORE_CTX& verification) noexcept {
+    const int error = X509_STORE_CTX_get_error(&verification);
+    const int depth = X509_STORE_CTX_get_error_depth(&verification);
+    // A root is trusted because it is among the authorities, so its own list need not cover it.
+    if (depth > 0 && depth == sk_X509_num(X509_STORE_CTX_get0_chain(&verification)) - 1) {
+        return error == X509_V_ERR_UNABLE_TO_GET_CRL || error == X509_V_ERR_DIFFERENT_CRL_SCOPE;
+    }
+    // Otherwise, one revocation list would make every other issuer need a list, too. OpenSSL reports the same error for a
+    // list that it cannot use, and that must not be forgiven.
+    return error == X509_V_ERR_UNABLE_TO_GET_CRL &&
+           !has_list_for(verification, *X509_STORE_CTX_get_current_cert(&verification));
+}
+
 /// Removes the parts that a certificate never has: the zone of an IPv6 address, and the final dot of an absolute name.
 [[nodiscard]] std::string certified_form(const std::string& name) {
     if (name.find(':') != std::string::npos) {
@@ -77,6 +91,12 @@ tls_engine::tls_engine(std::shared_ptr<tls_setup> setup, output& out, wall_time 
     SSL_CTX_set_session_ticket_cb(SSL_get_SSL_CTX(ssl), nullptr, &check_ticket, nullptr);
     if (server && server->checks_name) {
         set_server(*server);
+    }
+}
+
+tls_engine::~tls_engine() {
+    if (setup_->active_engine == this) {
+        setup_->active_engine = nullptr;
     }
 }
 
@@ -134,8 +154,9 @@ tls_engine& tls_engine::engine_of(const SSL* ssl) noexcept {
 int tls_engine::pull(BIO* channel, char* out, std::size_t size, std::size_t* filled) noexcept {
     tls_engine& self = *static_cast<tls_engine*>(BIO_get_data(channel));
     std::span<const std::byte>& input = self.input_;
-    BIO_clear_retry_flags(channel);
+    // OpenSSL looks at the retry flags only if a call fails.
     if (self.has_unwanted_message_) {
+        BIO_clear_retry_flags(channel);
         return 0;
     }
     *filled = std::min(size, input.size());
@@ -150,11 +171,11 @@ int tls_engine::pull(BIO* channel, char* out, std::size_t size, std::size_t* fil
 
 int tls_engine::push(BIO* channel, const char* bytes, std::size_t size, std::size_t* taken) noexcept {
     tls_engine& self = *static_cast<tls_engine*>(BIO_get_data(channel));
-    BIO_clear_retry_flags(channel);
     try {
         self.out_.send(std::as_bytes(std::span(bytes, size)));
     } catch (...) {
         self.failure_ = std::current_exception();
+        BIO_clear_retry_flags(channel);
         return 0;
     }
     *taken = size;
@@ -165,14 +186,11 @@ int tls_engine::check_certificate(int is_valid, X509_STORE_CTX* verification) no
     if (is_valid != 0) {
         return 1;
     }
-    X509* const refused = X509_STORE_CTX_get_current_cert(verification);
-    // Otherwise, one revocation list would make every other issuer need a list, too. OpenSSL reports the same error for a
-    // list that it cannot use, and that must not be forgiven.
-    if (X509_STORE_CTX_get_error(verification) == X509_V_ERR_UNABLE_TO_GET_CRL &&
-        !has_list_for(*verification, *refused)) {
+    if (needs_no_list(*verification)) {
         X509_STORE_CTX_set_error(verification, X509_V_OK);
         return 1;
     }
+    X509* const refused = X509_STORE_CTX_get_current_cert(verification);
     const auto* const ssl = static_cast<const SSL*>(
         X509_STORE_CTX_get_ex_data(verification, SSL_get_ex_data_X509_STORE_CTX_idx()));
     if (ssl != nullptr && refused != nullptr && X509_up_ref(refused) == 1) {
@@ -215,16 +233,19 @@ void tls_engine::check_message(int is_sent, int /*version*/, int content, const 
 
 // --- Input and output.
 
-bool tls_engine::needs_input() const noexcept {
-    return input_.empty() && !has_input_ended_ && !has_peer_closed_ && !failure_ &&
-           SSL_pending(ssl_.get()) == 0;
+inline void tls_engine::become_active() noexcept {
+    if (setup_->active_engine != this) {
+        if (tls_engine* const previous = std::exchange(setup_->active_engine, this)) {
+            previous->release_buffers();
+        }
+    }
 }
 
-void tls_engine::receive(std::span<const std::byte> bytes) noexcept {
-    PHOENIX_ASSERT(input_.empty(), "a TLS engine gets more input only after it has used the last",
-                   input_.size());
-    input_ = bytes;
-    has_input_ended_ = bytes.empty();
+void tls_engine::release_buffers() noexcept {
+    // Before version 3.0.14, OpenSSL would also free a buffer that holds a part of a record.
+    if (!has_unread_data_ && !has_partial_record()) {
+        SSL_free_buffers(ssl_.get());
+    }
 }
 
 bool tls_engine::shake_hands() {
@@ -239,20 +260,23 @@ bool tls_engine::shake_hands() {
         }
         return false;
     }
+    // From now on, release_buffers() does that.
+    SSL_clear_mode(ssl_.get(), SSL_MODE_RELEASE_BUFFERS);
     is_established_ = true;
     return true;
 }
 
 std::size_t tls_engine::read(std::span<std::byte> out) {
     std::size_t filled = 0;
-    while (filled < out.size() && !has_peer_closed_ && !failure_ &&
-           (!input_.empty() || SSL_pending(ssl_.get()) > 0)) {
+    while (filled < out.size() && !has_peer_closed_ && !failure_ && (!input_.empty() || has_unread_data_)) {
+        become_active();
         forget_earlier_errors();
         std::size_t count = 0;
         if (SSL_read_ex(ssl_.get(), out.data() + filled, out.size() - filled, &count) != 1) {
             handle_error(0);
         }
         filled += count;
+        has_unread_data_ = filled == out.size() && SSL_pending(ssl_.get()) > 0;
         message_credit_ = std::min(message_credit_ + (count > 0 ? 1U : 0U), message_credit_max);
     }
     if (filled == 0 && !has_peer_closed_) {
@@ -266,7 +290,7 @@ std::size_t tls_engine::read(std::span<std::byte> out) {
 
 bool tls_engine::has_partial_record() const noexcept {
     // In the state "RB", OpenSSL has consumed a header and waits for the body.
-    return SSL_pending(ssl_.get()) == 0 &&
+    return !has_unread_data_ &&
            (SSL_has_pending(ssl_.get()) == 1 || std::string_view(SSL_rstate_string(ssl_.get())) == "RB");
 }
 
@@ -274,7 +298,7 @@ void tls_engine::write(std::span<const std::byte> data) {
     PHOENIX_ASSERT(!data.empty() && data.size() <= record_bytes_max, "the data fills at most one record",
                    data.size());
     throw_if_failed();
-    forget_earlier_errors();
+    become_active();
     SSL* const ssl = ssl_.get();
     if (++records_with_key_ > options().records_per_key && SSL_version(ssl) >= TLS1_3_VERSION &&
         SSL_key_update(ssl, SSL_KEY_UPDATE_NOT_REQUESTED) == 1) {
@@ -282,6 +306,8 @@ void tls_engine::write(std::span<const std::byte> data) {
     }
     std::size_t written = 0;
     if (SSL_write_ex(ssl, data.data(), data.size(), &written) != 1) {
+        // The queue may hold errors of other code, since clearing it before each record would take time.
+        ERR_clear_error();
         failure_ = explain_failure();
         throw_if_failed();
     }
@@ -323,12 +349,6 @@ std::exception_ptr tls_engine::explain_failure() {
     return std::make_exception_ptr(refused_
                                        ? certificate_failure(SSL_get_verify_result(ssl_.get()), *refused_)
                                        : protocol_failure(is_established_));
-}
-
-void tls_engine::throw_if_failed() const {
-    if (failure_) [[unlikely]] {
-        std::rethrow_exception(failure_);
-    }
 }
 
 tls_session tls_engine::session() const {

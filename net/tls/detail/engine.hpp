@@ -7,6 +7,7 @@
 // Errors are thrown as std::system_error with a tls_errc. The first error is final: later calls throw it again.
 #pragma once
 
+#include <phoenix/config.hpp>
 #include <phoenix/net/time.hpp>
 #include <phoenix/net/tls/detail/setup.hpp>
 #include <phoenix/net/tls/error.hpp>
@@ -52,16 +53,24 @@ public:
 
     tls_engine(const tls_engine&) = delete;
     tls_engine& operator=(const tls_engine&) = delete;
+    ~tls_engine();
 
     [[nodiscard]] const std::shared_ptr<tls_setup>& setup() const noexcept { return setup_; }
 
     [[nodiscard]] const tls_options& options() const noexcept { return setup_->options(); }
 
     /// True if the engine cannot continue without receive().
-    [[nodiscard]] bool needs_input() const noexcept;
+    [[nodiscard]] bool needs_input() const noexcept {
+        return input_.empty() && !has_unread_data_ && !has_input_ended_ && !has_peer_closed_ && !failure_;
+    }
 
     /// Lends bytes from the peer, until needs_input() is true again. An empty span is the end of the connection.
-    void receive(std::span<const std::byte> bytes) noexcept;
+    void receive(std::span<const std::byte> bytes) noexcept {
+        PHOENIX_ASSERT(input_.empty(), "a TLS engine gets more input only after it has used the last",
+                       input_.size());
+        input_ = bytes;
+        has_input_ended_ = bytes.empty();
+    }
 
     /// Returns true once the handshake is complete, and false if it needs input.
     [[nodiscard]] bool shake_hands();
@@ -85,7 +94,11 @@ public:
     [[nodiscard]] bool has_failed() const noexcept { return failure_ != nullptr; }
 
     /// Throws if has_failed(). A truncated input still allows writes, and does not count as a failure.
-    void throw_if_failed() const;
+    void throw_if_failed() const {
+        if (failure_) [[unlikely]] {
+            std::rethrow_exception(failure_);
+        }
+    }
 
     [[nodiscard]] tls_session session() const;
 
@@ -122,6 +135,11 @@ private:
     void set_server(const target& server);
     [[nodiscard]] bool can_resume(SSL_SESSION& session) const noexcept;
 
+    /// Makes this engine the tls_setup::active_engine.
+    void become_active() noexcept;
+    /// Frees OpenSSL's buffers for records, unless they hold input.
+    void release_buffers() noexcept;
+
     /// Handles the result of a call of OpenSSL that has not succeeded.
     void handle_error(int result);
     [[nodiscard]] std::exception_ptr explain_failure();
@@ -140,6 +158,8 @@ private:
     std::exception_ptr failure_;
     std::uint32_t records_with_key_ = 0;
     unsigned message_credit_ = message_credit_max;
+    /// True if OpenSSL holds decrypted data for which the last read had no room.
+    bool has_unread_data_ = false;
     bool has_unwanted_message_ = false;
     bool is_established_ = false;
     bool has_peer_closed_ = false;

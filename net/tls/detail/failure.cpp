@@ -22,6 +22,7 @@ namespace {
     case X509_V_ERR_CRL_HAS_EXPIRED:
     case X509_V_ERR_CRL_NOT_YET_VALID:
     case X509_V_ERR_CRL_SIGNATURE_FAILURE:
+    case X509_V_ERR_DIFFERENT_CRL_SCOPE:
     case X509_V_ERR_UNABLE_TO_GET_CRL:
         return tls_errc::revocations_unusable;
     case X509_V_ERR_DEPTH_ZERO_SELF_SIGNED_CERT:

@@ -3,6 +3,7 @@
 
 #include <phoenix/net/tls/session.hpp>
 
+#include <chrono>
 #include <memory>
 #include <new>
 #include <string>
@@ -58,6 +59,11 @@ template <class T>
 
 /// Empties this thread's queue of errors, and returns the reason of the first one.
 [[nodiscard]] std::string take_openssl_error();
+
+/// In the form of RFC 4514.
+[[nodiscard]] std::string text_of(const X509_NAME& name);
+
+[[nodiscard]] std::chrono::sys_seconds time_of(const ASN1_TIME& time) noexcept;
 
 [[nodiscard]] tls_certificate describe(const X509& certificate);
 

@@ -1,56 +1,16 @@
 #include <phoenix/net/tls/detail/setup.hpp>
 
 #include <phoenix/net/error.hpp>
-#include <phoenix/net/tls/error.hpp>
+#include <phoenix/net/tls/detail/pem.hpp>
 
 #include <algorithm>
-#include <climits>
-#include <string_view>
 #include <utility>
 
 #include <openssl/err.h>
-#include <openssl/pem.h>
 
 namespace phoenix::net::detail {
 
 namespace {
-
-[[noreturn]] void refuse_credentials(const std::string& expected) {
-    throw_error(tls_errc::invalid_credentials, "expected " + expected + " (" + take_openssl_error() + ")");
-}
-
-/// Keeps OpenSSL from asking for a password at the terminal.
-int no_password(char* /*out*/, int /*size*/, int /*is_writing*/, void* /*user*/) noexcept {
-    return -1;
-}
-
-[[nodiscard]] owned<BIO> reader_of(const std::string& text) {
-    return allocated(
-        BIO_new_mem_buf(text.data(), static_cast<int>(std::min<std::size_t>(text.size(), INT_MAX))));
-}
-
-/// Returns all objects of one kind in a text. Throws if there is none, or if one is damaged.
-template <class T>
-[[nodiscard]] std::vector<owned<T>>
-read_all(const std::string& text, T* (*read)(BIO*, T**, pem_password_cb*, void*), const char* what) {
-    const owned<BIO> in = reader_of(text);
-    std::vector<owned<T>> found;
-    while (owned<T> next{read(in.get(), nullptr, &no_password, nullptr)}) {
-        found.push_back(std::move(next));
-    }
-    if (found.empty() || ERR_GET_REASON(ERR_peek_last_error()) != PEM_R_NO_START_LINE) {
-        refuse_credentials(std::string(what) + " in the PEM format");
-    }
-    ERR_clear_error();
-    return found;
-}
-
-/// An indirect list revokes certificates of other issuers. OpenSSL would ignore it.
-[[nodiscard]] bool is_indirect(const X509_CRL& list) noexcept {
-    const owned<ISSUING_DIST_POINT> scope(static_cast<ISSUING_DIST_POINT*>(
-        X509_CRL_get_ext_d2i(&list, NID_issuing_distribution_point, nullptr, nullptr)));
-    return scope && scope->indirectCRL > 0;
-}
 
 /// Makes a server confirm that it has understood the name (SNI).
 int accept_any_name(SSL* /*ssl*/, int* /*alert*/, void* /*user*/) noexcept {
@@ -84,7 +44,7 @@ void tls_setup::apply_options() {
     SSL_CTX_set_security_level(context, std::max(SSL_CTX_get_security_level(context), 2));
     SSL_CTX_set_options(context,
                         SSL_OP_NO_RENEGOTIATION | SSL_OP_NO_COMPRESSION | SSL_OP_CIPHER_SERVER_PREFERENCE);
-    // An idle connection holds no buffers. A certificate is presented with exactly the chain that was given.
+    // A handshake that waits holds no buffers. A certificate is presented with exactly the chain that was given.
     SSL_CTX_set_mode(context, SSL_MODE_RELEASE_BUFFERS | SSL_MODE_NO_AUTO_CHAIN);
     SSL_CTX_set_tlsext_servername_callback(context, &accept_any_name);
 
@@ -115,18 +75,16 @@ void tls_setup::apply_options() {
 void tls_setup::trust(const tls_credentials& credentials) {
     X509_STORE* const store = SSL_CTX_get_cert_store(context_.get());
     if (!credentials.authorities.empty()) {
-        for (const auto& each :
-             read_all(credentials.authorities, &PEM_read_bio_X509, "the authorities' certificates")) {
+        for (const owned<X509>& each : parse_authorities(credentials.authorities)) {
             if (X509_STORE_add_cert(store, each.get()) != 1) {
                 refuse_credentials("a usable authority");
             }
         }
     }
     if (!credentials.revocations.empty()) {
-        for (const auto& each :
-             read_all(credentials.revocations, &PEM_read_bio_X509_CRL, "revocation lists")) {
-            if (is_indirect(*each) || X509_STORE_add_crl(store, each.get()) != 1) {
-                refuse_credentials("revocation lists that are signed by the issuers of their certificates");
+        for (const owned<X509_CRL>& each : parse_revocations(credentials.revocations)) {
+            if (X509_STORE_add_crl(store, each.get()) != 1) {
+                refuse_credentials("a usable revocation list");
             }
         }
         X509_STORE_set_flags(store, X509_V_FLAG_CRL_CHECK | X509_V_FLAG_CRL_CHECK_ALL);
@@ -135,17 +93,14 @@ void tls_setup::trust(const tls_credentials& credentials) {
 
 tls_setup::identity tls_setup::parse(const tls_identity& texts) {
     identity made{nullptr, allocated(sk_X509_new_null()), nullptr};
-    for (owned<X509>& each : read_all(texts.certificates, &PEM_read_bio_X509, "this side's certificates")) {
+    for (owned<X509>& each : parse_chain(texts.certificates)) {
         if (!made.certificate) {
             made.certificate = std::move(each);
         } else if (X509_add_cert(made.intermediates.get(), each.get(), X509_ADD_FLAG_UP_REF) != 1) {
             throw std::bad_alloc();
         }
     }
-    made.key.reset(PEM_read_bio_PrivateKey(reader_of(texts.key).get(), nullptr, &no_password, nullptr));
-    if (!made.key) {
-        refuse_credentials("a private key in the PEM format, without a password");
-    }
+    made.key = parse_key(texts.key);
     return made;
 }
 

@@ -4,9 +4,9 @@
 // new credentials revoke cannot resume an earlier session.
 #pragma once
 
+#include <phoenix/net/tls/core/record_pool.hpp>
 #include <phoenix/net/tls/credentials.hpp>
 #include <phoenix/net/tls/detail/openssl.hpp>
-#include <phoenix/net/tls/detail/record_pool.hpp>
 #include <phoenix/net/tls/options.hpp>
 
 #include <cstddef>
@@ -16,6 +16,8 @@
 #include <vector>
 
 namespace phoenix::net::detail {
+
+class tls_engine;
 
 class tls_setup {
 public:
@@ -27,9 +29,7 @@ public:
 
     [[nodiscard]] const tls_options& options() const noexcept { return options_; }
 
-    [[nodiscard]] bool is_made_from(const tls_credentials& credentials) const {
-        return credentials == source_;
-    }
+    [[nodiscard]] const tls_credentials& source() const noexcept { return source_; }
 
     /// A view of a certificate, which may be null, and of the certificates that were presented with it.
     struct chain {
@@ -64,6 +64,10 @@ public:
     std::size_t lingering = 0;
 
     record_pool buffers;
+
+    /// The engine that has read or written last, or null. It keeps OpenSSL's two buffers for records, so that a run of
+    /// records needs no allocations. The others keep theirs only if they have stopped within a record.
+    tls_engine* active_engine = nullptr;
 
 private:
     static constexpr std::size_t sessions_max = 1024;

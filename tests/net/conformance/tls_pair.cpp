@@ -4,7 +4,7 @@ namespace phoenix::net::conformance {
 
 namespace {
 
-task<> exchange_greetings(tls_end& own) {
+task<> greet_peer(tls_end& own) {
     try {
         if (own.peer) {
             co_await own->write("hi");
@@ -35,7 +35,11 @@ task<> tls_lab::connect(std::string server_name) {
 
 task<> tls_lab::greet(std::string server_name) {
     co_await connect(server_name);
-    co_await when_all(exchange_greetings(client), exchange_greetings(server));
+    co_await exchange_greetings(client, server);
+}
+
+task<> exchange_greetings(tls_end& one, tls_end& other) {
+    co_await when_all(greet_peer(one), greet_peer(other));
 }
 
 task<> settle(task<tls_stream> handshake, tls_end& into) {

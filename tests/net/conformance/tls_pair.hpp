@@ -47,6 +47,9 @@ public:
     tls_end server;
 };
 
+/// Sends a greeting in each direction, and stores any error in its end.
+[[nodiscard]] task<> exchange_greetings(tls_end& one, tls_end& other);
+
 /// Stores the outcome of a handshake.
 [[nodiscard]] task<> settle(task<tls_stream> handshake, tls_end& into);
 

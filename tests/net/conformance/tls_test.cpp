@@ -21,6 +21,10 @@ task<> write_encrypted(tls_stream& to, std::string_view text) {
     co_await to.write(text);
 }
 
+task<> read_within(tls_stream& from, std::size_t size, nanoseconds timeout) {
+    co_await with_deadline(read_text(from, size), timeout);
+}
+
 task<> send_and_end(tls_stream& to, const std::string& text) {
     // Sizes around that of a record, so that gathered and whole records alternate.
     constexpr std::size_t sizes[] = {1, 0, 100, 16'383, 16'384, 16'385, 7, 32'768, 200'000};
@@ -65,6 +69,98 @@ task<> small_writes_share_a_record() {
     const std::string text = co_await read_text(*lab.server, 1000);
     BOOST_TEST(text.ends_with("890123456789"));
     BOOST_TEST(!lab.server->try_read_some());
+}
+
+task<> small_writes_stop_at_the_limit() {
+    loop& here = co_await this_loop();
+    listener_options sockets = narrow_listener();
+    sockets.accepted.write_limit_bytes = 20'000;
+    tls_lab lab(here, tls_options(), sockets);
+    co_await lab.greet();
+    for (int count = 0; count < 1'000'000 && lab.client->try_write(bytes_of("0123456789")); ++count) {
+    }
+    BOOST_TEST(lab.client->queued_bytes() <= 20'000U);
+    BOOST_TEST(lab.client->queued_bytes() > 19'990U);
+}
+
+task<> small_write_waits_for_an_earlier_one() {
+    loop& here = co_await this_loop();
+    listener_options sockets = narrow_listener();
+    sockets.accepted.write_limit_bytes = 20'000;
+    tls_lab lab(here, tls_options(), sockets);
+    co_await lab.greet();
+    const std::string large = text_of(pattern(100'000, 6));
+    const std::string end = "end";
+    std::string arrived;
+    co_await when_all(write_encrypted(*lab.client, "first"), write_encrypted(*lab.client, large),
+                      send_and_end(*lab.client, end), read_to_end(*lab.server, arrived));
+    BOOST_TEST((arrived == "first" + large + end));
+}
+
+task<> end_and_write(tls_stream& to, bool closes) {
+    co_await to.write("first");
+    // Without a budget, each await lets the other task run.
+    loop& here = co_await this_loop();
+    while (here.take_inline_budget()) {
+    }
+    task<> end = closes ? to.close() : to.shutdown_send();
+    const auto results = co_await when_all(code_of(std::move(end)), code_of(write_encrypted(to, "late")));
+    const auto& [ending, late] = results;
+    BOOST_TEST(!ending);
+    check_code(late, errc::closed);
+}
+
+task<> read_and_close(tls_stream& from, std::string& into) {
+    co_await read_to_end(from, into);
+    co_await from.close();
+}
+
+task<> small_write_after_the_end(bool closes) {
+    loop& here = co_await this_loop();
+    tls_lab lab(here);
+    co_await lab.greet();
+    std::string arrived;
+    co_await when_all(end_and_write(*lab.client, closes), read_and_close(*lab.server, arrived));
+    BOOST_TEST(arrived == "first");
+}
+
+task<> small_write_after_a_failed_read() {
+    loop& here = co_await this_loop();
+    tls_lab lab(here);
+    co_await lab.greet();
+    co_await lab.server->write("ab");
+    co_await lab.server->flush();
+    const std::string forged = std::string("\x17\x03\x03\x00\x20", 5) + std::string(32, 'x');
+    BOOST_TEST(::send(lab.server->socket().native_descriptor(), forged.data(), forged.size(), 0) > 0);
+    co_await sleep_for(10ms);
+    co_await read_text(*lab.client, 1);
+    // The rest of the input has arrived already, so all of this happens in one turn.
+    co_await lab.client->write("x");
+    const std::error_code reading = co_await code_of(read_within(*lab.client, 2, 10s));
+    const std::error_code writing = co_await code_of(write_encrypted(*lab.client, "x"));
+    check_code(reading, tls_errc::corrupt_record);
+    check_code(writing, tls_errc::corrupt_record);
+}
+
+task<> small_writes_follow_a_move() {
+    loop& here = co_await this_loop();
+    tls_lab lab(here);
+    co_await lab.greet();
+    tls_stream writer = std::move(*lab.client);
+    tls_stream first_reader = std::move(*lab.server);
+    co_await lab.greet();
+    co_await writer.write("to the first");
+    co_await lab.client->write("to the ");
+    writer = std::move(*lab.client);
+    co_await writer.write("second");
+    const std::error_code moved_from = co_await code_of(write_encrypted(*lab.client, "lost"));
+    check_code(moved_from, errc::closed);
+    co_await writer.shutdown_send();
+    std::string first;
+    std::string second;
+    co_await when_all(read_to_end(first_reader, first), read_to_end(*lab.server, second));
+    BOOST_TEST(first == "to the first");
+    BOOST_TEST(second == "to the second");
 }
 
 task<> destroyed_stream_delivers() {
@@ -175,10 +271,6 @@ task<> cut_connection_is_truncated() {
     BOOST_TEST((retry_advice(code) == retry::later));
 }
 
-task<> read_within(tls_stream& from, std::size_t size, nanoseconds timeout) {
-    co_await with_deadline(read_text(from, size), timeout);
-}
-
 task<> cancelled_read_loses_nothing() {
     loop& here = co_await this_loop();
     tls_lab lab(here);
@@ -262,6 +354,24 @@ CONFORMANCE_CASE(tls_carries_data_in_both_directions_at_once_and_renews_its_keys
 
 CONFORMANCE_CASE(small_tls_writes_are_encrypted_together_at_the_end_of_the_turn, needs_nothing) {
     row.open(loop_options())->run(small_writes_share_a_record());
+}
+
+CONFORMANCE_CASE(small_tls_writes_keep_to_the_limit_and_to_the_order_of_writers, needs_nothing) {
+    row.open(loop_options())->run(small_writes_stop_at_the_limit());
+    row.open(loop_options())->run(small_write_waits_for_an_earlier_one());
+}
+
+CONFORMANCE_CASE(a_small_tls_write_fails_in_the_turn_in_which_its_stream_has_ended, needs_nothing) {
+    row.open(loop_options())->run(small_write_after_the_end(false));
+    row.open(loop_options())->run(small_write_after_the_end(true));
+}
+
+CONFORMANCE_CASE(a_small_tls_write_fails_in_the_turn_in_which_a_record_was_forged, needs_kernel) {
+    row.open(loop_options())->run(small_write_after_a_failed_read());
+}
+
+CONFORMANCE_CASE(small_tls_writes_go_to_the_connection_that_was_moved_into_the_stream, needs_nothing) {
+    row.open(loop_options())->run(small_writes_follow_a_move());
 }
 
 CONFORMANCE_CASE(a_destroyed_tls_stream_delivers_its_data_and_a_clean_end, needs_nothing) {
