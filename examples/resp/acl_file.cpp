@@ -93,6 +93,13 @@ void expect_acl_file_size(const std::string& path, std::uint64_t bytes) {
     }
 }
 
+/// Follows symbolic links, which a rename would replace.
+[[nodiscard]] std::string target_of(const std::string& path) {
+    std::error_code is_missing;
+    const std::filesystem::path target = std::filesystem::canonical(path, is_missing);
+    return is_missing ? path : target.string();
+}
+
 /// After a crash, the file has either its old or its new text.
 [[nodiscard]] net::task<> replace_private_file(std::string path, std::string text) {
     co_await expect_writable(path);
@@ -129,7 +136,7 @@ void expect_acl_file_size(const std::string& path, std::uint64_t bytes) {
     expect_acl_file_size(access->acl_file(), text.size());
     // A cancelled task could not remove its temporary file.
     net::event stopped;
-    net::task<> saving = replace_private_file(access->acl_file(), std::move(text));
+    net::task<> saving = replace_private_file(target_of(access->acl_file()), std::move(text));
     co_await net::shielded(std::move(saving), stopped);
 }
 

@@ -255,13 +255,16 @@ def check_reload(peer):
 
 
 def check_saving(peer):
+    os.rename("users.acl", "linked.acl")
+    os.symlink("linked.acl", "users.acl")
     os.chmod("users.acl", 0o644)
     with peer.client() as client:
         client.pipeline([("AUTH", "admin", "sesame"), ("ACL", "SETUSER", "new", "on", ">sesame"), ("ACL", "SAVE")])
         with open("users.acl") as file:
             expect(file.read().splitlines() == client("ACL", "LIST"), "expected the file to list all users")
     expect(stat.S_IMODE(os.stat("users.acl").st_mode) == 0o600, "expected a private file")
-    expect([name for name in os.listdir() if name.startswith("users")] == ["users.acl"], "expected no temporary file")
+    expect(os.path.islink("users.acl"), "expected the symbolic link to stay")
+    expect(not [name for name in os.listdir() if ".tmp" in name], "expected no temporary file")
     expect("sesame" not in peer.log_text(), "expected no password in the log")
 
 
@@ -353,6 +356,7 @@ def check_options(base):
             (("--tls-port", 70000, *TLS_FILES), "--tls-port: expected"),
             (tls[:-2], "expected --tls-ca-cert-file"),
             ((*tls[:4], "--tls-key-file", "ann.key", *tls[6:]), "key that belongs to the certificate"),
+            ((*tls[:2], "--tls-cert-file", "expired.crt", "--tls-key-file", "expired.key", *tls[6:]), '"CN=expired" has expired'),
             ((*tls, "--tls-crl-file", "password"), "revocation lists"),
             ((*tls, "--tls-protocols", "TLSv1.1 TLSv1.3"), "--tls-protocols: expected"),
             (("--aclfile", "password"), "--aclfile: password: line 1"),
