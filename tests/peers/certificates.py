@@ -148,8 +148,9 @@ def check_bad_files(peers, authority):
     await_line(peers[0], "the present TLS credentials stay in use")
     install(peers[0], "certificate", authority / "node2.crt")
     await_line(peers[0], f"expected the URI phoenix://{CLUSTER}/node/1")
-    subprocess.run("openssl x509 -in node1.crt -CA authority.crt -CAkey authority.key -days -1 -out expired.crt".split(),
-                   cwd=authority, check=True)
+    for command in ("x509 -x509toreq -in node1.crt -key node1.key -out expired.csr",
+                    "x509 -req -in expired.csr -CA authority.crt -CAkey authority.key -days -1 -out expired.crt"):
+        subprocess.run(["openssl", *command.split(), "-copy_extensions", "copy"], cwd=authority, check=True, capture_output=True)
     install(peers[0], "certificate", authority / "expired.crt")
     install(peers[0], "key", authority / "node1.key")
     await_line(peers[0], 'expected credentials that are valid now, but the certificate "CN=node1" has expired')
