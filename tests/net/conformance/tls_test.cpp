@@ -83,10 +83,10 @@ task<> small_writes_stop_at_the_limit() {
     BOOST_TEST(lab.client->queued_bytes() > 19'990U);
 }
 
-task<> small_write_waits_for_an_earlier_one() {
+task<> small_write_waits_for_an_earlier_one(std::size_t limit) {
     loop& here = co_await this_loop();
     listener_options sockets = narrow_listener();
-    sockets.accepted.write_limit_bytes = 20'000;
+    sockets.accepted.write_limit_bytes = limit;
     tls_lab lab(here, tls_options(), sockets);
     co_await lab.greet();
     const std::string large = text_of(pattern(100'000, 6));
@@ -155,12 +155,16 @@ task<> small_writes_follow_a_move() {
     co_await writer.write("second");
     const std::error_code moved_from = co_await code_of(write_encrypted(*lab.client, "lost"));
     check_code(moved_from, errc::closed);
-    co_await writer.shutdown_send();
     std::string first;
+    co_await read_and_close(first_reader, first);
+    // By now, the first connection has been freed.
+    co_await sleep_for(20ms);
+    co_await writer.write(" again");
+    co_await writer.shutdown_send();
     std::string second;
-    co_await when_all(read_to_end(first_reader, first), read_to_end(*lab.server, second));
+    co_await read_to_end(*lab.server, second);
     BOOST_TEST(first == "to the first");
-    BOOST_TEST(second == "to the second");
+    BOOST_TEST(second == "to the second again");
 }
 
 task<> destroyed_stream_delivers() {
@@ -358,7 +362,9 @@ CONFORMANCE_CASE(small_tls_writes_are_encrypted_together_at_the_end_of_the_turn,
 
 CONFORMANCE_CASE(small_tls_writes_keep_to_the_limit_and_to_the_order_of_writers, needs_nothing) {
     row.open(loop_options())->run(small_writes_stop_at_the_limit());
-    row.open(loop_options())->run(small_write_waits_for_an_earlier_one());
+    // Below and above the size of a record.
+    row.open(loop_options())->run(small_write_waits_for_an_earlier_one(4000));
+    row.open(loop_options())->run(small_write_waits_for_an_earlier_one(20'000));
 }
 
 CONFORMANCE_CASE(a_small_tls_write_fails_in_the_turn_in_which_its_stream_has_ended, needs_nothing) {
