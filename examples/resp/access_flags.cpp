@@ -231,7 +231,7 @@ void access_flags::apply_tls(const CLI::App& app, peer_options& made) const {
         throw std::runtime_error(std::string("the files for --tls-port: ") + e.what());
     }
     try {
-        net::verify_dates(ports.credentials, std::chrono::system_clock::now());
+        net::verify_credentials(ports.credentials, std::chrono::system_clock::now());
     } catch (const std::system_error& e) {
         const std::string message = std::string("the files for --tls-port: ") + e.what();
         if (app.count("--check-config") > 0) {

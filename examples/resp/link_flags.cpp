@@ -95,11 +95,13 @@ void verify_own_certificate(const security_options& security) {
     if (security.tls == tls_mode::off) {
         return;
     }
+    const auto now = std::chrono::system_clock::now();
     try {
-        phoenix::net::tls_context(security.credentials).verify_identity(std::chrono::system_clock::now());
+        phoenix::net::tls_context(security.credentials).verify_identity(now);
     } catch (const std::system_error& e) {
         throw std::runtime_error(std::string("peers would refuse this node, and report: ") + e.what());
     }
+    phoenix::net::verify_credentials(security.credentials, now);
 }
 
 } // namespace resp

@@ -43,7 +43,7 @@ task<> tls_context::watch(tls_files files, nanoseconds interval) {
         try {
             const tls_credentials found = co_await read_credentials(files);
             if (found != setup_->source()) {
-                verify_dates(found, owner.wall_now(), setup_->source());
+                verify_credentials(found, owner.wall_now(), setup_->source());
                 replace(found);
                 owner.log(log_level::info, "net.tls", "credentials_replaced",
                           "new TLS credentials are in use");

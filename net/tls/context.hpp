@@ -40,7 +40,7 @@ public:
     /// The number of times that the credentials were replaced. If it grows, call tls_stream::verify_peer().
     [[nodiscard]] std::uint64_t generation() const noexcept { return generation_; }
 
-    /// Reads the files at intervals, and calls replace() if they have changed and pass verify_dates(). Logs each change,
+    /// Reads the files at intervals, and calls replace() if they have changed and pass verify_credentials(). Logs each change,
     /// and each error; after an error, the present credentials stay. Runs until it is cancelled. The context must
     /// outlive the task.
     [[nodiscard]] task<> watch(tls_files files, nanoseconds interval);

@@ -52,8 +52,13 @@ struct tls_files {
 /// checks the contents.
 [[nodiscard]] task<tls_credentials> read_credentials(tls_files from);
 
-/// Throws tls_errc::invalid_credentials if the certificate of an identity is not valid at the time `when`, or if an issuer
-/// has revocation lists but none that is. A defect that `present` has, too, is ignored, so that it blocks no renewal.
-void verify_dates(const tls_credentials& credentials, wall_time when, const tls_credentials& present = {});
+/// Throws tls_errc::invalid_credentials if, at the time `when`,
+/// - a certificate in the chain of an identity is out of date, or all authorities are;
+/// - an issuer has revocation lists for a scope, but none that is in date;
+/// - lists bear the name of an authority or of an intermediate certificate, but none has its signature.
+///
+/// A defect that `present` has, too, is ignored, so that it blocks no renewal.
+void verify_credentials(const tls_credentials& credentials, wall_time when,
+                        const tls_credentials& present = {});
 
 } // namespace phoenix::net

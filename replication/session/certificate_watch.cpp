@@ -67,7 +67,7 @@ net::task<> certificate_watch::watch_files() {
         co_await net::sleep_for(how.check_interval);
         try {
             const net::tls_credentials found = co_await net::read_credentials(how.watched_files);
-            net::verify_dates(found, state_.loop.wall_now(), state_.credentials->source());
+            net::verify_credentials(found, state_.loop.wall_now(), state_.credentials->source());
             replace(found);
             last_error.clear();
         } catch (const std::system_error& e) {
@@ -143,7 +143,7 @@ void certificate_watch::check_own_certificate() {
     if (const std::string later = state_.credentials->defect_at(here.wall_now() + ahead); !later.empty()) {
         here.log(net::log_level::warning, session_component, "certificate_expiring",
                  "unless the credentials are renewed, peers will refuse this node within " +
-                     std::to_string(ahead / 1h) + " h, " + later,
+                     std::to_string(ahead / 1h) + " h. The error will then be: " + later,
                  {{"node", state_.who.self.node}, {"reason", later}});
     }
 }

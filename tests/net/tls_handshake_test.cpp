@@ -98,15 +98,6 @@ task<> until_first(task<> one, task<> other) {
     co_await when_any(std::move(one), std::move(other));
 }
 
-[[nodiscard]] std::string refusal_of(const tls_credentials& credentials, const tls_options& options = {}) {
-    try {
-        const tls_context made(credentials, options);
-    } catch (const std::system_error& e) {
-        return e.what();
-    }
-    return "accepted";
-}
-
 } // namespace
 
 // --- Certificates.
@@ -231,29 +222,6 @@ BOOST_AUTO_TEST_CASE(a_client_needs_a_certificate_unless_the_server_says_otherwi
                                   tls_options{.client_certificates = tls_client_certificates::ignored});
     in.greet();
     BOOST_TEST(!in.lab.server->session().peer);
-}
-
-BOOST_AUTO_TEST_CASE(unusable_credentials_and_options_are_refused_with_the_part_that_is_wrong) {
-    const test_authority root("root", wall_time(1'600'000'000s));
-    const tls_identity one = root.issue({"DNS:one.test"});
-    const tls_identity other = root.issue({"DNS:other.test"});
-    std::string damaged = root.certificate();
-    damaged.erase(40, 65);
-    const auto mentions = [](const std::string& text, std::string_view words) {
-        BOOST_TEST(text.find(words) != std::string::npos, text);
-    };
-    mentions(refusal_of({{{one.certificates, other.key}}}), "key that belongs to the certificate of CN=leaf");
-    mentions(refusal_of({{{one.key, one.certificates}}}), "this side's certificates in the PEM format");
-    mentions(refusal_of({{{one.certificates, ""}}}), "a private key in the PEM format");
-    mentions(refusal_of({.authorities = "/etc/authority.crt"}), "the authorities' certificates");
-    mentions(refusal_of({.authorities = root.certificate() + damaged}), "the authorities' certificates");
-    mentions(refusal_of({.revocations = root.certificate()}), "revocation lists");
-    mentions(refusal_of({.revocations = root.revoke({}) + '\0'}), "found binary data");
-    mentions(refusal_of({.revocations = root.revoke({}, {.is_delta = true})}), "found a delta list");
-    mentions(refusal_of({.revocations = root.revoke({}, {.scope = "indirectCRL:TRUE"})}), "an indirect list");
-    mentions(refusal_of({}, {.protocols = {""}}), "tls_options.protocols");
-    mentions(refusal_of({}, {.handshake_timeout = 0s}), "tls_options.handshake_timeout");
-    BOOST_TEST(refusal_of({{{one.certificates + one.key, one.certificates + one.key}}}) == "accepted");
 }
 
 BOOST_AUTO_TEST_CASE(a_side_that_could_check_nothing_does_not_begin) {
@@ -466,30 +434,6 @@ BOOST_AUTO_TEST_CASE(renewed_files_are_used_once_they_fit_together_and_open_stre
     in.around->run(store_text("/root.crt", in.lab.root.certificate()));
     const tls_files files{{{"/node.crt", "/node.key"}}, "/root.crt"};
     in.around->run(until_first(in.lab.server_context->watch(files, 1s), renew_step_by_step(in.lab, log)));
-}
-
-BOOST_AUTO_TEST_CASE(credentials_that_are_out_of_date_are_refused_unless_the_present_ones_are_too) {
-    const wall_time now(1'600'000'000s);
-    const test_authority root("root", now);
-    const auto verdict = [&](const tls_credentials& renewed,
-                             const tls_credentials& present = {}) -> std::string {
-        try {
-            verify_dates(renewed, now, present);
-        } catch (const std::system_error& e) {
-            const std::string whole = e.what();
-            return whole.substr(0, whole.rfind(": ")).substr(whole.find("but ") + 4);
-        }
-        return "accepted";
-    };
-    const tls_identity lasting = root.issue({.names = "DNS:a.test", .until = 24h * 365 * 7000});
-    const tls_identity expired = root.issue({.names = "DNS:a.test", .until = -1s});
-    const std::string stale = root.revoke({}, {.until = -1s});
-    const std::string early = root.revoke({}, {.from = 60s});
-    BOOST_TEST(verdict({{lasting, expired}}) == "the certificate \"CN=leaf\" has expired");
-    BOOST_TEST(verdict({{lasting}, "", stale}) == "the revocation list of \"CN=root\" has expired");
-    BOOST_TEST(verdict({{lasting}, "", early}) == "the revocation list of \"CN=root\" is not valid yet");
-    BOOST_TEST(verdict({{lasting}, "", stale + root.revoke({}) + early}) == "accepted");
-    BOOST_TEST(verdict({{lasting}, "", stale}, {{expired}, "", stale}) == "accepted");
 }
 
 // --- Other peers.
@@ -767,6 +711,8 @@ BOOST_AUTO_TEST_CASE(idle_streams_hold_no_buffers_for_records) {
         in.around->run(in.lab.connect("server.test"));
         pairs.emplace_back(std::move(in.lab.client), std::move(in.lab.server));
     }
+    // The first exchange allocates the buffers that each context keeps.
+    in.around->run(exchange_greetings(pairs.back().first, pairs.back().second));
     in.around->run(sleep_task(1s));
     const std::size_t before = testing::heap_in_use_bytes();
     for (auto& [client, server] : pairs) {

@@ -61,6 +61,11 @@ std::chrono::sys_seconds time_of(const ASN1_TIME& time) noexcept {
     return std::chrono::sys_seconds(std::chrono::seconds(timegm(&parts)));
 }
 
+std::string extension_of(const X509_CRL& list, int kind) {
+    const int at = X509_CRL_get_ext_by_NID(&list, kind, -1);
+    return at < 0 ? std::string() : bytes_in(X509_EXTENSION_get_data(X509_CRL_get_ext(&list, at)));
+}
+
 tls_certificate describe(const X509& certificate) {
     tls_certificate made{text_of(*X509_get_subject_name(&certificate))};
     made.expires = time_of(*X509_get0_notAfter(&certificate));

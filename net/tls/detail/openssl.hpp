@@ -65,6 +65,9 @@ template <class T>
 
 [[nodiscard]] std::chrono::sys_seconds time_of(const ASN1_TIME& time) noexcept;
 
+/// Returns the encoded value of an extension; an empty text if the list lacks it.
+[[nodiscard]] std::string extension_of(const X509_CRL& list, int kind);
+
 [[nodiscard]] tls_certificate describe(const X509& certificate);
 
 } // namespace phoenix::net::detail

@@ -17,7 +17,7 @@ namespace phoenix::net::detail {
 /// Also accepts OpenSSL's TRUSTED CERTIFICATE, which may restrict the purposes of an authority.
 [[nodiscard]] std::vector<owned<X509>> parse_authorities(const std::string& text);
 
-/// Refuses indirect and delta lists.
+/// Refuses indirect and delta lists, and two lists of which neither supersedes the other.
 [[nodiscard]] std::vector<owned<X509_CRL>> parse_revocations(const std::string& text);
 
 [[nodiscard]] owned<EVP_PKEY> parse_key(const std::string& text);
