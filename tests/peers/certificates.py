@@ -95,8 +95,13 @@ def reload(peer, change):
 
 
 def connections(peers):
-    """Identifies the links by the addresses from which they were accepted."""
-    return {(peer.number, link["address"]) for peer in peers for link in peer.status()["links"] if not link["dialled"]}
+    """Returns the dialling id, the accepting id and the dialling address of each link."""
+    return {(link["peer"], peer.number, link["address"]) for peer in peers for link in peer.status()["links"] if not link["dialled"]}
+
+
+def renewed_pairs(peers, before):
+    """If both peers of a pair dial, they have two new connections in turn."""
+    return {frozenset(link[:2]) for link in connections(peers) - before}
 
 
 def replace_authority(peers, clients, old, new):
@@ -107,13 +112,16 @@ def replace_authority(peers, clients, old, new):
     for peer in peers:
         before = connections(peers)
         reload(peer, lambda each: install_identity(each, new))
-        within(PATIENCE, lambda: len(connections(peers) - before) == 2, f"{peer.name} to open both links again")
+        within(PATIENCE, lambda: sum(peer.number in pair for pair in renewed_pairs(peers, before)) == 2, f"{peer.name} to open both links again")
         await_mesh(peers)
-    before = connections(peers)
+    # A link that the higher id has dialled may still give way to one that the lower id is dialling.
+    settled = {link for link in connections(peers) if link[0] < link[1]}
+    ends = [peer.log_text().count(" ended: ") for peer in peers]
     for peer in peers:
         reload(peer, lambda each: install(each, "authorities", new / "authority.crt"))
         reload(peer, lambda each: install(each, "revocations", new / "revoked.crl"))
-    expect(connections(peers) == before, "expected the removal of the old authority to end no link")
+    expect(settled <= connections(peers) and ends == [peer.log_text().count(" ended: ") for peer in peers],
+           f"expected the removal of the old authority to end no link: {[peer.log_text()[-1000:] for peer in peers]}")
     expect(watcher.is_alive(), "expected all peers to answer throughout")
     watcher.is_ended = True
     watcher.join()
@@ -131,8 +139,14 @@ def check_tools(cluster, peers, authority):
         return ("--node-certificate", issuer / f"{name}.crt", "--node-key", issuer / f"{name}.key",
                 "--node-authorities", authority / "authority.crt")
 
-    for flags, status, text in ((files("node1"), 0, "valid"), (files("node2"), 2, f"expected the URI phoenix://{CLUSTER}/node/1"),
-                                (files("node1", cluster.folder / "authority0"), 2, "not trusted"), (files("absent"), 2, "absent.crt"),
+    # This list does not concern the node's own certificate, but a running node would not adopt it.
+    other = cluster.folder / "authority0"
+    subprocess.run(["openssl", "ca", "-gencrl", "-cert", "authority.crt", "-keyfile", "authority.key", "-md", "sha256", "-name", "own",
+                    "-crl_lastupdate", "20200101000000Z", "-crl_nextupdate", "20200102000000Z", "-config", "/dev/stdin", "-out", "stale.crl"],
+                   input=b"[own]\ndatabase=revoked.txt\n", cwd=other, check=True, capture_output=True)
+    for flags, status, text in (((*files("node1"), "--node-revocations", other / "stale.crl"), 2, "has expired"),
+                                (files("node1"), 0, "valid"), (files("node2"), 2, f"expected the URI phoenix://{CLUSTER}/node/1"),
+                                (files("node1", other), 2, "not trusted"), (files("absent"), 2, "absent.crt"),
                                 ((*files("node1"), "--node-tls", "preferred"), 2, "--secret-file"), ((), 2, "--secret-file")):
         found = run(*peers[0].common, "--check-config", *flags)
         expect(found[0] == status and text in found[1], f"expected --check-config to report '{text}', found {found}")
