@@ -93,11 +93,18 @@ void expect_acl_file_size(const std::string& path, std::uint64_t bytes) {
     }
 }
 
-/// Follows symbolic links, which a rename would replace.
+/// Follows symbolic links, which a rename would replace. The target need not exist.
 [[nodiscard]] std::string target_of(const std::string& path) {
-    std::error_code is_missing;
-    const std::filesystem::path target = std::filesystem::canonical(path, is_missing);
-    return is_missing ? path : target.string();
+    namespace fs = std::filesystem;
+    // This throws if the links form a cycle.
+    if (const fs::file_status found = fs::status(path); fs::exists(found) && !fs::is_regular_file(found)) {
+        refuse("ERR " + path + ": expected a regular file");
+    }
+    fs::path target = path;
+    while (fs::is_symlink(target)) {
+        target = target.parent_path() / fs::read_symlink(target);
+    }
+    return target.string();
 }
 
 /// After a crash, the file has either its old or its new text.

@@ -221,7 +221,7 @@ parsed_options parse_options(int argc, char** argv) {
     const CLI::Option* const secret = app.add_option(
         "--secret-file", secret_file,
         "A file with the secrets of the cluster, one per line. This node prefers the first, but accepts "
-        "peers that use any of them. Required, unless TLS is");
+        "peers that use any of them. Required unless all links use TLS");
     link_flags links(app, "--node", "this node's certificate, which needs the URI phoenix://CLUSTER/node/ID");
     links.add_modes(app);
     agents_cluster agents;

@@ -278,6 +278,9 @@ net::task<connection> connector::connect(std::string address) const {
 net::task<connection> connector::log_in(net::stream socket, std::string address) const {
     std::optional<connection> made;
     if (tls_) {
+        if (options_.server_name.empty() && socket.local_endpoint().is_unix()) {
+            throw refusal("a peer's Unix socket has no TLS: omit --tls, or name another server with --sni");
+        }
         const std::string name =
             options_.server_name.empty() ? net::host_and_port::parse(address).host : options_.server_name;
         try {

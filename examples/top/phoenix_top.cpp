@@ -66,9 +66,9 @@ struct top_options {
     app.footer("Keys: q quits; the arrow keys, Page Up and Page Down scroll.\n"
                "Exit status: 1 if a host did not answer in the last of the --iterations; 2 on other errors.");
     app.set_version_flag("--version", "phoenix-top " PHOENIX_VERSION_STRING);
-    app.add_option(
-           "HOST", made.hosts,
-           "HOST[:PORT] at which a peer serves clients (--resp or --tls-port); the default port is 6379")
+    app.add_option("HOST", made.hosts,
+                   "HOST[:PORT] at which a peer serves clients (--resp or --tls-port), or unix:PATH; "
+                   "the default port is 6379")
         ->required();
     app.add_option("-d,--interval", interval, "Time between two updates")
         ->check(seconds)

@@ -21,6 +21,7 @@ import judge
 import replies
 from judge import expect, say
 from peers.processes import HOST, ROOT, Cluster, Failed, Process, expect_timely, free_ports, within
+from peers.resp import ReplyError
 
 PACKAGES = ("redis-server", "redis-tools", "python3-redis", "testssl.sh")
 USERS = "user default off\nuser admin on >sesame ~* &* +@all\nuser app on >tea ~app:* +@read +@write +@connection +@transaction\n"
@@ -152,6 +153,7 @@ def check_tools(peer, top, raft, bench):
     expect_in("1 of 1 hosts answer", output_of(top, *once, *login, address, environment=admin))
     expect_in("last entry", output_of(raft, "status", *login, "--password-file", "password", address))
     expect_in("last entry", output_of(raft, "status", "--user", "admin", "unix:peer.sock", environment=admin))
+    expect_in("omit --tls", output_of(raft, "status", *login, "unix:peer.sock", environment=admin))
     test = (bench, "-c", HOST, "-p", peer.tls_port, "resp", "-t", 0.1, "-O", 0, "-n", 10, "-P", 2, "--json")
     text = output_of(*test, *login, "--password-file", "password")
     expect(text.startswith("{") and json.loads(text)["options"]["tls"], f"expected a result of phoenix-bench, found {text}")
@@ -255,11 +257,19 @@ def check_reload(peer):
 
 
 def check_saving(peer):
-    os.rename("users.acl", "linked.acl")
+    os.remove("users.acl")
     os.symlink("linked.acl", "users.acl")
-    os.chmod("users.acl", 0o644)
+    os.mkfifo("linked.acl")
     with peer.client() as client:
-        client.pipeline([("AUTH", "admin", "sesame"), ("ACL", "SETUSER", "new", "on", ">sesame"), ("ACL", "SAVE")])
+        client("AUTH", "admin", "sesame")
+        try:
+            raise Failed(f"expected ACL SAVE to refuse a pipe, found {client('ACL', 'SAVE')}")
+        except ReplyError as error:
+            expect_in("expected a regular file", str(error))
+        os.remove("linked.acl")
+        client("ACL", "SAVE")
+        os.chmod("linked.acl", 0o644)
+        client.pipeline([("ACL", "SETUSER", "new", "on", ">sesame"), ("ACL", "SAVE")])
         with open("users.acl") as file:
             expect(file.read().splitlines() == client("ACL", "LIST"), "expected the file to list all users")
     expect(stat.S_IMODE(os.stat("users.acl").st_mode) == 0o600, "expected a private file")
