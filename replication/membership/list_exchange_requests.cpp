@@ -99,7 +99,10 @@ void list_exchange::send_requests(protocol_output& out) {
 // --- Leaving.
 
 void list_exchange::leave() {
-    is_leaving_ = true;
+    // Another call may have overtaken this one in member_options::before_leaving.
+    if (std::exchange(is_leaving_, true)) {
+        return;
+    }
     to_hand_over_ = node_->refuse_writes();
     node_->set_leaving(leaving_step::handing_over);
 }

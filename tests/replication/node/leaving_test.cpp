@@ -15,6 +15,7 @@
 #include <string>
 #include <system_error>
 #include <tuple>
+#include <vector>
 
 namespace phoenix::replication::listed {
 
@@ -30,6 +31,28 @@ struct counting_handler final : causal::handler {
 
     int delivered = 0;
 };
+
+struct step_recorder final : protocol {
+    [[nodiscard]] std::span<const codec::frame_kind> kinds() const noexcept override { return {}; }
+
+    void link_up(net::monotonic_time /*now*/, link_id /*link*/, const link_peer& /*peer*/) override {}
+
+    void link_down(net::monotonic_time /*now*/, link_id /*link*/) noexcept override {}
+
+    void receive(net::monotonic_time /*now*/, link_id /*link*/,
+                 const codec::received_frame& /*frame*/) override {}
+
+    void tick(net::monotonic_time /*now*/, protocol_output& /*out*/) override {}
+
+    void set_leaving(leaving_step step) override { steps.push_back(step); }
+
+    std::vector<leaving_step> steps;
+};
+
+net::task<std::string> take_a_tenth_of(net::nanoseconds timeout) {
+    co_await net::sleep_for(timeout / 10);
+    co_return std::string();
+}
 
 /// Increments and reads 40 placed counters in turn, until it is told to stop.
 struct placed_load {
@@ -90,6 +113,22 @@ BOOST_AUTO_TEST_CASE(a_leaving_leader_hands_over_its_writes_and_its_vote) {
     BOOST_TEST(
         is_outcome(here.finish(here[2], here[2].members->leave()), rejected, "no other member can vote"));
     BOOST_TEST(here.add(memory, &here[3]).listed() == (ids{2, 3, 4}));
+}
+
+BOOST_AUTO_TEST_CASE(a_second_request_to_leave_does_not_set_back_the_first) {
+    step_recorder recorder;
+    lab here;
+    here.found({disk, memory});
+    host& leaving = here[3];
+    leaving.own_protocol = &recorder;
+    leaving.before_leaving = &take_a_tenth_of;
+    here.restart(leaving);
+    here.all.run_for(4s);
+    std::optional<list_outcome> first;
+    leaving.machine->here().spawn(store_outcome(leaving.members->leave(5s), &first));
+    BOOST_TEST(here.finish(leaving, leaving.members->leave(30s)).is_committed());
+    BOOST_TEST(first.value().is_committed());
+    BOOST_TEST((recorder.steps == std::vector{leaving_step::handing_over, leaving_step::done}));
 }
 
 BOOST_AUTO_TEST_CASE(if_the_last_two_voters_leave_at_once_one_stays_and_writes_again) {

@@ -41,8 +41,10 @@ net::task<> run_host(net::loop& here, host* own) {
     raft::service_options raft_how{.directory = own->directory};
     raft_how.log.journal.segment_bytes = 16UL * 1024;
     raft::raft_service voting(here, own->id, raft_how);
-    const member_options how{
-        .address = own->address(), .directory = has_disk ? own->directory : "", .voters_max = 3};
+    const member_options how{.address = own->address(),
+                             .directory = has_disk ? own->directory : "",
+                             .before_leaving = own->before_leaving,
+                             .voters_max = 3};
     member_service members(here, how, has_disk ? &voting : nullptr);
     type_registry types;
     types.add<names>("names");

@@ -58,6 +58,7 @@ struct host {
     placed_counters* placed = nullptr;
     /// A further protocol for the next process, which the caller owns.
     protocol* own_protocol = nullptr;
+    decltype(member_options::before_leaving) before_leaving = {};
     /// The events of all log records.
     std::set<std::string> events = {};
 
