@@ -53,11 +53,11 @@ struct tls_files {
 [[nodiscard]] task<tls_credentials> read_credentials(tls_files from);
 
 /// Throws tls_errc::invalid_credentials if, at the time `when`,
-/// - a certificate in the chain of an identity is out of date, or all authorities are;
-/// - an issuer has revocation lists for a scope, but none that is in date;
+/// - a certificate in the chain of an identity has expired or is not valid yet, or this is true of all authorities;
+/// - an issuer has revocation lists for a scope, but none of them is current;
 /// - lists bear the name of an authority or of an intermediate certificate, but none has its signature.
 ///
-/// A defect that `present` has, too, is ignored, so that it blocks no renewal.
+/// Defects that `present` already has are ignored, so that they do not block a renewal.
 void verify_credentials(const tls_credentials& credentials, wall_time when,
                         const tls_credentials& present = {});
 

@@ -74,7 +74,7 @@ BOOST_AUTO_TEST_CASE(an_object_whose_markers_are_misplaced_is_refused_unless_it_
     const test_authority other("other", now);
     const std::string first = root.revoke({});
     const std::string second = other.revoke({});
-    expect_words(refusal_of({.revocations = first + ' ' + second}), "found 4 markers for 1 readable");
+    expect_words(refusal_of({.revocations = first + ' ' + second}), "found 4 markers, of which only 2");
     expect_words(refusal_of({.revocations = first + second.substr(second.find('\n'))}), "found 3 markers");
     expect_words(refusal_of({.authorities = root.certificate() + ' ' + other.certificate()}), "markers");
     const std::string commented = "#-----BEGIN CERTIFICATE-----\n#AAAA\n#-----END CERTIFICATE-----\n";

@@ -43,7 +43,7 @@ public:
         }
     }
 
-    /// Bundles often contain expired authorities, so one that is in date suffices.
+    /// Bundles often contain expired authorities, so one that is current suffices.
     void check_authorities(std::vector<owned<X509>> authorities) {
         const std::string of_first = defect_of_dates("the authority ", *authorities.front());
         const std::size_t before = issuers_.size();
@@ -71,7 +71,7 @@ public:
 
     /// A list of an unknown issuer counts, too: a peer may present that issuer as an intermediate authority.
     void check_dates(const std::vector<owned<X509_CRL>>& lists) {
-        // A list that is in date stands in for others of the same issuer, key and scope.
+        // A list that is current stands in for others of the same issuer, key and scope.
         std::map<std::tuple<std::string, std::ptrdiff_t, std::string>, std::string> groups;
         for (const owned<X509_CRL>& list : lists) {
             const std::string issuer = quoted_name(X509_CRL_get_issuer(list.get()));
@@ -111,7 +111,7 @@ private:
     }
 
     const std::chrono::sys_seconds when_;
-    /// The authorities and intermediate certificates that are in date.
+    /// The authorities and intermediate certificates that are current.
     std::vector<owned<X509>> issuers_;
 };
 

@@ -1,4 +1,4 @@
-// Finds the defects for which well-formed credentials would make handshakes fail.
+// Finds defects in well-formed credentials that would make handshakes fail.
 #pragma once
 
 #include <phoenix/net/tls/credentials.hpp>
@@ -9,7 +9,7 @@
 
 namespace phoenix::net::detail {
 
-/// Returns a clause for each defect that verify_credentials() lists. Throws like the parsers of pem.hpp.
+/// Returns a description of each defect that verify_credentials() lists. Throws like the parsers of pem.hpp.
 [[nodiscard]] std::set<std::string> defects_of(const tls_credentials& credentials,
                                                std::chrono::sys_seconds when);
 

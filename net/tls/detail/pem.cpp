@@ -64,8 +64,8 @@ template <class T>
     if (const std::size_t markers = count_markers(text, label); markers > 2 * found.size()) {
         throw_error(tls_errc::invalid_credentials,
                     "expected " + what + " with each BEGIN and END marker at the start of a line, found " +
-                        std::to_string(markers) + " markers for " + std::to_string(found.size()) +
-                        " readable");
+                        std::to_string(markers) + " markers, of which only " +
+                        std::to_string(2 * found.size()) + " could be read");
     }
     return found;
 }
@@ -93,8 +93,8 @@ void expect_distinct_times(const std::vector<owned<X509_CRL>>& lists) {
                              time_of(*X509_CRL_get0_lastUpdate(each.get())));
         if (X509_CRL_match(seen.emplace(key, each.get()).first->second, each.get()) != 0) {
             throw_error(tls_errc::invalid_credentials,
-                        "expected only the newest of the two revocation lists of \"" + issuer +
-                            "\" with the same time of issue");
+                        "expected distinct times of issue, found two revocation lists of \"" + issuer +
+                            "\" with the same time: remove the outdated one");
         }
     }
 }
