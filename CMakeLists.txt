@@ -25,7 +25,9 @@ cmake_dependent_option(PHOENIX_QUICK_PROGRAMS "Barely optimize the benchmarks, a
 option(PHOENIX_FEWER_SEEDS "Let ctest run only the first third of the seeds of each simulated scenario" OFF)
 option(PHOENIX_WERROR "Treat warnings as errors" OFF)
 set(PHOENIX_SANITIZE "" CACHE STRING "Sanitizers, separated by commas, such as address,undefined; empty for none")
-option(BUILD_SHARED_LIBS "Build shared libraries" OFF)
+if(PROJECT_IS_TOP_LEVEL)
+  option(BUILD_SHARED_LIBS "Build shared libraries" OFF)
+endif()
 
 if(NOT PROJECT_IS_TOP_LEVEL AND NOT PHOENIX_INSTALL)
   # A parent project builds only the libraries that it links.

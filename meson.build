@@ -15,8 +15,7 @@ endif
 
 threads = dependency('threads')
 # Asio 1.22 does not detect that clang supports coroutines with libstdc++.
-asio_arguments = ['-DASIO_STANDALONE', '-DASIO_NO_DEPRECATED', '-DASIO_HAS_CO_AWAIT=1']
-asio = declare_dependency(compile_args: asio_arguments, dependencies: threads)
+asio = declare_dependency(compile_args: '-DASIO_HAS_CO_AWAIT=1', dependencies: threads)
 cxx.has_header('asio.hpp', required: true)
 boost_headers = dependency('boost', version: '>=1.81')
 xxhash = dependency('libxxhash')
@@ -29,7 +28,9 @@ liburing = has_uring ? dependency('liburing') : declare_dependency()
 compression_libraries = [dependency('zlib')]
 foreach option, library : {'lz4': 'liblz4', 'snappy': 'snappy', 'zstd': 'libzstd'}
   if get_option(option)
-    compression_libraries += dependency(library)
+    # Some builds of Snappy have no pkg-config file.
+    found = dependency(library, required: false)
+    compression_libraries += found.found() ? found : cxx.find_library(option, has_headers: option + '.h')
   endif
 endforeach
 
@@ -81,14 +82,13 @@ install_headers(config_hpp, subdir: 'phoenix')
 # python3 coroutine_law.py FILE...
 install_data('tests/house/coroutine_law.py', 'tests/house/tree.py', install_dir: get_option('datadir') / 'phoenix')
 pkgconfig = import('pkgconfig')
-pkgconfig.generate(phoenix_net, name: 'phoenix_net', description: 'Phoenix: coroutines over sockets and files',
-  extra_cflags: asio_arguments)
-pkgconfig.generate(phoenix_tls, name: 'phoenix_tls', description: 'Phoenix: encrypted streams', extra_cflags: asio_arguments)
+pkgconfig.generate(phoenix_net, name: 'phoenix_net', description: 'Phoenix: coroutines over sockets and files')
+pkgconfig.generate(phoenix_tls, name: 'phoenix_tls', description: 'Phoenix: encrypted streams')
 if has_cli11
   pkgconfig.generate(phoenix_sim_runner, name: 'phoenix_sim_runner',
-    description: 'Phoenix: programs that run a simulated service with many seeds', extra_cflags: asio_arguments)
+    description: 'Phoenix: programs that run a simulated service with many seeds')
 endif
 pkgconfig.generate(phoenix_replication, name: 'phoenix_replication',
-  description: 'Phoenix: nodes that replicate typed state', extra_cflags: asio_arguments)
+  description: 'Phoenix: nodes that replicate typed state')
 pkgconfig.generate(phoenix_codec, name: 'phoenix_codec', description: 'Phoenix: frames and messages')
 pkgconfig.generate(phoenix_crdt, name: 'phoenix_crdt', description: 'Phoenix: replicated data types')

@@ -7,7 +7,7 @@ if(NOT PHOENIX_NET_ONLY)
   # For TLS, and for SHA-256 and HMAC, with which nodes authenticate each other.
   find_package(OpenSSL 3.0 REQUIRED COMPONENTS Crypto SSL)
   # Phoenix's libraries need only Boost's headers.
-  find_package(Boost 1.81 REQUIRED)
+  find_package(Boost 1.81 CONFIG REQUIRED)
   find_package(ZLIB REQUIRED)
 endif()
 
@@ -31,7 +31,14 @@ if(PHOENIX_TESTS)
   find_package(Python3 REQUIRED COMPONENTS Interpreter)
   # Tests need the shared library of Boost.Test, whatever BUILD_SHARED_LIBS says.
   set(Boost_USE_STATIC_LIBS OFF)
-  find_package(Boost 1.81 REQUIRED COMPONENTS unit_test_framework)
+  find_package(Boost 1.81 CONFIG REQUIRED COMPONENTS unit_test_framework)
+  add_library(phoenix_boost_test INTERFACE)
+  target_link_libraries(phoenix_boost_test INTERFACE Boost::unit_test_framework)
+  target_compile_definitions(phoenix_boost_test INTERFACE BOOST_TEST_DYN_LINK)
+  if(Boost_VERSION VERSION_GREATER 1.83.0)
+    # With Boost 1.91, g++ warns about a conversion inside each BOOST_TEST that has a message.
+    target_compile_options(phoenix_boost_test INTERFACE $<$<CXX_COMPILER_ID:GNU>:-Wno-conversion>)
+  endif()
 endif()
 
 set(PHOENIX_HAS_PLANTS 0)

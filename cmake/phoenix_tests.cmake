@@ -39,9 +39,7 @@ function(phoenix_boost_tests name)
   phoenix_sources(sources)
   set(target phoenix_tests_${name})
   add_executable(${target} ${sources})
-  target_compile_definitions(${target} PRIVATE BOOST_TEST_DYN_LINK)
-  target_link_libraries(${target} PRIVATE phoenix_warnings Boost::unit_test_framework
-    ${tests_UNPARSED_ARGUMENTS})
+  target_link_libraries(${target} PRIVATE phoenix_warnings phoenix_boost_test ${tests_UNPARSED_ARGUMENTS})
   phoenix_link_libraries_first(${target})
   target_compile_options(${target} PRIVATE
     "$<$<AND:$<CONFIG:Release,RelWithDebInfo>,$<CXX_COMPILER_ID:GNU>>:-g0;$<IF:$<BOOL:${tests_OPTIMIZED}>,-Og,-O0>>")

@@ -14,6 +14,8 @@ endforeach()
 phoenix_library(codec)
 target_sources(phoenix_codec PRIVATE ${generated})
 target_include_directories(phoenix_codec SYSTEM PRIVATE "${CMAKE_CURRENT_BINARY_DIR}/schema")
+# In its usual namespace, the linker would merge this copy of FlatBuffers with the program's, whatever their versions.
+target_compile_definitions(phoenix_codec PRIVATE flatbuffers=phoenix_flatbuffers)
 target_link_libraries(phoenix_codec PRIVATE $<BUILD_INTERFACE:flatbuffers::headers> ZLIB::ZLIB)
 foreach(method IN ITEMS lz4 snappy zstd)
   string(TOUPPER "${method}" name)

@@ -77,7 +77,7 @@ frame encode(const raft_steps& message, const limits& bounds) {
     flatbuffers::Offset<flatbuffers::Vector<std::uint8_t>> data = 0;
     if (bytes > 0) {
         std::uint8_t* first = nullptr;
-        data = out.flat().CreateUninitializedVector(bytes, 1, &first);
+        data = out.flat().CreateUninitializedVector(bytes, &first);
         auto to = std::as_writable_bytes(std::span(first, bytes)).begin();
         for (const raft_entry& each : message.entries) {
             to = std::copy(each.data.begin(), each.data.end(), to);

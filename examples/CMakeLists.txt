@@ -17,6 +17,8 @@ foreach(source IN LISTS sources)
   target_precompile_headers(example_${name} REUSE_FROM example_resp)
 endforeach()
 target_link_libraries(example_tls-echo PRIVATE phoenix::tls)
+target_link_libraries(example_embed-asio PRIVATE phoenix_asio)
+target_link_libraries(example_embed-node PRIVATE phoenix_asio)
 # These programs simulate machines, and also run as tests.
 set(run_seeds example_durable-log example_simulate-mine)
 foreach(target IN LISTS run_seeds)

@@ -1,7 +1,7 @@
 # Each file in sources.txt becomes a program of the same name.
 foreach source : fs.read('sources.txt').strip().split('\n')
   if source != ''
-    executable(fs.stem(source), source, dependencies: [phoenix_replication_dep, phoenix_sim_runner_dep, phoenix_tls_dep])
+    executable(fs.stem(source), source, dependencies: [phoenix_replication_dep, phoenix_sim_runner_dep, phoenix_tls_dep, asio])
   endif
 endforeach
 subdir('resp')

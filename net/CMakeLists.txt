@@ -1,6 +1,6 @@
 phoenix_library(net)
 phoenix_precompile_standard_headers(phoenix_net coroutine deque netinet/in.h sys/socket.h sys/uio.h)
-target_link_libraries(phoenix_net PUBLIC asio::asio Threads::Threads PRIVATE resolv)
+target_link_libraries(phoenix_net PUBLIC Threads::Threads PRIVATE $<BUILD_INTERFACE:phoenix_asio> resolv)
 if(PHOENIX_HAS_URING)
   target_link_libraries(phoenix_net PRIVATE liburing::liburing)
 endif()

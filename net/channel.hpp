@@ -151,7 +151,7 @@ class channel<T>::sender : private detail::waiter {
 public:
     [[nodiscard]] bool await_ready() const noexcept { return false; }
 
-    template <class Promise>
+    template <task_promise Promise>
     bool await_suspend(std::coroutine_handle<Promise> awaiting) noexcept {
         target_.assert_here();
         if (refuse_stopped(awaiting)) {
@@ -198,7 +198,7 @@ class channel<T>::receiver : private detail::waiter {
 public:
     [[nodiscard]] bool await_ready() const noexcept { return false; }
 
-    template <class Promise>
+    template <task_promise Promise>
     bool await_suspend(std::coroutine_handle<Promise> awaiting) noexcept {
         target_.assert_here();
         if (refuse_stopped(awaiting)) {

@@ -34,7 +34,7 @@ public:
 
     [[nodiscard]] bool await_ready() const noexcept { return false; }
 
-    template <class Promise>
+    template <task_promise Promise>
     bool await_suspend(std::coroutine_handle<Promise> awaiting) {
         waiting_ = &awaiting.promise().current_strand();
         loop& owner = waiting_->owner();

@@ -1,7 +1,7 @@
 #include <phoenix/net/default_driver.hpp>
 
 #include <phoenix/config.hpp>
-#include <phoenix/net/asio/asio_driver.hpp>
+#include <phoenix/net/asio/reactor.hpp>
 #include <phoenix/net/error.hpp>
 #if PHOENIX_HAS_URING
 #include <phoenix/net/uring/uring_driver.hpp>
@@ -14,7 +14,7 @@ namespace phoenix::net {
 
 std::unique_ptr<driver> make_default_driver(const loop_options& options, logger& log) {
     if (options.driver == driver_kind::asio) {
-        return make_asio_driver();
+        return detail::make_private_asio_driver();
     }
 #if PHOENIX_HAS_URING
     try {
@@ -33,7 +33,7 @@ std::unique_ptr<driver> make_default_driver(const loop_options& options, logger&
     }
     static_cast<void>(log);
 #endif
-    return make_asio_driver();
+    return detail::make_private_asio_driver();
 }
 
 } // namespace phoenix::net

@@ -30,7 +30,7 @@ std::optional<Number> decimal(std::string_view text) noexcept {
     return value;
 }
 
-std::string quoted(std::string_view text) {
+std::string in_quotes(std::string_view text) {
     constexpr std::size_t limit = 160;
     if (text.size() <= limit) {
         return "\"" + std::string(text) + "\"";
@@ -39,7 +39,7 @@ std::string quoted(std::string_view text) {
 }
 
 [[noreturn]] void refuse(std::string_view found, const char* reason) {
-    throw_error(errc::invalid_endpoint, quoted(found) + ": " + reason);
+    throw_error(errc::invalid_endpoint, in_quotes(found) + ": " + reason);
 }
 
 template <std::size_t N>

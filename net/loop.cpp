@@ -61,6 +61,10 @@ loop::~loop() {
         drive([](const void* self) { return static_cast<const loop*>(self)->is_at_rest(); }, this);
         PHOENIX_ASSERT(owned_ == 0, "a stream, a listener or a file outlives its loop: destroy the loop last",
                        owned_);
+        while (remote_callers_.load() > 0) {
+            ::sched_yield();
+        }
+        remote_ready_.move_to(ready_);
     } else {
         // In a forked child, the tasks belong to the parent and must not run.
         roots_.abandon();
@@ -230,7 +234,7 @@ bool loop::poll_busily(monotonic_time deadline) {
     const monotonic_time give_up = later(driver_->now(), options_.busy_poll);
     for (;;) {
         driver_->turn(monotonic_time::min());
-        if (!ready_.empty() || !end_of_turn_.empty() || !posts_.empty() || stop_requested_.load()) {
+        if (!ready_.empty() || !end_of_turn_.empty() || has_remote_work()) {
             return true;
         }
         if (const monotonic_time now = driver_->now(); now >= std::min(deadline, give_up)) {
@@ -248,6 +252,9 @@ void loop::begin_turn() noexcept {
         apply_stop();
     }
     drain_posts();
+    if (!remote_ready_.empty()) {
+        remote_ready_.move_to(ready_);
+    }
     if (!timers_.empty()) {
         timers_.expire(gave_up_ ? no_deadline : now());
     }
@@ -322,11 +329,26 @@ void loop::poll() noexcept {
     driver_->arm(timers_.next_deadline());
 }
 
+void loop::make_ready_from_any_thread(runnable& item) noexcept {
+    if (on_own_thread()) {
+        make_ready(item);
+        return;
+    }
+    ++remote_callers_;
+    remote_ready_.push(item);
+    wake_if_sleeping();
+    --remote_callers_;
+}
+
+bool loop::has_remote_work() const noexcept {
+    return !posts_.empty() || !remote_ready_.empty() || stop_requested_.load();
+}
+
 bool loop::prepare_to_sleep() noexcept {
     // This thread writes `sleeping_`, then reads `posts_`. A posting thread writes `posts_`, then reads `sleeping_`.
     // The accesses are sequentially consistent, so at least one thread sees the other's write.
     sleeping_.store(true);
-    if (posts_.empty() && !stop_requested_.load()) {
+    if (!has_remote_work()) {
         return true;
     }
     sleeping_.store(false, std::memory_order_relaxed);

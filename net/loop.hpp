@@ -294,10 +294,14 @@ public:
     /// Runs one turn. A hosted driver (driver_capabilities::hosted) calls this on completions, timers and wake().
     void poll() noexcept;
 
-    /// Runs `item` in this call or soon after. For use in the host's callbacks, such as Asio completion handlers.
-    void make_ready_from_host(runnable& item) noexcept {
-        ready_.push(item);
-        poll();
+    /// Like make_ready(), but thread-safe. Unlike post(), it never waits, and the loop may be destroyed as soon as
+    /// `item` has run, even if this call has not returned yet.
+    void make_ready_from_any_thread(runnable& item) noexcept;
+
+    /// The same for `function()`. The number of pending calls has no limit, so the caller must bound it.
+    template <class F>
+    void call_from_any_thread(F function) {
+        make_ready_from_any_thread(*new own_call<F>(std::move(function), *this));
     }
 
     /// Counts a closed stream or listener that the driver still uses. ~loop() waits until the count is 0.
@@ -380,6 +384,7 @@ private:
     void wait_for_room() noexcept;
     void wake_if_sleeping() noexcept;
     void wake_host() noexcept;
+    [[nodiscard]] bool has_remote_work() const noexcept;
     [[nodiscard]] bool prepare_to_sleep() noexcept;
 
     loop_options options_;
@@ -418,6 +423,9 @@ private:
     const std::shared_ptr<const loop*> lifeline_;
     std::atomic<bool> sleeping_{true};
     std::atomic<bool> stop_requested_{false};
+    concurrent_run_queue remote_ready_;
+    // The number of other threads that are inside make_ready_from_any_thread(). The destructor waits for them.
+    std::atomic<std::uint32_t> remote_callers_{0};
     detail::post_queue posts_;
 };
 
@@ -425,7 +433,7 @@ class this_loop_awaiter {
 public:
     [[nodiscard]] bool await_ready() const noexcept { return false; }
 
-    template <class Promise>
+    template <task_promise Promise>
     [[nodiscard]] bool await_suspend(std::coroutine_handle<Promise> awaiting) noexcept {
         found_ = &awaiting.promise().current_strand().owner();
         return false;

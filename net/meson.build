@@ -16,7 +16,7 @@ phoenix_net = library('phoenix_net', net_sources,
   dependencies: [phoenix_options, asio, liburing, threads, cxx.find_library('resolv')],
   version: meson.project_version(), soversion: soversion,
   install: true)
-phoenix_net_dep = declare_dependency(link_with: phoenix_net, dependencies: [phoenix_options, asio, threads])
+phoenix_net_dep = declare_dependency(link_with: phoenix_net, dependencies: [phoenix_options, threads])
 
 tls_sources = []
 foreach source : fs.read('tls/sources.txt').strip().split('\n')
@@ -36,7 +36,7 @@ if has_cli11
     runner_sources += 'sim/runner' / source
   endforeach
   phoenix_sim_runner = library('phoenix_sim_runner', runner_sources,
-    dependencies: phoenix_net_dep,
+    dependencies: phoenix_net_dep, cpp_args: '-DCLI=phoenix_cli',
     version: meson.project_version(), soversion: soversion,
     install: true)
   phoenix_sim_runner_dep = declare_dependency(link_with: phoenix_sim_runner, dependencies: phoenix_net_dep)

@@ -10,6 +10,7 @@
 #pragma once
 
 #include <phoenix/config.hpp>
+#include <phoenix/net/core/run_queue.hpp>
 #include <phoenix/net/endpoint.hpp>
 
 #include <cstddef>
@@ -24,67 +25,6 @@
 namespace phoenix::net {
 
 struct service_record;
-
-/// A function that can be put into a run_queue.
-class runnable {
-public:
-    using function = void (*)(runnable&) noexcept;
-
-    explicit runnable(function run) noexcept : run_(run) {}
-
-    runnable(const runnable&) = delete;
-    runnable& operator=(const runnable&) = delete;
-
-    void run() noexcept { run_(*this); }
-
-protected:
-    ~runnable() = default;
-
-private:
-    friend class run_queue;
-
-    runnable* next_ = nullptr;
-    function run_;
-};
-
-/// An intrusive first-in first-out queue. It does not own its items.
-class run_queue {
-public:
-    [[nodiscard]] bool empty() const noexcept { return head_ == nullptr; }
-
-    void push(runnable& item) noexcept {
-        item.next_ = nullptr;
-        *tail_ = &item;
-        tail_ = &item.next_;
-    }
-
-    void push_front(runnable& item) noexcept {
-        if (empty()) {
-            tail_ = &item.next_;
-        }
-        item.next_ = head_;
-        head_ = &item;
-    }
-
-    void clear() noexcept {
-        head_ = nullptr;
-        tail_ = &head_;
-    }
-
-    runnable& pop() noexcept {
-        PHOENIX_ASSERT(head_ != nullptr, "an empty queue was read");
-        runnable& item = *head_;
-        head_ = item.next_;
-        if (head_ == nullptr) {
-            tail_ = &head_;
-        }
-        return item;
-    }
-
-private:
-    runnable* head_ = nullptr;
-    runnable** tail_ = &head_;
-};
 
 enum class op_kind : std::uint8_t {
     accept,

@@ -111,7 +111,7 @@ public:
 
     [[nodiscard]] bool await_ready() const noexcept { return target_.empty(); }
 
-    template <class Promise>
+    template <task_promise Promise>
     void await_suspend(std::coroutine_handle<Promise> waiter) noexcept {
         waiter_ = waiter;
         suspend(waiter.promise().current_strand());

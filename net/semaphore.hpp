@@ -52,7 +52,7 @@ public:
 
         [[nodiscard]] bool await_ready() const noexcept { return false; }
 
-        template <class Promise>
+        template <task_promise Promise>
         bool await_suspend(std::coroutine_handle<Promise> awaiting) noexcept {
             return !refuse_stopped(awaiting) && begin(awaiting, target_.take_if_free(), target_.waiters_);
         }

@@ -24,7 +24,7 @@ public:
 
     [[nodiscard]] bool await_ready() const noexcept { return false; }
 
-    template <class Promise>
+    template <task_promise Promise>
     bool await_suspend(std::coroutine_handle<Promise> awaiting) {
         strand_ = &awaiting.promise().current_strand();
         waiting_ = awaiting;

@@ -5,7 +5,7 @@
 //
 // Strands matter only to authors of awaiters:
 //
-//   template <class Promise>
+//   template <task_promise Promise>
 //   bool await_suspend(std::coroutine_handle<Promise> waiter) {
 //       strand& self = waiter.promise().current_strand();
 //       if (self.stop_requested()) { ... return false; }
@@ -17,10 +17,20 @@
 #include <phoenix/config.hpp>
 
 #include <cstdint>
+#include <type_traits>
 
 namespace phoenix::net {
 
 class loop;
+
+namespace detail {
+class promise_base;
+}
+
+/// The promise of a task. An awaiter that accepts only these promises must resume the task on the task's loop. Any other
+/// awaiter counts as foreign, and may resume its handle on any thread (task.hpp).
+template <class Promise>
+concept task_promise = std::is_base_of_v<detail::promise_base, Promise>;
 
 /// Something that a strand can wait for. The cancel function asks the wait to end. That function must not resume the
 /// coroutine: the loop does that later, exactly once.

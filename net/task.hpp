@@ -13,8 +13,12 @@
 //
 // If a task ends without suspending, its awaiter does not suspend either. So a `for` statement that awaits many such
 // tasks uses constant stack space at any optimization level. The stack grows only with the depth of nested awaits.
+//
+// A task may also await work of another library, such as a thread pool. Whichever thread ends that work, the task
+// continues on its own loop. A stop cannot cancel such a wait, unless it is an Asio operation (asio/bridge.hpp).
 #pragma once
 
+#include <phoenix/net/core/foreign_awaiter.hpp>
 #include <phoenix/net/core/frame_pool.hpp>
 #include <phoenix/net/strand.hpp>
 
@@ -59,7 +63,7 @@ public:
     struct final_awaiter {
         [[nodiscard]] bool await_ready() const noexcept { return false; }
 
-        template <class Promise>
+        template <task_promise Promise>
         void await_suspend(std::coroutine_handle<Promise> ended) const noexcept {
             // resume() and done() may destroy this frame, so the frame must not be used afterwards.
             promise_base& self = ended.promise();
@@ -80,6 +84,17 @@ public:
     [[nodiscard]] std::suspend_always initial_suspend() const noexcept { return {}; }
 
     [[nodiscard]] final_awaiter final_suspend() const noexcept { return {}; }
+
+    template <class T>
+    [[nodiscard]] static decltype(auto) await_transform(T&& work) {
+        if constexpr (foreign_awaitable<T>) {
+            return foreign_awaiter<T>(std::forward<T>(work));
+        } else if constexpr (copies_awaiters && plain_awaiter<T> && !has_awaiter<T>) {
+            return awaiter_reference<std::remove_reference_t<T>>(work);
+        } else {
+            return std::forward<T>(work);
+        }
+    }
 
     [[nodiscard]] strand& current_strand() const noexcept { return *strand_; }
 
@@ -236,7 +251,7 @@ public:
 
         [[nodiscard]] bool await_ready() const noexcept { return false; }
 
-        template <class Promise>
+        template <task_promise Promise>
         bool await_suspend(std::coroutine_handle<Promise> parent) {
             promise_type& child = child_.promise();
             child.run_on(parent.promise().current_strand());

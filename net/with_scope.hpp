@@ -13,17 +13,16 @@
 
 namespace phoenix::net {
 
-/// Runs `body(children, args...)`, then cancels the remaining children and waits for them. Returns the body's result,
-/// or throws the first exception of the body or a child. Takes arguments by value; use std::ref for references.
-template <class Body, class... Args>
-auto with_scope(Body body, Args... args) -> std::invoke_result_t<Body&, scope&, Args...> {
-    using result_type = typename std::invoke_result_t<Body&, scope&, Args...>::value_type;
+namespace detail {
+
+template <class T, class Start>
+task<T> run_with_scope(Start start) {
     loop& here = co_await this_loop();
     scope children(here);
-    std::optional<detail::branch_awaiter<result_type>> begun;
+    std::optional<branch_awaiter<T>> begun;
     std::exception_ptr never_began;
     try {
-        begun.emplace(std::invoke(body, children, std::move(args)...), here);
+        begun.emplace(start(children), here);
     } catch (...) {
         // A body that is not a coroutine may spawn children and then throw instead of returning a task.
         never_began = std::current_exception();
@@ -33,7 +32,7 @@ auto with_scope(Body body, Args... args) -> std::invoke_result_t<Body&, scope&, 
         co_await children.drain();
         std::rethrow_exception(never_began);
     }
-    detail::branch_awaiter<result_type>& running = *begun;
+    branch_awaiter<T>& running = *begun;
     children.set_body(&running.own_strand());
     co_await running;
     children.set_body(nullptr);
@@ -51,6 +50,19 @@ auto with_scope(Body body, Args... args) -> std::invoke_result_t<Body&, scope&, 
         static_cast<void>(children.take_failure());
     }
     co_return running.result().take();
+}
+
+} // namespace detail
+
+/// Runs `body(children, args...)`, then cancels the remaining children and waits for them. Returns the body's result,
+/// or throws the first exception of the body or a child. Takes arguments by value; use std::ref for references.
+template <class Body, class... Args>
+auto with_scope(Body body, Args... args) -> std::invoke_result_t<Body&, scope&, Args...> {
+    // The closure is needed: an earlier form of this function made g++ 14 to 16 end with an internal error.
+    return detail::run_with_scope<typename std::invoke_result_t<Body&, scope&, Args...>::value_type>(
+        [body = std::move(body), ... args = std::move(args)](scope& children) mutable {
+            return std::invoke(body, children, std::move(args)...);
+        });
 }
 
 } // namespace phoenix::net

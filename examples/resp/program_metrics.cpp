@@ -51,7 +51,8 @@ void write_process_metrics(metric_writer& out, std::chrono::system_clock::time_p
 
 replication::telemetry::registration add_program_metrics(replication::telemetry::registry& metrics,
                                                          executor& run) {
-    const auto started = std::chrono::system_clock::now() - run.peers().uptime();
+    const auto started = std::chrono::floor<std::chrono::system_clock::duration>(
+        std::chrono::system_clock::now() - run.peers().uptime());
     return metrics.add_collector([&run, started](metric_writer& out) {
         write_server_metrics(out, run);
         write_process_metrics(out, started);

@@ -144,7 +144,7 @@ public:
         return source_ != nullptr && source().is_ready() && source().owner().take_inline_budget();
     }
 
-    template <class Promise>
+    template <task_promise Promise>
     [[nodiscard]] bool await_suspend(std::coroutine_handle<Promise> awaiting) noexcept {
         return begin(awaiting.promise().current_strand(), awaiting);
     }

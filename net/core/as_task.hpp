@@ -8,44 +8,21 @@
 
 namespace phoenix::net::detail {
 
-template <class T>
-concept plain_awaiter = requires(T& awaiter) {
-    awaiter.await_ready();
-    awaiter.await_resume();
-};
-
-template <class T>
-concept has_awaiter = requires(T&& made) { std::move(made).operator co_await(); };
-
 /// An awaitable temporary that is not a task. Lvalues do not qualify, since they make `T` a reference type.
 template <class T>
 concept fresh_awaitable =
-    !std::is_reference_v<T> && !std::is_const_v<T> && !is_task<T> && (plain_awaiter<T> || has_awaiter<T>);
+    !std::is_reference_v<T> && !std::is_const_v<T> && !is_task<T> && plain_awaiter<awaiter_of<T>>;
 
 template <class T>
 concept fresh_work = fresh_awaitable<T> || is_task<T>;
 
 template <class T>
-struct awaited {
-    using type = decltype(std::declval<T&>().await_resume());
-};
-
-template <has_awaiter T>
-struct awaited<T> {
-    using type = decltype(std::declval<T>().operator co_await().await_resume());
-};
-
-template <class T>
-using awaited_t = typename awaited<T>::type;
+using awaited_t = decltype(std::declval<awaiter_of<T>&>().await_resume());
 
 /// Many awaiters cannot be moved, so the task holds only a reference: `work` must outlive the task.
 template <fresh_awaitable Awaitable>
 task<awaited_t<Awaitable>> as_task(Awaitable& work) {
-    if constexpr (has_awaiter<Awaitable>) {
-        co_return co_await std::move(work);
-    } else {
-        co_return co_await work;
-    }
+    co_return co_await std::move(work);
 }
 
 template <class T>

@@ -51,7 +51,7 @@ public:
 
     [[nodiscard]] bool await_ready() const noexcept { return false; }
 
-    template <class Promise>
+    template <task_promise Promise>
     bool await_suspend(std::coroutine_handle<Promise> waiter) {
         waiting_ = &waiter.promise().current_strand();
         if (waiting_->stop_requested()) {

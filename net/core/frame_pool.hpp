@@ -39,11 +39,12 @@ void frame_deallocate_slow(void* block, std::size_t size_class) noexcept;
 /// Returns a block of at least `bytes`, with the alignment of operator new.
 inline void* frame_allocate(std::size_t bytes) {
     const std::size_t size_class = (bytes - 1) / frame_granularity_bytes;
-    if (PHOENIX_UNDER_ASAN || size_class >= frame_classes) {
+    if (size_class >= frame_classes) {
         return ::operator new(bytes);
     }
     frame_list& list = thread_frames.classes[size_class];
-    if (list.head == nullptr) [[unlikely]] {
+    // A block always has the full size of its class: a library built without the sanitizer may put it into a freelist.
+    if (PHOENIX_UNDER_ASAN || list.head == nullptr) [[unlikely]] {
         return frame_allocate_slow(size_class);
     }
     void* const block = list.head;

@@ -62,7 +62,7 @@ public:
 
     [[nodiscard]] bool await_ready() const noexcept { return first_ == nullptr; }
 
-    template <class Promise>
+    template <task_promise Promise>
     bool await_suspend(std::coroutine_handle<Promise> awaiting) {
         waiter_ = awaiting;
         waiting_promise_ = &awaiting.promise();

@@ -22,7 +22,7 @@ public:
 
     [[nodiscard]] bool await_ready() const noexcept { return false; }
 
-    template <class Promise>
+    template <task_promise Promise>
     bool await_suspend(std::coroutine_handle<Promise> awaiting) noexcept {
         strand_ = &awaiting.promise().current_strand();
         waiting_ = awaiting;

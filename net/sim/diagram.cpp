@@ -12,7 +12,7 @@ namespace phoenix::net::sim {
 namespace {
 
 /// Returns a JSON string that is safe inside a <script> element: '<' is escaped. Invalid UTF-8 is copied as it is.
-std::string quoted(std::string_view text) {
+std::string script_string(std::string_view text) {
     std::string out = "\"";
     for (const char each : text) {
         const auto code = static_cast<unsigned char>(each);
@@ -42,9 +42,9 @@ diagram::diagram(std::ostream& out, const diagram_heading& heading) : out_(out) 
          << "<style>\n"
          << page::style << "</style>\n"
          << page::markup
-         << "<script type=\"application/json\" id=\"heading\">{\"title\":" << quoted(heading.title)
-         << ",\"verdict\":" << quoted(heading.verdict) << ",\"about\":" << quoted(heading.about)
-         << ",\"replay\":" << quoted(heading.replay) << "}</script>\n";
+         << "<script type=\"application/json\" id=\"heading\">{\"title\":" << script_string(heading.title)
+         << ",\"verdict\":" << script_string(heading.verdict) << ",\"about\":" << script_string(heading.about)
+         << ",\"replay\":" << script_string(heading.replay) << "}</script>\n";
     for (const std::string_view script : {page::model, page::drawing, page::controls}) {
         out_ << "<script>\n" << script << "</script>\n";
     }
@@ -53,13 +53,13 @@ diagram::diagram(std::ostream& out, const diagram_heading& heading) : out_(out) 
 }
 
 void diagram::add(const journal_entry& told) {
-    std::string row = "[" + std::to_string(told.at.count()) + "," + quoted(to_string(told.what)) +
+    std::string row = "[" + std::to_string(told.at.count()) + "," + script_string(to_string(told.what)) +
                       number(told.node) + number(told.peer) + number(told.number) + "," +
                       std::to_string(told.duration.count());
     if (told.is_message()) {
         row += number(told.bytes) + number(told.connection);
     } else {
-        row += "," + quoted(details_of(told));
+        row += "," + script_string(details_of(told));
     }
     out_ << row + "]\n";
 }

@@ -130,7 +130,7 @@ public:
         return (to_ != nullptr && gathered_->try_append(data_)) || try_append();
     }
 
-    template <class Promise>
+    template <task_promise Promise>
     [[nodiscard]] bool await_suspend(std::coroutine_handle<Promise> awaiting) {
         return waiting_.emplace(write_later()).awaiter.await_suspend(awaiting);
     }

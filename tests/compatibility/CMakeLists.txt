@@ -2,8 +2,7 @@
 # started by hand.
 phoenix_sources(sources)
 add_executable(phoenix_tests_compatibility ${sources})
-target_compile_definitions(phoenix_tests_compatibility PRIVATE BOOST_TEST_DYN_LINK)
-target_link_libraries(phoenix_tests_compatibility PRIVATE phoenix_warnings Boost::unit_test_framework example_resp)
+target_link_libraries(phoenix_tests_compatibility PRIVATE phoenix_warnings phoenix_boost_test example_resp)
 set_target_properties(phoenix_tests_compatibility PROPERTIES POSITION_INDEPENDENT_CODE OFF UNITY_BUILD OFF)
 target_precompile_headers(phoenix_tests_compatibility REUSE_FROM example_resp)
 if(PHOENIX_QUICK_PROGRAMS)

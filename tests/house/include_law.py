@@ -34,7 +34,7 @@ DRIVERS = ("uring", "asio", "sim")
 DRIVER_FACTORY = "net/default_driver.cpp"
 # Headers of other libraries, each with the only folder that may include them.
 SYSTEM = (
-    (re.compile(r"asio(\.hpp|/.*)"), "net/asio"),
+    (re.compile(r"(boost/)?asio(\.hpp|/.*)"), "net/asio"),
     (re.compile(r"liburing(\.h|/.*)|linux/io_uring\.h"), "net/uring"),
 )
 

@@ -6,5 +6,5 @@ foreach source : fs.read('sources.txt').strip().split('\n')
 endforeach
 
 phoenix_tests_net = executable('phoenix_tests_net', net_test_sources,
-  dependencies: [phoenix_tls_dep, libssl, libcrypto, boost_test], cpp_pch: 'pch/precompiled.hpp')
+  dependencies: [phoenix_tls_dep, asio, libssl, libcrypto, boost_test], cpp_pch: 'pch/precompiled.hpp')
 test('net', phoenix_tests_net, args: ['--report_level=short', '--color_output=no'], env: test_environment, timeout: 600)

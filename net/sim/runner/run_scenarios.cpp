@@ -38,7 +38,7 @@ constexpr std::size_t journals_max = 3;
 constexpr std::size_t kinds_max = 10;
 
 /// Quotes a word for a shell if necessary.
-std::string quoted(const std::string& word) {
+std::string shell_word(const std::string& word) {
     const bool is_plain =
         word.find_first_not_of("abcdefghijklmnopqrstuvwxyzABCDEFGHIJKLMNOPQRSTUVWXYZ0123456789"
                                "-_./+:,@%") == std::string::npos;
@@ -69,13 +69,15 @@ struct command {
     [[nodiscard]] std::uint64_t count() const noexcept { return seeds.last - seeds.first + 1; }
 
     /// Returns the command that repeats one of the seeds.
-    [[nodiscard]] std::string replay(std::uint64_t seed) const { return quoted(program) + words_for(seed); }
+    [[nodiscard]] std::string replay(std::uint64_t seed) const {
+        return shell_word(program) + words_for(seed);
+    }
 
     /// Returns the arguments of that command.
     [[nodiscard]] std::string words_for(std::uint64_t seed) const {
         const bool has_own_timeout = how.seed_time_max != runner_options().seed_time_max;
         return " --scenario " + scenario + (how.run.without_faults ? " --no-faults" : "") +
-               (how.twice ? " --twice" : "") + (plan.empty() ? "" : " --plan " + quoted(plan)) +
+               (how.twice ? " --twice" : "") + (plan.empty() ? "" : " --plan " + shell_word(plan)) +
                (has_own_timeout ? " --timeout " + std::to_string(how.seed_time_max.count()) : "") +
                " --seeds " + std::to_string(seed);
     }

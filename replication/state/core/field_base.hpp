@@ -86,7 +86,9 @@ private:
 struct detail::field_access {
     [[nodiscard]] static auto& slot(field_base& field) noexcept { return field.slot_; }
 
-    [[nodiscard]] static auto& position(auto& field) noexcept { return field.position_; }
+    [[nodiscard]] static std::size_t& position(field_base& field) noexcept { return field.position_; }
+
+    [[nodiscard]] static std::size_t position(const field_base& field) noexcept { return field.position_; }
 
     [[nodiscard]] static const auto& strategy(const field_base& field) noexcept { return field.strategy_; }
 };

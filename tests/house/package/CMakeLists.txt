@@ -4,6 +4,8 @@ project(phoenix_user LANGUAGES C CXX)
 find_package(phoenix 0.1 REQUIRED COMPONENTS net tls codec crdt sim_runner)
 add_executable(user "${USER_FOLDER}/user.cpp")
 target_link_libraries(user PRIVATE phoenix::net phoenix::tls phoenix::codec phoenix::crdt phoenix::sim_runner)
+find_path(USER_ASIO asio.hpp REQUIRED)
+target_include_directories(user SYSTEM PRIVATE "${USER_ASIO}")
 phoenix_check_coroutines(user)
 
 # The build of this target must fail, because phoenix_check_coroutines() rejects a co_await in mistaken.cc.

@@ -37,7 +37,8 @@ def main():
     if private or "phoenix/config.hpp" not in headers or not any(header.startswith("phoenix/net/") for header in headers):
         sys.exit(f"expected config.hpp and the public headers of net to be installed, but nothing of detail/, found {headers}")
     source = work / "user.cpp"
-    source.write_text("".join(f"#include <{header}>\n" for header in headers)
+    # Some versions of Boost.Asio cannot share a source with standalone Asio.
+    source.write_text("".join(f"#include <{header}>\n" for header in headers if "/boost_" not in header)
                       + """
 int main(int count, char** arguments) {
     PHOENIX_ASSERT(PHOENIX_VERSION_STRING[0] != 0, "a version");

@@ -5,6 +5,7 @@
 #include <phoenix/net/sim/world.hpp>
 #include <phoenix/net/sleep.hpp>
 
+#include "hosted_world.hpp"
 #include "machine.hpp"
 
 #if PHOENIX_HAS_URING
@@ -38,41 +39,6 @@ public:
     void run_for(nanoseconds time) override { loop_.run(wait(time)); }
 
 private:
-    loop loop_;
-};
-
-task<> keep_failure(task<> work, std::exception_ptr& failure) {
-    try {
-        co_await std::move(work);
-    } catch (...) {
-        failure = std::current_exception();
-    }
-}
-
-/// A loop embedded in an Asio program. The program's `io_context` runs the tasks.
-class hosted_in_asio final : public world {
-public:
-    explicit hosted_in_asio(const loop_options& options) : loop_(make_asio_driver(context_), options) {}
-
-    loop& here() noexcept override { return loop_; }
-
-    void run(task<> work) override {
-        std::exception_ptr failure;
-        loop_.spawn(keep_failure(std::move(work), failure));
-        context_.restart();
-        context_.run();
-        if (failure && !loop::is_cancellation(failure)) {
-            std::rethrow_exception(failure);
-        }
-    }
-
-    void run_for(nanoseconds time) override {
-        context_.restart();
-        context_.run_for(time);
-    }
-
-private:
-    asio::io_context context_{1};
     loop loop_;
 };
 
@@ -110,7 +76,7 @@ std::unique_ptr<world> open_self_driven(const loop_options& options) {
 }
 
 std::unique_ptr<world> open_hosted(const loop_options& options) {
-    return std::make_unique<hosted_in_asio>(options);
+    return std::make_unique<hosted_world<asio::io_context, make_asio_driver>>(options);
 }
 
 std::unique_ptr<world> open_simulated(const loop_options& options) {
@@ -158,6 +124,14 @@ constexpr driver_row rows[] = {
      .has_ring = false,
      .drives_itself = false,
      .open = &open_hosted,
+     .refusal = &not_refused},
+    {.name = "boost_hosted",
+     .driver_name = "asio",
+     .uses_kernel = true,
+     .has_files = true,
+     .has_ring = false,
+     .drives_itself = false,
+     .open = &open_in_boost_asio,
      .refusal = &not_refused},
     {.name = "sim",
      .driver_name = "sim",

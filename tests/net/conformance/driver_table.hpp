@@ -28,6 +28,11 @@ public:
 
     /// Runs the loop for the given time, as measured by the loop's clock. May return earlier if no task is left.
     virtual void run_for(nanoseconds time) = 0;
+
+    enum class fork_stage { prepare, parent, child };
+
+    /// Tells the io_context that hosts the loop about a fork.
+    virtual void notify_fork(fork_stage) {}
 };
 
 struct driver_row {

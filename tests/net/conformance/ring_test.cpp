@@ -1,5 +1,4 @@
 // Tests known pitfalls of io_uring and of fork(), and checks which driver is in use.
-#include <phoenix/net/asio/asio_driver.hpp>
 #include <phoenix/net/deadline.hpp>
 #include <phoenix/net/file.hpp>
 #include <phoenix/net/file_system.hpp>
@@ -13,7 +12,6 @@
 #include "suite.hpp"
 #include "talk.hpp"
 
-#include <asio/io_context.hpp>
 #include <boost/test/unit_test.hpp>
 
 #include <algorithm>
@@ -379,7 +377,7 @@ CONFORMANCE_CASE(a_hosted_loop_can_list_directories_and_resolve_names_in_a_forke
     auto inherited = row.open(loop_options());
     inherited->run(use_threads());
     BOOST_TEST(in_child([&] {
-                   asio_context(inherited->here()).notify_fork(asio::io_context::fork_child);
+                   inherited->notify_fork(world::fork_stage::child);
                    inherited->run(use_threads());
                    inherited.reset();
                }) == "");
@@ -392,13 +390,12 @@ CONFORMANCE_CASE(destroying_a_listener_in_a_forked_child_does_not_affect_the_par
     auto inherited = row.open(loop_options());
     auto door = std::make_unique<listener>(inherited->here(), endpoint::loopback_v4(0));
     const endpoint where = door->local_endpoint();
-    asio::io_context& context = asio_context(inherited->here());
-    context.notify_fork(asio::io_context::fork_prepare);
+    inherited->notify_fork(world::fork_stage::prepare);
     BOOST_TEST(in_child([&] {
-                   context.notify_fork(asio::io_context::fork_child);
+                   inherited->notify_fork(world::fork_stage::child);
                    door.reset();
                }) == "");
-    context.notify_fork(asio::io_context::fork_parent);
+    inherited->notify_fork(world::fork_stage::parent);
     BOOST_CHECK_NO_THROW(inherited->run(dial(where)));
     door.reset();
 }

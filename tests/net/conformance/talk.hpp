@@ -63,7 +63,7 @@ public:
 
     [[nodiscard]] bool await_ready() const noexcept { return false; }
 
-    template <class Promise>
+    template <task_promise Promise>
     void await_suspend(std::coroutine_handle<Promise> awaiting) {
         strand_ = &awaiting.promise().current_strand();
         waiting_ = awaiting;

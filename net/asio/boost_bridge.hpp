@@ -1,0 +1,56 @@
+// Lets Boost.Asio code await Phoenix tasks, and Phoenix tasks await Boost.Asio operations. The rules of bridge.hpp apply.
+//
+//   const int answer = co_await co_spawn(l, ask(peer), boost::asio::use_awaitable);     // in a boost::asio::awaitable
+//   co_await timer.async_wait(use_task);                                                // in a task
+//
+// A source that also uses standalone Asio chooses between boost_asio::co_spawn and standalone_asio::co_spawn.
+#pragma once
+
+#include <phoenix/net/asio/basic_bridge.hpp>
+#include <phoenix/net/asio/boost_driver.hpp>
+
+#include <boost/asio/associated_cancellation_slot.hpp>
+#include <boost/asio/associated_executor.hpp>
+#include <boost/asio/async_result.hpp>
+#include <boost/asio/execution/blocking.hpp>
+
+#include <utility>
+
+namespace phoenix::net {
+
+template <>
+struct detail::bridge_traits<boost::asio::io_context> : asio_traits<boost::asio::io_context> {
+    using blocking = boost::asio::execution::blocking_t;
+
+    static bool is_errno(const error_code& error) noexcept {
+        return error.category() == boost::asio::error::get_system_category();
+    }
+
+    static void post(const auto& executor, auto function) {
+        boost::asio::post(executor, std::move(function));
+    }
+};
+
+inline namespace boost_asio {
+
+/// Runs `work` on `guest`, a loop inside an io_context, then completes `token` on the handler's associated executor.
+/// The signature is `void(std::exception_ptr)` or `void(std::exception_ptr, T)`. `T` must be default-constructible.
+template <class T, class Token>
+auto co_spawn(loop& guest, task<T> work, Token&& token) {
+    return boost::asio::async_initiate<Token, typename detail::spawn_signature<T>::type>(
+        [&guest](auto handler, task<T> started) {
+            const auto executor =
+                boost::asio::get_associated_executor(handler, boost_asio::asio_context(guest).get_executor());
+            const auto slot = boost::asio::get_associated_cancellation_slot(handler);
+            detail::spawn_for_handler<boost::asio::io_context>(guest, std::move(started), std::move(handler),
+                                                               executor, slot);
+        },
+        token, std::move(work));
+}
+
+} // namespace boost_asio
+} // namespace phoenix::net
+
+template <class... Results>
+class boost::asio::async_result<phoenix::net::use_task_t, void(Results...)>
+    : public phoenix::net::detail::task_result<boost::asio::io_context, Results...> {};
