@@ -8,6 +8,15 @@
 
 #if defined(__x86_64__)
 #include <nmmintrin.h>
+#define PHOENIX_CRC_TARGET gnu::target("sse4.2")
+#elif defined(__aarch64__)
+#include <arm_acle.h>
+#include <sys/auxv.h>
+#if defined(__clang__)
+#define PHOENIX_CRC_TARGET gnu::target("crc")
+#else
+#define PHOENIX_CRC_TARGET gnu::target("+crc")
+#endif
 #endif
 
 namespace phoenix::codec {
@@ -67,9 +76,36 @@ std::uint32_t crc32c_by_tables(std::span<const std::byte> data, std::uint32_t be
     return ~crc;
 }
 
-#if defined(__x86_64__)
+#if defined(PHOENIX_CRC_TARGET)
 
 namespace {
+
+#if defined(__x86_64__)
+
+/// The checksum in the width of the instruction's operand, so that the loops need no conversions.
+using crc_register = std::uint64_t;
+
+[[PHOENIX_CRC_TARGET]] crc_register crc_of_word(crc_register crc, std::uint64_t word) noexcept {
+    return _mm_crc32_u64(crc, word);
+}
+
+[[PHOENIX_CRC_TARGET]] std::uint32_t crc_of_byte(std::uint32_t crc, std::uint8_t byte) noexcept {
+    return _mm_crc32_u8(crc, byte);
+}
+
+#else
+
+using crc_register = std::uint32_t;
+
+[[PHOENIX_CRC_TARGET]] crc_register crc_of_word(crc_register crc, std::uint64_t word) noexcept {
+    return __crc32cd(crc, word);
+}
+
+[[PHOENIX_CRC_TARGET]] std::uint32_t crc_of_byte(std::uint32_t crc, std::uint8_t byte) noexcept {
+    return __crc32cb(crc, byte);
+}
+
+#endif
 
 /// A linear function of the checksum register. Element n is the function's result if only bit n of the register is set.
 using bit_map = std::array<std::uint32_t, 32>;
@@ -112,7 +148,7 @@ template <std::size_t Bytes>
 struct crc_shift {
     static constexpr std::array<byte_table, 4> zeros = make_zeros<Bytes>();
 
-    [[nodiscard]] static std::uint64_t shift(std::uint64_t crc) noexcept {
+    [[nodiscard]] static crc_register shift(crc_register crc) noexcept {
         return zeros[0][crc & 0xff] ^ zeros[1][(crc >> 8) & 0xff] ^ zeros[2][(crc >> 16) & 0xff] ^
                zeros[3][(crc >> 24) & 0xff];
     }
@@ -120,15 +156,15 @@ struct crc_shift {
 
 /// Processes three adjacent parts of `Bytes` bytes at a time, until fewer than three such parts are left.
 template <std::size_t Bytes>
-[[gnu::target("sse4.2")]] std::uint64_t in_lanes(std::uint64_t crc, const std::byte*& at,
-                                                 std::size_t& left) noexcept {
+[[PHOENIX_CRC_TARGET]] crc_register in_lanes(crc_register crc, const std::byte*& at,
+                                             std::size_t& left) noexcept {
     while (left >= 3 * Bytes) {
-        std::uint64_t second = 0;
-        std::uint64_t third = 0;
+        crc_register second = 0;
+        crc_register third = 0;
         for (std::size_t i = 0; i < Bytes; i += 8) {
-            crc = _mm_crc32_u64(crc, load(at + i));
-            second = _mm_crc32_u64(second, load(at + Bytes + i));
-            third = _mm_crc32_u64(third, load(at + 2 * Bytes + i));
+            crc = crc_of_word(crc, load(at + i));
+            second = crc_of_word(second, load(at + Bytes + i));
+            third = crc_of_word(third, load(at + 2 * Bytes + i));
         }
         crc = crc_shift<Bytes>::shift(crc) ^ second;
         crc = crc_shift<Bytes>::shift(crc) ^ third;
@@ -141,27 +177,33 @@ template <std::size_t Bytes>
 } // namespace
 
 bool has_crc32c_instruction() noexcept {
+#if defined(__x86_64__)
     return __builtin_cpu_supports("sse4.2") != 0;
+#else
+    return (::getauxval(AT_HWCAP) & HWCAP_CRC32) != 0;
+#endif
 }
 
-[[gnu::target("sse4.2")]] std::uint32_t crc32c_by_instruction(std::span<const std::byte> data,
-                                                              std::uint32_t before) noexcept {
+[[PHOENIX_CRC_TARGET]] std::uint32_t crc32c_by_instruction(std::span<const std::byte> data,
+                                                           std::uint32_t before) noexcept {
     const std::byte* at = data.data();
     std::size_t left = data.size();
-    std::uint64_t crc = static_cast<std::uint32_t>(~before);
+    crc_register crc = static_cast<std::uint32_t>(~before);
     if (left >= 768) {
         crc = in_lanes<4096>(crc, at, left);
         crc = in_lanes<256>(crc, at, left);
     }
     for (; left >= 8; at += 8, left -= 8) {
-        crc = _mm_crc32_u64(crc, load(at));
+        crc = crc_of_word(crc, load(at));
     }
     auto narrow = static_cast<std::uint32_t>(crc);
     for (; left > 0; ++at, --left) {
-        narrow = _mm_crc32_u8(narrow, std::to_integer<std::uint8_t>(*at));
+        narrow = crc_of_byte(narrow, std::to_integer<std::uint8_t>(*at));
     }
     return ~narrow;
 }
+
+#undef PHOENIX_CRC_TARGET
 
 #else
 

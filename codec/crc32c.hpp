@@ -3,9 +3,10 @@
 //   const std::uint32_t whole = crc32c(bytes);
 //   const std::uint32_t same = crc32c(bytes.subspan(10), crc32c(bytes.first(10)));
 //
-// The parameters are those of RFC 3720, appendix B.4. The code uses the CPU's CRC instruction (SSE 4.2), or lookup
-// tables if it has none. The instruction takes three cycles, but a new one can start in each cycle. Data of 768 bytes
-// or more is therefore processed in three parts at once, whose checksums are combined as in M. Adler, crc32c.c (2013).
+// The parameters are those of RFC 3720, appendix B.4. The code uses the CPU's CRC instruction on x86-64 and
+// aarch64, or lookup tables if it has none. The instruction takes up to three cycles, but a new one can start in each
+// cycle. Data of 768 bytes or more is therefore processed in three parts at once, whose checksums are combined as in
+// M. Adler, crc32c.c (2013).
 #pragma once
 
 #include <cstddef>

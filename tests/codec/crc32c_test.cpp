@@ -7,6 +7,8 @@
 
 #include <string_view>
 
+#include <sys/auxv.h>
+
 namespace phoenix::codec {
 
 BOOST_AUTO_TEST_SUITE(crc32c_test)
@@ -46,6 +48,17 @@ BOOST_AUTO_TEST_CASE(checksums_match_the_examples_of_rfc_3720) {
     BOOST_TEST(crc32c(block) == 0x113fdb5cU);
     BOOST_TEST(crc32c(bytes_of("123456789")) == 0xe3069283U);
     BOOST_TEST(crc32c({}) == 0U);
+}
+
+BOOST_AUTO_TEST_CASE(the_instruction_is_used_if_the_processor_has_it) {
+#if defined(__x86_64__)
+    const bool is_present = __builtin_cpu_supports("sse4.2") != 0;
+#elif defined(__aarch64__)
+    const bool is_present = (::getauxval(AT_HWCAP) & HWCAP_CRC32) != 0;
+#else
+    const bool is_present = false;
+#endif
+    BOOST_TEST(detail::has_crc32c_instruction() == is_present);
 }
 
 BOOST_AUTO_TEST_CASE(both_implementations_agree_for_every_length_and_alignment) {
