@@ -25,9 +25,6 @@ constexpr std::uint32_t completions_per_entry = 8;
 constexpr std::uint32_t needed_features =
     IORING_FEAT_NODROP | IORING_FEAT_EXT_ARG | IORING_FEAT_CQE_SKIP | IORING_FEAT_SUBMIT_STABLE;
 
-// The bit of io_uring::int_flags that io_uring_register_ring_fd sets (INT_FLAG_REG_RING in liburing's private headers).
-constexpr unsigned registered_ring_flag = 1;
-
 constexpr std::size_t huge_page_bytes = std::size_t{2} << 20;
 /// The number of receive buffers that the kernel is given initially.
 constexpr std::uint32_t first_buffers = 16;
@@ -98,6 +95,7 @@ ring::ring(std::uint32_t entries) {
         ::io_uring_queue_exit(&ring_);
         refuse(EINVAL, "io_uring_setup");
     }
+    unregistered_ = ring_;
 }
 
 ring::~ring() {
@@ -117,12 +115,7 @@ void ring::give_up() noexcept {
 }
 
 void ring::close() noexcept {
-    if (was_forked() || !runs_here()) {
-        // With this flag set, liburing would unregister the ring's descriptor by its index. That index is valid only on
-        // the ring's own thread; on this thread, it may belong to another ring.
-        ring_.int_flags &= static_cast<std::uint8_t>(~registered_ring_flag);
-    }
-    ::io_uring_queue_exit(&ring_);
+    ::io_uring_queue_exit(was_forked() || !runs_here() ? &unregistered_ : &ring_);
 }
 
 void ring::enable() {

@@ -46,6 +46,10 @@ private:
     void close() noexcept;
 
     io_uring ring_{};
+    /// A copy of `ring_` from before its descriptor was registered, with which other threads and processes close the
+    /// ring. With `ring_`, liburing would unregister the descriptor by its index. That index is valid only on the
+    /// ring's own thread; elsewhere, it may belong to another ring.
+    io_uring unregistered_{};
     fork_mark mark_;
     bool enabled_ = false;
     bool given_up_ = false;
