@@ -23,6 +23,7 @@
 #include <phoenix/crdt/causal.hpp>
 #include <phoenix/crdt/core/dot_fun.hpp>
 #include <phoenix/crdt/core/register_operations.hpp>
+#include <phoenix/crdt/core/short_vector.hpp>
 #include <phoenix/crdt/core/siblings.hpp>
 #include <phoenix/crdt/core/wrapped_store.hpp>
 #include <phoenix/crdt/hybrid_clock.hpp>
@@ -199,7 +200,7 @@ public:
 
     /// Replaces the siblings whose dots are in `resolved`. Does nothing if none of them is left.
     void resolve(Value value, const timestamp& time, const causal_context& resolved) {
-        boost::container::small_vector<detail::compact_dot, 4> decided;
+        detail::short_vector<detail::compact_dot, 4> decided;
         mine_.for_each_dot([&](detail::compact_dot each) {
             if (resolved.contains(edit_.context().expand(each))) {
                 decided.push_back(each);

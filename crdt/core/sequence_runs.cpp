@@ -74,7 +74,7 @@ void write_run(byte_writer& out, const sequence_run& run, std::uint64_t before,
         out.write_varint(span.parent.counter());
     }
     if (erased) {
-        out.write_varint(run.stretches.front());
+        out.write_varint(run.stretches[0]);
         for (std::size_t i = 1; i < run.stretches.size(); ++i) {
             out.write_varint(run.stretches[i] - 1);
         }
@@ -139,7 +139,7 @@ sequence_run read_run(byte_reader& in, replica_slot slot, std::uint64_t before, 
         return run;
     }
     run.stretches.push_back(in.read_varint(length - 1, "a length of live elements"));
-    for (std::uint64_t told = run.stretches.front(); told < length; told += run.stretches.back()) {
+    for (std::uint64_t told = run.stretches[0]; told < length; told += run.stretches.back()) {
         run.stretches.push_back(1 + in.read_varint(length - told - 1, "a length of the next stretch"));
     }
     return run;

@@ -212,7 +212,7 @@ bool sequence_state<Derived, Value>::equals(const sequence_state& other) const {
         const auto theirs = other.tree_.runs(their_slot);
         const bool same_runs = std::ranges::equal(mine, theirs, [&](const auto& a, const auto& b) {
             return a.span.counters() == b.span.counters() && a.span.side == b.span.side &&
-                   same_dot(a.span.parent, b.span.parent) && a.stretches == b.stretches;
+                   same_dot(a.span.parent, b.span.parent) && std::ranges::equal(a.stretches, b.stretches);
         });
         if (!same_runs) {
             return false;

@@ -18,6 +18,7 @@
 #pragma once
 
 #include <phoenix/crdt/causal_context.hpp>
+#include <phoenix/crdt/core/short_vector.hpp>
 #include <phoenix/crdt/core/span_index.hpp>
 
 #include <cstdint>
@@ -75,7 +76,7 @@ struct sequence_span {
 /// A maximal run. `stretches` holds the lengths of its parts: live (may be 0), erased, live, and so on.
 struct sequence_run {
     sequence_span span;
-    boost::container::small_vector<std::uint64_t, 4> stretches;
+    short_vector<std::uint64_t, 4> stretches;
 
     template <class Visitor>
     void for_each_stretch(Visitor&& visit) const {

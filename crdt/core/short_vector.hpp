@@ -67,6 +67,8 @@ public:
 
     [[nodiscard]] const Value& operator[](std::size_t place) const noexcept { return data_[place]; }
 
+    [[nodiscard]] Value& back() noexcept { return data_[size_ - 1]; }
+
     /// `added` must not be an element of this vector. The same holds for insert().
     void push_back(const Value& added) {
         reserve(size_ + 1);

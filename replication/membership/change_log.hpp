@@ -8,7 +8,7 @@
 // Not thread-safe.
 #pragma once
 
-#include <boost/container/small_vector.hpp>
+#include <phoenix/crdt/core/short_vector.hpp>
 
 #include <algorithm>
 #include <cstddef>
@@ -73,8 +73,8 @@ private:
         std::uint64_t count;
     };
 
-    [[nodiscard]] static boost::container::small_vector<Key, 8> sorted_keys(std::span<const change> changes) {
-        boost::container::small_vector<Key, 8> keys;
+    [[nodiscard]] static crdt::detail::short_vector<Key, 8> sorted_keys(std::span<const change> changes) {
+        crdt::detail::short_vector<Key, 8> keys;
         for (const change& each : changes) {
             keys.push_back(each.key);
         }

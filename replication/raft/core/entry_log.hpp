@@ -10,11 +10,10 @@
 // is never ahead of the log.
 #pragma once
 
+#include <phoenix/replication/raft/core/block_queue.hpp>
 #include <phoenix/replication/raft/core/configuration.hpp>
 #include <phoenix/replication/raft/core/entry.hpp>
 #include <phoenix/replication/raft/core/ids.hpp>
-
-#include <boost/container/deque.hpp>
 
 #include <cstddef>
 #include <cstdint>
@@ -183,10 +182,7 @@ private:
     term base_term_;
     std::uint64_t base_cost_ = 0;
     std::uint64_t last_cost_ = 0;
-    /// Not a std::deque, which would allocate a block for every nine entries.
-    boost::container::deque<stored_entry, void,
-                            boost::container::deque_options_t<boost::container::block_size<64>>>
-        entries_;
+    block_queue<stored_entry> entries_;
     snapshot_point snapshot_;
     /// The configuration of the snapshot, followed by those of later entries in ascending order.
     std::vector<placed_configuration> configurations_;
