@@ -15,11 +15,16 @@
 //   void write(byte_writer&) const;
 //   static T read(byte_reader&);
 //
+// Keys must have the same order on all processors, so a key that contains a plain char does not compile, except in a
+// string. Use unsigned char, which has the same encoding. The compiler cannot check a class with its own write() and
+// read(): make sure that its operator< compares no plain char.
+//
 // Invalid bytes throw decode_error. Memory use is proportional to the input size, even if the input has forged lengths.
 #pragma once
 
 #include <phoenix/crdt/core/byte_stream.hpp>
 #include <phoenix/crdt/core/compact_dot.hpp>
+#include <phoenix/crdt/core/portable_order.hpp>
 #include <phoenix/crdt/error.hpp>
 #include <phoenix/crdt/replica.hpp>
 
@@ -292,6 +297,7 @@ concept ordered_container = requires { typename T::insert_return_type; } &&
 /// Reads a std::set or std::map, whose keys must be in ascending order. Refuses NaN, which cannot be ordered.
 template <class Container, class Key, class ReadEntry>
 [[nodiscard]] Container read_ascending(byte_reader& in, ReadEntry&& read_entry) {
+    static_assert(expect_portable_order<Key>());
     Container made;
     const Key* previous = nullptr;
     for (std::size_t left = in.read_count(1, "elements"); left > 0; --left) {
@@ -313,6 +319,7 @@ struct value_bytes<Set> {
     using key_type = typename Set::key_type;
 
     static void write(byte_writer& out, const Set& values) {
+        static_assert(detail::expect_portable_order<key_type>());
         out.write_varint(values.size());
         for (const key_type& each : values) {
             write_value(out, each);
@@ -332,6 +339,7 @@ struct value_bytes<Map> {
     using key_type = typename Map::key_type;
 
     static void write(byte_writer& out, const Map& values) {
+        static_assert(detail::expect_portable_order<key_type>());
         out.write_varint(values.size());
         for (const auto& [key, value] : values) {
             write_value(out, key);

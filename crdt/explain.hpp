@@ -81,6 +81,8 @@ template <byte_value T>
         return value ? "true" : "false";
     } else if constexpr (std::is_floating_point_v<T>) {
         return real_text(value);
+    } else if constexpr (std::is_same_v<T, char>) {
+        return std::to_string(static_cast<unsigned char>(value));
     } else if constexpr (std::is_arithmetic_v<T>) {
         return std::to_string(value);
     } else if constexpr (std::is_convertible_v<const T&, std::string_view>) {

@@ -30,6 +30,8 @@ concept ordered_value = std::copyable<Value> && std::totally_ordered<Value> && b
 /// `Better()(a, b)` returns true if `a` replaces `b`.
 template <ordered_value Value, class Better>
 class extreme_register {
+    static_assert(detail::expect_portable_order<Value>());
+
 public:
     class editor;
 

@@ -5,6 +5,7 @@
 #pragma once
 
 #include <phoenix/config.hpp>
+#include <phoenix/crdt/core/portable_order.hpp>
 #include <phoenix/crdt/core/short_vector.hpp>
 
 #include <algorithm>
@@ -25,6 +26,8 @@ __extension__ using wide_sum = __int128;
 
 template <class Key, std::size_t N, std::size_t Inline = 1>
 class max_map {
+    static_assert(detail::expect_portable_order<Key>());
+
 public:
     using totals = std::array<std::uint64_t, N>;
 

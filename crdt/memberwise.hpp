@@ -20,6 +20,10 @@ namespace phoenix::crdt {
 
 template <class T>
     requires(T::is_memberwise && !has_byte_members<T>)
+struct detail::compared_parts<T> : part_list<decltype(boost::pfr::structure_tie(std::declval<T&>()))> {};
+
+template <class T>
+    requires(T::is_memberwise && !has_byte_members<T>)
 struct value_bytes<T> {
     static void write(byte_writer& out, const T& value) {
         for_each_member(value, [&](const auto& member) { write_value(out, member); });

@@ -43,6 +43,8 @@ struct operation_batch_options {
 template <class Target, operable... Types>
     requires std::totally_ordered<Target> && byte_value<Target>
 class operation_batch {
+    static_assert(detail::expect_portable_order<Target>());
+
 public:
     using options = operation_batch_options;
 

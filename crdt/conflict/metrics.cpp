@@ -30,7 +30,8 @@ std::uint64_t sum_of(std::uint64_t a, std::uint64_t b) {
 /// Returns the distances between neighbouring edges as integers, scaled to a sum of about 2^53. With integers, all
 /// machines split a bucket in the same way. Floating-point products could be rounded differently on each machine.
 std::vector<std::uint64_t> widths(std::span<const double> edges) {
-    // The distance between two large doubles can exceed the range of double.
+    // The distance between two large doubles can exceed the range of double. The scale is a power of two, so a fused
+    // multiply-add, as on Arm, gives the same weights.
     const double scale = std::isfinite(edges.back() - edges.front()) ? 1 : 0.5;
     const double whole = edges.back() * scale - edges.front() * scale;
     std::vector<std::uint64_t> weights;

@@ -48,6 +48,8 @@ template <class Value>
 
 template <class Key>
 class ascending_reader {
+    static_assert(expect_portable_order<Key>());
+
 public:
     [[nodiscard]] const Key& next(byte_reader& in) {
         const std::size_t at = in.position();
@@ -136,6 +138,7 @@ template <class Table, class KeyOf>
         return sorted;
     }
     using key_type = decltype(key(*sorted.front()));
+    static_assert(expect_portable_order<key_type>());
     // For fewer keys than this, the special sorts are not worth their extra memory.
     constexpr std::size_t many = 16;
     if (sorted.size() >= many) {

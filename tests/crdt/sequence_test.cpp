@@ -455,6 +455,7 @@ BOOST_AUTO_TEST_CASE(an_explanation_shows_non_text_bytes_as_numbers) {
     (void)numbers.insert({1, 10}, 0, bytes);
     BOOST_TEST(to_text(explain(numbers)).find("10, 255") != std::string::npos);
     BOOST_TEST(value_text(0.1F) == "0.1");
+    BOOST_TEST(value_text('\x90') == "144");
 }
 
 BOOST_AUTO_TEST_SUITE_END()

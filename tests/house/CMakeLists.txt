@@ -4,6 +4,7 @@ file(STRINGS laws.txt laws)
 foreach(law IN LISTS laws)
   phoenix_command_test(house/${law} "${Python3_EXECUTABLE}" -B "${CMAKE_CURRENT_SOURCE_DIR}/${law}.py")
 endforeach()
+set_tests_properties(house/formatting PROPERTIES SKIP_RETURN_CODE 77)
 
 # Each header must compile alone: for each one, a source file is generated that includes only this header, twice.
 # A header is skipped if it is the first include of another file in the tree, since that file already proves that the
@@ -41,6 +42,9 @@ endif()
 # Frequent mistakes must produce helpful compiler errors.
 phoenix_command_test(house/mistakes "${Python3_EXECUTABLE}" -B "${CMAKE_CURRENT_SOURCE_DIR}/mistakes/try_mistakes.py"
   "${CMAKE_CXX_COMPILER}" "${PHOENIX_INCLUDE_DIR}")
+phoenix_command_test(house/char_order_differs_on_arm "${Python3_EXECUTABLE}" -B
+  "${CMAKE_CURRENT_SOURCE_DIR}/mistakes/try_mistakes.py" "${CMAKE_CXX_COMPILER}" "${PHOENIX_INCLUDE_DIR}"
+  char_order_differs_on_arm.cpp)
 
 # A compiler's memory use is nearly the same in every run, but differs between versions. So the limit is checked only
 # for g++ 12.

@@ -30,6 +30,8 @@ namespace phoenix::replication::raft {
 /// comparable with `Key`, such as std::string_view.
 template <class Key, class Value>
 class snapshot_map {
+    static_assert(crdt::detail::expect_portable_order<Key>());
+
     using entries = std::map<Key, Value, std::less<>>;
 
 public:

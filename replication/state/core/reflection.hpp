@@ -28,8 +28,16 @@ namespace phoenix::replication::state::detail {
 /// Returns "name<one,other>". Leaves out allocators and comparisons, which do not affect a container's encoding.
 [[nodiscard]] std::string with_arguments(std::string name, std::initializer_list<std::string> arguments);
 
-[[nodiscard]] std::string number_name(auto number) {
-    return std::to_string(static_cast<long long>(number));
+/// Returns the name of a constant template argument. A char counts as unsigned on all processors.
+template <class Number>
+[[nodiscard]] std::string number_name(Number number) {
+    if constexpr (std::is_enum_v<Number>) {
+        return number_name(static_cast<std::underlying_type_t<Number>>(number));
+    } else if constexpr (std::same_as<Number, char>) {
+        return std::to_string(static_cast<unsigned char>(number));
+    } else {
+        return std::to_string(static_cast<long long>(number));
+    }
 }
 
 /// Returns the number of a struct's members; 0 for a class that does not compile in schema::add().

@@ -1,4 +1,7 @@
-"""Compiles files with mistakes, and expects the errors that are quoted in them after `says:`, and no others."""
+"""Compiles files with mistakes, and expects the errors that are quoted in them after `says:`, and no others.
+
+    try_mistakes.py COMPILER INCLUDE_FOLDER [FILE...]
+"""
 
 import re
 import resource
@@ -10,7 +13,7 @@ MEMORY_MAX = 4 << 30  # an error can send a compiler into an endless search
 
 
 def check(name):
-    compiler, include = sys.argv[1:]
+    compiler, include = sys.argv[1:3]
     source = Path(__file__).parent / name
     output = subprocess.run([compiler, "-std=c++20", "-fsyntax-only", f"-I{include}",
                              *(["-ferror-limit=0"] if "clang" in Path(compiler).name else []), str(source)],
@@ -29,5 +32,5 @@ def check(name):
 
 if __name__ == "__main__":
     resource.setrlimit(resource.RLIMIT_DATA, (MEMORY_MAX, MEMORY_MAX))
-    check("mistakes.cpp")
-    check("field_mistakes.cpp")
+    for file in sys.argv[3:] or ("mistakes.cpp", "field_mistakes.cpp"):
+        check(file)
