@@ -16,9 +16,11 @@ import socket
 import ssl
 import stat
 import subprocess
+from pathlib import Path
 
 import judge
 import replies
+from expired import make_expired
 from judge import expect, say
 from peers.processes import HOST, ROOT, Cluster, Failed, Process, expect_timely, free_ports, within
 from peers.resp import ReplyError
@@ -111,9 +113,7 @@ def make_certificates():
     subprocess.run([certs, ".", f"server=localhost,{HOST}", "ann", "bob", "revoked", "expired"], check=True)
     subprocess.run([certs, ".", "--revoke", "revoked"], check=True)
     subprocess.run([certs, "foreign", "eve"], check=True)
-    output_of("openssl", "req", "-new", "-key", "expired.key", "-subj", "/CN=expired", "-out", "expired.csr")
-    output_of("openssl", "x509", "-req", "-in", "expired.csr", "-CA", "authority.crt", "-CAkey", "authority.key", "-days", -1,
-              "-out", "expired.crt")
+    make_expired(Path.cwd(), "expired")
     output_of("openssl", "req", "-x509", "-newkey", "ed25519", "-noenc", "-subj", "/CN=own", "-keyout", "own.key", "-out", "own.crt")
 
 
@@ -134,7 +134,7 @@ def check_clients(peer):
                          given="CLIENT INFO\nCONFIG GET tls-port\nINFO stats\n")
         for words in "addr=peer.sock:0", "user=admin", f"tls-port\n{peer.tls_port}", "acl_access_denied_key:1":
             expect_in(words, text)
-    if "No module" in output_of("/usr/bin/python3", "-c", "import redis"):
+    if not shutil.which("/usr/bin/python3") or "No module" in output_of("/usr/bin/python3", "-c", "import redis"):
         say("left out: python3-redis is not installed")
     else:
         text = output_of("/usr/bin/python3", "-c", REDIS_PY, peer.tls_port)
@@ -398,7 +398,7 @@ def run_testssl(cluster):
 
 
 def check(given, _):
-    judge.tool("openssl")
+    judge.tool("openssl", "openssl")
     if given.install and subprocess.run(["apt-get", "install", "--yes", "--no-install-recommends", *PACKAGES]).returncode != 0:
         raise Failed("expected apt-get to install the clients")
     with Cluster(given.program) as cluster:
@@ -421,7 +421,8 @@ def check(given, _):
         check_optional_parts(lenient)
         if has("redis-server"):
             compare_with_redis(cluster, plain)
-        check_protected_mode(plain.ready(60))
+        if has("ip"):
+            check_protected_mode(plain.ready(60))
         check_clients(strict)
         top, raft, bench, diff = (given.program.parents[1] / name / f"phoenix-{name}" for name in ("top", "raft", "bench", "diff"))
         if all(map(has, (top, raft, bench, diff))):

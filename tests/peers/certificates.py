@@ -16,10 +16,10 @@ import shutil
 import subprocess
 import threading
 import time
-from pathlib import Path
 
 import judge
 import rolling
+from expired import make_expired
 from judge import expect, say
 from peers.processes import HOST, ROOT, Cluster, within
 
@@ -150,9 +150,7 @@ def check_tools(cluster, peers, authority):
                                 ((*files("node1"), "--node-tls", "preferred"), 2, "--secret-file"), ((), 2, "--secret-file")):
         found = run(*peers[0].common, "--check-config", *flags)
         expect(found[0] == status and text in found[1], f"expected --check-config to report '{text}', found {found}")
-    folder = Path(cluster.program).parent
-    diff = shutil.which("phoenix-diff", path=f"{folder}:{folder.parent / 'diff'}")
-    expect(diff, "expected phoenix-diff in the same build as phoenix-peer")
+    diff = judge.program_beside(cluster.program, "diff")
     found = run(diff, *(f"{HOST}:{peer.listen}" for peer in peers[:2]), "--cluster", CLUSTER, *files("diff"))
     expect(found[0] in (0, 1) and "differ" in found[1], f"expected phoenix-diff to compare the peers, found {found}")
 
@@ -162,9 +160,7 @@ def check_bad_files(peers, authority):
     await_line(peers[0], "the present TLS credentials stay in use")
     install(peers[0], "certificate", authority / "node2.crt")
     await_line(peers[0], f"expected the URI phoenix://{CLUSTER}/node/1")
-    for command in ("x509 -x509toreq -in node1.crt -key node1.key -out expired.csr",
-                    "x509 -req -in expired.csr -CA authority.crt -CAkey authority.key -days -1 -out expired.crt"):
-        subprocess.run(["openssl", *command.split(), "-copy_extensions", "copy"], cwd=authority, check=True, capture_output=True)
+    make_expired(authority, "node1")
     install(peers[0], "certificate", authority / "expired.crt")
     install(peers[0], "key", authority / "node1.key")
     await_line(peers[0], 'expected credentials that are valid now, but the certificate "CN=node1" has expired')

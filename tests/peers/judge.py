@@ -28,8 +28,16 @@ def skip(why):
     sys.exit(SKIPPED)
 
 
-def tool(name):
-    return shutil.which(name) or skip(f"{name} is not installed (Debian: redis-tools)")
+def tool(name, package="redis-tools"):
+    return shutil.which(name) or skip(f"{name} is not installed (Debian: {package})")
+
+
+def program_beside(peer, name):
+    """Returns the path of phoenix-NAME in the build tree or the installation that `peer` belongs to."""
+    folder = Path(peer).parent
+    found = shutil.which(f"phoenix-{name}", path=f"{folder}:{folder.parent / name}")
+    expect(found, f"expected phoenix-{name} in the same build as {peer}")
+    return found
 
 
 def say(text):
