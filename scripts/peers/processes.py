@@ -161,6 +161,10 @@ class Process:
         return Path(self.log).read_text(errors="replace")
 
 
+URING_REFUSALS = ("io_uring_setup: ", "has no io_uring driver") # by the kernel, and by the build
+HAS_URING = {} # by program
+
+
 def interrupt(*_):
     """Ends the script with an exception, like Ctrl-C, so that its peers are ended too."""
     raise KeyboardInterrupt
@@ -191,8 +195,30 @@ class Cluster:
         self.scratch.cleanup()
         signal.signal(signal.SIGTERM, self.previous)
 
+    def has_uring(self):
+        """Returns True if the program can use io_uring here. Otherwise prints the reason, once."""
+        if self.program not in HAS_URING:
+            listen, resp = free_ports(2)
+            command = [self.program, "--id", 1, "--listen", f"{HOST}:{listen}", "--resp", f"{HOST}:{resp}", "--driver", "uring",
+                       "--cluster", self.name, "--secret-file", self.secret_file]
+            probe = Process("a peer on io_uring", command, resp, self.folder / "probe.log").start()
+            try:
+                probe.ready(60)
+                HAS_URING[self.program] = True
+            except Failed:
+                if not any(words in probe.log_text() for words in URING_REFUSALS):
+                    raise
+                print(f"all peers use Asio: {probe.log_text().strip()}", flush=True)
+                HAS_URING[self.program] = False
+            finally:
+                probe.kill()
+        return HAS_URING[self.program]
+
     def add(self, number, listen, dials, driver="auto", resp=None, level="info", options=(), cluster=None, secret_file=None):
-        """Adds a peer without starting it. It listens for peers on port `listen`, dials the ports `dials`, and listens for clients on `resp`."""
+        """Adds a peer without starting it. It listens for peers on port `listen`, dials the ports `dials`, and listens for clients on `resp`.
+        Asio replaces the driver "uring" where io_uring is not available."""
+        if driver == "uring" and not self.has_uring():
+            driver = "asio"
         resp = resp or free_ports(1)[0]
         command = [self.program, "--id", number, "--listen", f"{HOST}:{listen}", "--resp", f"{HOST}:{resp}"]
         for port in dials:

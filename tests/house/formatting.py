@@ -10,6 +10,7 @@ import sys
 
 import tree
 
+SKIPPED = 77
 TOOL = os.environ.get("CLANG_FORMAT", "clang-format-19")
 
 
@@ -18,7 +19,8 @@ def run(root, arguments, files):
     try:
         return subprocess.run([TOOL, style, *arguments, *files], cwd=root, capture_output=True, text=True)
     except FileNotFoundError:
-        sys.exit(f"{TOOL} is missing: expected the Debian package clang-format-19 (scripts/install-dependencies installs it)")
+        print(f"skipped: {TOOL} is not installed (Debian: clang-format-19)")
+        sys.exit(SKIPPED)
 
 
 def code(files):

@@ -2,6 +2,7 @@
 #include <phoenix/net/error.hpp>
 #include <phoenix/net/socket_options.hpp>
 
+#include "conformance/child.hpp"
 #include "temporary_folder.hpp"
 
 #include <boost/test/unit_test.hpp>
@@ -111,6 +112,15 @@ void leave_stale(const endpoint& where) {
     BOOST_TEST_REQUIRE(std::filesystem::is_socket(std::string(where.unix_name())));
 }
 
+/// Returns true, and prints the reason, if this machine lacks the address family.
+bool is_left_out(address_family family) {
+    if (family != address_family::v6 || conformance::why_no_v6().empty()) {
+        return false;
+    }
+    BOOST_TEST_MESSAGE("left out: " << conformance::why_no_v6());
+    return true;
+}
+
 } // namespace
 
 BOOST_AUTO_TEST_CASE(defaults_are_valid) {
@@ -161,6 +171,9 @@ BOOST_AUTO_TEST_CASE(validate_reports_an_invalid_field_with_its_value_and_the_va
 
 BOOST_AUTO_TEST_CASE(sockets_are_nonblocking_and_close_on_exec) {
     for (const auto family : {address_family::v4, address_family::v6, address_family::local}) {
+        if (is_left_out(family)) {
+            continue;
+        }
         const owned_fd fd = detail::open_stream_socket(family);
         BOOST_TEST((::fcntl(fd.get(), F_GETFL) & O_NONBLOCK) != 0);
         BOOST_TEST((::fcntl(fd.get(), F_GETFD) & FD_CLOEXEC) != 0);
@@ -192,6 +205,9 @@ BOOST_AUTO_TEST_CASE(options_reach_the_socket) {
     o.receive_buffer_bytes = 20000;
     o.send_buffer_bytes = 30000;
     for (const auto family : {address_family::v4, address_family::v6}) {
+        if (is_left_out(family)) {
+            continue;
+        }
         const owned_fd fd = detail::open_stream_socket(family);
         detail::apply(fd.get(), o, family);
         BOOST_TEST(option(fd, IPPROTO_TCP, TCP_NODELAY) == 1);
@@ -244,6 +260,9 @@ BOOST_AUTO_TEST_CASE(accepted_tcp_sockets_inherit_every_option_from_the_listener
     o.accepted.receive_buffer_bytes = 20000;
     o.accepted.send_buffer_bytes = 30000;
     for (const endpoint& where : {endpoint::loopback_v4(0), endpoint::loopback_v6(0)}) {
+        if (is_left_out(where.family())) {
+            continue;
+        }
         BOOST_TEST(!detail::accepted_needs_apply(o.accepted, where.family()));
         const owned_fd listener = detail::open_listener(where, o);
         const connection c(listener);
@@ -290,7 +309,7 @@ BOOST_AUTO_TEST_CASE(endpoints_of_both_sides_agree) {
                           [](const std::system_error& e) { return e.code() == std::errc::not_connected; });
 }
 
-BOOST_AUTO_TEST_CASE(listener_options_reach_the_socket) {
+BOOST_AUTO_TEST_CASE(listener_options_reach_the_socket, *conformance::skipped_if(conformance::why_no_v6)) {
     listener_options o;
     o.reuse_port = true;
     const owned_fd first = detail::open_listener(endpoint::loopback_v6(0), o);

@@ -6,6 +6,9 @@ if is_variable('phoenix_peer')
     test('peers/' + judge, python, args: ['-B', files(judge + '.py'), phoenix_peer, '--short'], timeout: 300,
       suite: 'peers', is_parallel: false)
   endforeach
+  test('peers/tests_need_io_uring', python,
+    args: ['-B', files('without_io_uring.py'), python.full_path(), '-B', files('blocks.py'), phoenix_peer, '--short'],
+    timeout: 300, suite: 'peers', is_parallel: false)
   agent_node = executable('agent_node', 'agent_node.cpp', dependencies: phoenix_replication_dep)
   test('peers/agent_kills', python, args: ['-B', files('agent_kills.py'), agent_node, phoenix_peer, '--rounds', '3'],
     timeout: 300, suite: 'peers')

@@ -222,8 +222,10 @@ def play(program, scene, driver):
 
 
 def judge_operation(given, random):
+    with Cluster(given.program) as cluster:
+        drivers = DRIVERS if cluster.has_uring() else ("asio",)
     for _ in range(given.rounds):
-        for driver in DRIVERS:
+        for driver in drivers:
             for scene in SCENES if given.short else (*SCENES, suspended):
                 begun = time.monotonic()
                 try:

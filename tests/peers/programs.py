@@ -227,6 +227,7 @@ PROGRAMS = (Php, Django, Rspamd, ConnectRedis, Keyv)
 
 
 def is_installed(package):
+    judge.tool("dpkg-query", "dpkg")
     asked = subprocess.run(["dpkg-query", "--show", "--showformat=${db:Status-Status}", package], capture_output=True, text=True)
     return asked.stdout == "installed"
 

@@ -136,6 +136,8 @@ def link_local_addresses_need_an_interface(shell):
         expect("needs its interface", shell.run("$BENCH -c fe80::1", status=1))
         expect("needs its interface", shell.run("$BENCH -s -B fe80::1", status=1))
         expect("expected the name or the index of an interface", shell.run("$BENCH -c fe80::1%absent", status=1))
+    else:
+        print("left out: link-local addresses, since this machine has no IPv6", flush=True)
 
 
 def a_silent_redis_server_is_reported(shell):

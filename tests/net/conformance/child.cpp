@@ -20,6 +20,7 @@
 #include <sys/mount.h>
 #include <sys/prctl.h>
 #include <sys/socket.h>
+#include <sys/syscall.h>
 #include <sys/wait.h>
 #include <unistd.h>
 
@@ -146,6 +147,20 @@ std::string why_no_own_network() {
         enter_own_network();
         set_loopback(true);
     });
+    return reason;
+}
+
+std::string why_no_own_name_server() {
+    static const std::string reason = in_child([] {
+        enter_own_network();
+        set_loopback(true);
+        ask_silent_name_server();
+    });
+    return reason;
+}
+
+std::string why_no_seccomp() {
+    static const std::string reason = in_child([] { refuse_system_call(SYS_io_uring_setup, EPERM); });
     return reason;
 }
 

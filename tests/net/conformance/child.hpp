@@ -7,6 +7,8 @@
 //   }) == "");
 #pragma once
 
+#include <boost/test/unit_test.hpp>
+
 #include <functional>
 #include <string>
 
@@ -38,5 +40,20 @@ void refuse_system_call(long number, int error);
 
 /// Returns why it is impossible to listen on ::1 on this machine; empty if it is possible.
 [[nodiscard]] std::string why_no_v6();
+
+/// Returns why ask_silent_name_server() fails on this machine, as it does in a chroot; empty if it works.
+[[nodiscard]] std::string why_no_own_name_server();
+
+/// Returns why refuse_system_call() fails on this machine, as it does under qemu-user; empty if it works.
+[[nodiscard]] std::string why_no_seccomp();
+
+/// Returns a decorator that skips a test if `reason` returns a text, and prints this text.
+[[nodiscard]] inline boost::unit_test::precondition skipped_if(std::string (*reason)()) {
+    return boost::unit_test::precondition([reason](boost::unit_test::test_unit_id) {
+        boost::test_tools::assertion_result result(reason().empty());
+        result.message() << reason();
+        return result;
+    });
+}
 
 } // namespace phoenix::net::conformance

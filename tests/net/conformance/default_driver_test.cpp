@@ -90,19 +90,19 @@ void case_in_child(int error, std::string_view reason) {
 
 #if PHOENIX_HAS_URING
 
-BOOST_AUTO_TEST_CASE(trap_ring_refused_eperm) {
+BOOST_AUTO_TEST_CASE(trap_ring_refused_eperm, *skipped_if(why_no_seccomp)) {
     case_in_child(EPERM, "io_uring_disabled");
 }
 
-BOOST_AUTO_TEST_CASE(trap_ring_refused_enosys) {
+BOOST_AUTO_TEST_CASE(trap_ring_refused_enosys, *skipped_if(why_no_seccomp)) {
     case_in_child(ENOSYS, "no io_uring");
 }
 
-BOOST_AUTO_TEST_CASE(trap_ring_refused_einval) {
+BOOST_AUTO_TEST_CASE(trap_ring_refused_einval, *skipped_if(why_no_seccomp)) {
     case_in_child(EINVAL, "too old");
 }
 
-BOOST_AUTO_TEST_CASE(trap_memlock) {
+BOOST_AUTO_TEST_CASE(trap_memlock, *skipped_if(why_no_seccomp)) {
     // io_uring_setup() fails with ENOMEM if the limit on locked memory is too low.
     case_in_child(ENOMEM, "raise RLIMIT_MEMLOCK (ulimit -l; LimitMEMLOCK= in systemd)");
 }
@@ -117,7 +117,7 @@ BOOST_AUTO_TEST_CASE(is_uring_if_the_machine_allows_it) {
     const bool is_uring = here.driver_name() == "uring";
     BOOST_TEST(open_descriptors("anon_inode:[io_uring]") == (is_uring ? 1u : 0u));
     BOOST_TEST(open_descriptors("anon_inode:[eventpoll]") == (is_uring ? 0u : 1u));
-    BOOST_TEST(lines.size() == (is_uring ? 0u : 1u));
+    BOOST_TEST(lines.size() == (is_uring || PHOENIX_HAS_URING == 0 ? 0u : 1u));
     for (const driver_row& row : all_drivers()) {
         if (row.has_ring) {
             BOOST_TEST(is_uring == row.refusal().empty());

@@ -273,7 +273,7 @@ CONFORMANCE_CASE(resolving_an_unknown_name_fails, needs_kernel | needs_own_netwo
 }
 
 CONFORMANCE_CASE(a_silent_name_server_delays_neither_other_lookups_nor_the_shutdown,
-                 needs_kernel | needs_own_network) {
+                 needs_kernel | needs_own_name_server) {
     BOOST_TEST(in_child([&row] {
                    enter_own_network();
                    set_loopback(true);
@@ -299,7 +299,7 @@ CONFORMANCE_CASE(resolve_fails_while_no_descriptor_is_free, needs_kernel) {
                }) == "");
 }
 
-CONFORMANCE_CASE(resolve_fails_if_no_thread_can_be_started, needs_kernel) {
+CONFORMANCE_CASE(resolve_fails_if_no_thread_can_be_started, needs_kernel | needs_seccomp) {
     BOOST_TEST(in_child([&row] {
                    const auto world = row.open(loop_options());
                    world->run(turns(3));

@@ -26,6 +26,10 @@ enum case_needs : unsigned {
     /// A network namespace for a child process. Use together with `needs_kernel`.
     needs_own_network = 8,
     needs_files = 16,
+    /// ask_silent_name_server(), in a network namespace.
+    needs_own_name_server = 32,
+    /// refuse_system_call().
+    needs_seccomp = 64,
 };
 
 constexpr case_needs operator|(case_needs left, case_needs right) noexcept {
