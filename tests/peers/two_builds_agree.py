@@ -5,7 +5,7 @@ Each round uses the next compression method. Clients write ordinary and agreed k
 compares the peers' hashes. Then all peers are killed, and each data folder goes to the other build. No key may be lost.
 
 phoenix-diff is taken from the build of PHOENIX_PEER. OTHER_PEER may be slow, and may be a script that ends with
-`exec qemu-aarch64 ... "$@"`. A compression method that either build lacks is left out, with a note.
+`exec qemu-aarch64 ... "$@"`.
 """
 
 import subprocess
@@ -26,16 +26,6 @@ PATIENCE = 120 # seconds
 def run(*command):
     return subprocess.run([str(word) for word in command], stdout=subprocess.PIPE, stderr=subprocess.STDOUT, text=True,
                           errors="replace", timeout=PATIENCE)
-
-
-def supports(cluster, program, method):
-    done = run(program, "--id", 1, "--cluster", cluster.name, "--secret-file", cluster.secret_file, "--compression", method,
-               "--check-config")
-    if done.returncode != 0:
-        expect(method in ("lz4", "snappy", "zstd") and "compression" in done.stdout,
-               f"expected {program} to accept its options, found: {done.stdout}")
-        say(f"left out: {program} has no {method}")
-    return done.returncode == 0
 
 
 def until_served(peer, *command):
@@ -103,17 +93,16 @@ def judge_builds(given, random):
     builds, ports = (given.program, given.other.absolute()), free_ports(len(DRIVERS))
     diff = judge.program_beside(given.program, "diff")
     with Cluster(given.program, "builds") as cluster:
-        methods = [method for method in METHODS if all(supports(cluster, build, method) for build in builds)]
-        restart(cluster, builds, ports, 0, methods[0])
+        restart(cluster, builds, ports, 0, METHODS[0])
         for command in ("FOUND",), ("ADD", 2), ("ADD", 3):
             until_served(cluster.peers[0], "PHOENIX.RAFT", *command)
         for turn in range(given.rounds):
             for peer in cluster.peers:
                 write(peer, turn, random)
             check(cluster, diff, turn + 1)
-            restart(cluster, builds, ports, turn + 1, methods[(turn + 1) % len(methods)])
+            restart(cluster, builds, ports, turn + 1, METHODS[(turn + 1) % len(METHODS)])
             check(cluster, diff, turn + 1)
-            say(f"{methods[turn % len(methods)]}: the builds agree, also after an exchange of their data folders")
+            say(f"{METHODS[turn % len(METHODS)]}: the builds agree, also after an exchange of their data folders")
 
 
 def add_options(parser):
