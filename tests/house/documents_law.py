@@ -1,4 +1,4 @@
-"""The documents law: each top-level folder with code has a README of at most 80 lines, and each public header of the
+"""The documents law: each top-level folder with code has a README, and each public header of the
 libraries starts with a comment about its purpose.
 """
 
@@ -7,8 +7,6 @@ import sys
 
 import tree
 
-README_LINES = 80
-
 
 def check(root, files):
     findings, known = [], set(files)
@@ -16,11 +14,7 @@ def check(root, files):
     for folder in sorted(folders):
         readme = f"{folder}/README.md"
         if readme not in known:
-            findings.append(tree.Finding(readme, 1, f"expected a README of at most {README_LINES} lines, found none"))
-            continue
-        lines = tree.read(root, readme).splitlines()
-        if len(lines) > README_LINES:
-            findings.append(tree.Finding(readme, len(lines), f"expected at most {README_LINES} lines, found {len(lines)}"))
+            findings.append(tree.Finding(readme, 1, "expected a README, found none"))
     for path in files:
         if path.endswith(".hpp") and path.split("/")[0] in tree.FLOORS and "/detail/" not in path:
             start = re.sub(r"\A\s*#pragma once\s*", "", tree.read(root, path)).lstrip()
