@@ -4,8 +4,7 @@
 #pragma once
 
 #include <phoenix/crdt/core/dot_store.hpp>
-
-#include <boost/container/small_vector.hpp>
+#include <phoenix/crdt/core/short_vector.hpp>
 
 #include <algorithm>
 #include <concepts>
@@ -24,7 +23,7 @@ public:
         Value value;
     };
 
-    using storage = boost::container::small_vector<entry, 1>;
+    using storage = short_vector<entry, 1>;
 
     [[nodiscard]] bool empty() const noexcept { return entries_.empty(); }
 
@@ -75,7 +74,7 @@ public:
             changes.removed.push_back(mine.under);
             return true;
         };
-        entries_.erase(std::remove_if(entries_.begin(), entries_.end(), went), entries_.end());
+        entries_.truncate(std::remove_if(entries_.begin(), entries_.end(), went));
         for (const entry& each : theirs.entries_) {
             const compact_dot d = scope.to_mine(each.under);
             if (!scope.we_saw(d)) {
@@ -116,7 +115,7 @@ public:
             write_value(out, entries_.front().value);
             return;
         }
-        boost::container::small_vector<std::pair<compact_dot, const Value*>, 4> sorted;
+        short_vector<std::pair<compact_dot, const Value*>, 4> sorted;
         for (const entry& each : entries_) {
             sorted.emplace_back(ranks(each.under), &each.value);
         }

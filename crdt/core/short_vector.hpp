@@ -1,6 +1,7 @@
-// A vector of small, trivially destructible values. Up to `Inline` elements need no heap memory.
+// A vector whose first `Inline` elements need no heap memory.
 //
-// It has only the functions that this library needs, and compiles much faster than a general vector. Iterators are
+// It has only the functions that this library needs, and compiles much faster than a general vector. Unlike Boost's
+// small_vector, it has the same layout in the library and in a program with another version of Boost. Iterators are
 // valid until the vector grows, is moved or is assigned to.
 #pragma once
 
@@ -15,8 +16,7 @@ namespace phoenix::crdt::detail {
 
 template <class Value, std::size_t Inline>
 class short_vector {
-    static_assert(std::is_nothrow_copy_constructible_v<Value> && std::is_nothrow_copy_assignable_v<Value> &&
-                  std::is_trivially_destructible_v<Value>);
+    static constexpr bool moves_safely = std::is_nothrow_move_constructible_v<Value>;
 
 public:
     using iterator = Value*;
@@ -24,15 +24,17 @@ public:
 
     short_vector() noexcept {}
 
-    short_vector(const short_vector& other) {
+    short_vector(const short_vector& other) : short_vector() {
         if (other.size_ > Inline) {
             data_ = allocate(other.size_);
             capacity_ = other.size_;
         }
-        append(other);
+        for (const Value& each : other) {
+            construct_last(each);
+        }
     }
 
-    short_vector(short_vector&& other) noexcept { take(other); }
+    short_vector(short_vector&& other) noexcept(moves_safely) : short_vector() { take(other); }
 
     short_vector& operator=(const short_vector& other) {
         if (this != &other) {
@@ -41,7 +43,7 @@ public:
         return *this;
     }
 
-    short_vector& operator=(short_vector&& other) noexcept {
+    short_vector& operator=(short_vector&& other) noexcept(moves_safely) {
         if (this != &other) {
             release();
             take(other);
@@ -69,29 +71,52 @@ public:
 
     [[nodiscard]] Value& back() noexcept { return data_[size_ - 1]; }
 
-    /// `added` must not be an element of this vector. The same holds for insert().
-    void push_back(const Value& added) {
+    [[nodiscard]] const Value& back() const noexcept { return data_[size_ - 1]; }
+
+    [[nodiscard]] const Value& front() const noexcept { return data_[0]; }
+
+    /// The arguments must not refer to an element of this vector. The same holds for push_back().
+    template <class... Args>
+    void emplace_back(Args&&... args) {
         reserve(size_ + 1);
-        std::construct_at(data_ + size_++, added);
+        construct_last(std::forward<Args>(args)...);
     }
 
-    iterator insert(const_iterator before, const Value& added) {
-        const std::ptrdiff_t place = before - data_;
-        push_back(added);
-        std::copy_backward(data_ + place, end() - 1, end());
-        data_[place] = added;
-        return data_ + place;
+    void push_back(const Value& added) { emplace_back(added); }
+
+    iterator insert(const_iterator before, Value added) {
+        const auto index = static_cast<std::size_t>(before - data_);
+        reserve(size_ + 1);
+        if (index == size_) {
+            construct_last(std::move(added));
+        } else {
+            construct_last(std::move(back()));
+            std::move_backward(data_ + index, end() - 2, end() - 1);
+            data_[index] = std::move(added);
+        }
+        return data_ + index;
+    }
+
+    void erase(const_iterator removed) {
+        Value* const target = data_ + (removed - data_);
+        truncate(std::move(target + 1, end(), target));
     }
 
     /// Appends value-initialized elements until the vector has `size` elements.
     void grow_to(std::size_t size) {
         reserve(size);
         while (size_ < size) {
-            std::construct_at(data_ + size_++);
+            construct_last();
         }
     }
 
-    void truncate(const_iterator from) noexcept { size_ = static_cast<std::size_t>(from - data_); }
+    void truncate(const_iterator from) noexcept {
+        const auto kept = static_cast<std::size_t>(from - data_);
+        std::destroy(data_ + kept, end());
+        size_ = kept;
+    }
+
+    void clear() noexcept { truncate(data_); }
 
 private:
     void reserve(std::size_t size) {
@@ -104,42 +129,46 @@ private:
         short_vector made;
         made.data_ = allocate(capacity);
         made.capacity_ = capacity;
-        made.append(*this);
+        for (Value& each : *this) {
+            made.construct_last(std::move_if_noexcept(each));
+        }
         *this = std::move(made);
     }
 
     [[nodiscard]] static Value* allocate(std::size_t capacity) {
-        return static_cast<Value*>(::operator new(capacity * sizeof(Value)));
+        return std::allocator<Value>().allocate(capacity);
     }
 
     /// Precondition: there is room.
-    void append(const short_vector& other) noexcept {
-        for (const Value& each : other) {
-            std::construct_at(data_ + size_++, each);
-        }
+    template <class... Args>
+    void construct_last(Args&&... args) {
+        std::construct_at(data_ + size_, std::forward<Args>(args)...);
+        ++size_;
     }
 
     /// Precondition: this vector is empty and uses no heap memory.
-    void take(short_vector& other) noexcept {
+    void take(short_vector& other) noexcept(moves_safely) {
         if (other.data_ == other.few_) [[likely]] {
-            append(other);
+            for (Value& each : other) {
+                construct_last(std::move(each));
+            }
+            other.clear();
         } else {
             data_ = other.data_;
-            size_ = other.size_;
+            size_ = std::exchange(other.size_, 0);
             capacity_ = other.capacity_;
             other.data_ = other.few_;
             other.capacity_ = Inline;
         }
-        other.size_ = 0;
     }
 
     void release() noexcept {
+        clear();
         if (data_ != few_) [[unlikely]] {
-            ::operator delete(data_);
+            std::allocator<Value>().deallocate(data_, capacity_);
             data_ = few_;
             capacity_ = Inline;
         }
-        size_ = 0;
     }
 
     Value* data_ = few_;

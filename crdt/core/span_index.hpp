@@ -5,7 +5,7 @@
 // Several nodes may have the same key.
 #pragma once
 
-#include <boost/container/small_vector.hpp>
+#include <phoenix/crdt/core/short_vector.hpp>
 
 #include <algorithm>
 #include <compare>
@@ -59,7 +59,7 @@ private:
     [[nodiscard]] std::size_t chunk_of(entry wanted) const noexcept;
 
     // Never contains an empty chunk.
-    boost::container::small_vector<chunk, 1> chunks_;
+    short_vector<chunk, 1> chunks_;
 };
 
 } // namespace phoenix::crdt::detail

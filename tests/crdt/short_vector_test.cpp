@@ -5,8 +5,10 @@
 
 #include <boost/test/unit_test.hpp>
 
+#include <algorithm>
 #include <cstddef>
 #include <cstdint>
+#include <memory>
 #include <utility>
 #include <vector>
 
@@ -68,6 +70,30 @@ BOOST_AUTO_TEST_CASE(copies_are_independent_and_moves_leave_the_source_empty) {
             BOOST_TEST(from.empty()); // NOLINT(bugprone-use-after-move): a moved-from short_vector is empty
             from.push_back(7);
             BOOST_TEST(same(from, {7}));
+        }
+    }
+}
+
+BOOST_AUTO_TEST_CASE(holds_each_owning_element_exactly_once) {
+    laws::random_source random(testing::random_seed());
+    for (int round = 0; round < 200; ++round) {
+        detail::short_vector<std::shared_ptr<int>, 2> found;
+        std::vector<std::shared_ptr<int>> expected;
+        for (int step = 0; step < 20; ++step) {
+            const auto index = static_cast<std::ptrdiff_t>(random.below(expected.size() + 1));
+            if (index < std::ssize(expected) && random.below(2) == 0) {
+                found.erase(found.begin() + index);
+                BOOST_TEST_REQUIRE(expected[index].use_count() == 1);
+                expected.erase(expected.begin() + index);
+            } else {
+                found.insert(found.begin() + index,
+                             *expected.insert(expected.begin() + index, std::make_shared<int>()));
+            }
+            auto copy = found;
+            found = std::move(copy);
+            BOOST_TEST_REQUIRE(std::ranges::equal(found, expected));
+            BOOST_TEST_REQUIRE(
+                std::ranges::all_of(expected, [](const auto& each) { return each.use_count() == 2; }));
         }
     }
 }

@@ -1,6 +1,7 @@
 #include <phoenix/replication/raft/core/entry_log.hpp>
 
 #include <algorithm>
+#include <functional>
 #include <iterator>
 #include <utility>
 
@@ -37,12 +38,14 @@ log_index entry_log::last_within(log_index from, term limit) const noexcept {
 std::vector<entry> entry_log::copy(const index_range& range) const {
     PHOENIX_ASSERT(base_ < range.first && range.last <= last(), "the entries are in memory", base_.value,
                    range.first.value, range.last.value, last().value);
+    const auto place_after = [this](log_index index) {
+        return entries_.begin() + static_cast<std::ptrdiff_t>(index.value - base_.value);
+    };
     std::vector<entry> copies;
     if (!range.empty()) {
         copies.reserve(range.last.value - range.first.value + 1);
-        for (log_index index = range.first; index <= range.last; index = index.next()) {
-            copies.push_back(entries_[index.value - base_.value - 1].value);
-        }
+        std::transform(place_after(range.first.previous()), place_after(range.last),
+                       std::back_inserter(copies), std::mem_fn(&stored_entry::value));
     }
     return copies;
 }
@@ -64,7 +67,7 @@ log_index entry_log::append(entry added) {
     PHOENIX_ASSERT(added.term >= last_term(), "terms in a log never decrease", added.term.value,
                    last_term().value);
     const std::size_t cost = added.cost();
-    const entry& stored = entries_.push_back(stored_entry{std::move(added), last_cost_ + cost}).value;
+    const entry& stored = entries_.emplace_back(stored_entry{std::move(added), last_cost_ + cost}).value;
     last_cost_ += cost;
     uncommitted_bytes_ += cost;
     if (stored.kind == entry_kind::configuration) {
@@ -135,7 +138,8 @@ void entry_log::compact(snapshot_point point, log_index keep_after) {
         std::max(base_, spans_recovery() ? point.index : std::min(point.index, keep_after));
     base_term_ = *term_at(base);
     base_cost_ = cost_until(base);
-    entries_.pop_front(base.value - base_.value);
+    entries_.erase(entries_.begin(),
+                   entries_.begin() + static_cast<std::ptrdiff_t>(base.value - base_.value));
     base_ = base;
     snapshot_ = std::move(point);
     const auto kept =
@@ -151,9 +155,10 @@ void entry_log::install(snapshot_point point) {
         point.members = members();
     }
     const bool continues = term_at(point.index) == point.term;
-    const std::size_t gone = continues ? point.index.value - base_.value : entries_.size();
+    const auto gone = continues ? static_cast<std::ptrdiff_t>(point.index.value - base_.value)
+                                : static_cast<std::ptrdiff_t>(entries_.size());
     base_cost_ = continues ? cost_until(point.index) : last_cost_;
-    entries_.pop_front(gone);
+    entries_.erase(entries_.begin(), entries_.begin() + gone);
     std::erase_if(configurations_,
                   [&](const placed_configuration& each) { return !continues || each.index <= point.index; });
     configurations_.insert(configurations_.begin(), {point.index, point.members});

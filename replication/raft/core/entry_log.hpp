@@ -10,7 +10,6 @@
 // is never ahead of the log.
 #pragma once
 
-#include <phoenix/replication/raft/core/block_queue.hpp>
 #include <phoenix/replication/raft/core/configuration.hpp>
 #include <phoenix/replication/raft/core/entry.hpp>
 #include <phoenix/replication/raft/core/ids.hpp>
@@ -182,7 +181,7 @@ private:
     term base_term_;
     std::uint64_t base_cost_ = 0;
     std::uint64_t last_cost_ = 0;
-    block_queue<stored_entry> entries_;
+    std::deque<stored_entry> entries_;
     snapshot_point snapshot_;
     /// The configuration of the snapshot, followed by those of later entries in ascending order.
     std::vector<placed_configuration> configurations_;
