@@ -7,6 +7,7 @@
 #include <phoenix/crdt/pn_counter.hpp>
 #include <phoenix/net/asio/asio_driver.hpp>
 #include <phoenix/net/loop.hpp>
+#include <phoenix/net/parse_number.hpp>
 #include <phoenix/replication/node.hpp>
 
 #include <asio/io_context.hpp>
@@ -71,7 +72,7 @@ int main(int argc, char** argv) try {
     types.add<last_visits>("last visits");
 
     replication::node_options how;
-    how.id = std::stoull(argv[1]);
+    how.id = net::parse_number<std::uint64_t>(argv[1]);
     how.cluster = "hello";
     how.secret = "a real cluster reads this from a file";
     how.listen = {net::endpoint::parse(std::string("127.0.0.1:") + argv[2])};

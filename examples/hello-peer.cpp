@@ -7,6 +7,7 @@
 #include <phoenix/crdt/or_set.hpp>
 #include <phoenix/crdt/pn_counter.hpp>
 #include <phoenix/net/loop.hpp>
+#include <phoenix/net/parse_number.hpp>
 #include <phoenix/replication/node.hpp>
 
 #include <exception>
@@ -28,7 +29,7 @@ int main(int argc, char** argv) try {
     types.add<names>("names");
 
     const replication::node_options how{
-        .id = std::stoull(argv[1]),
+        .id = net::parse_number<std::uint64_t>(argv[1]),
         .cluster = "hello",
         .secret = "a real cluster reads this from a file",
         .listen = net::endpoint::parse(std::string("127.0.0.1:") + argv[2]),

@@ -4,6 +4,7 @@
 // others continue. Each new holder gets a higher number (a fencing token), so the protected resource can refuse
 // requests from former holders.
 #include <phoenix/net/loop.hpp>
+#include <phoenix/net/parse_number.hpp>
 #include <phoenix/net/signals.hpp>
 #include <phoenix/net/sleep.hpp>
 #include <phoenix/net/when_any.hpp>
@@ -59,12 +60,13 @@ net::task<> take_locks(raft::group locks, std::string name, bool founds) {
 }
 
 int main(int count, char** arguments) {
-    if (count < 3) {
+    const auto id = net::try_parse_number<std::uint64_t>(count < 3 ? "" : arguments[1]);
+    if (!id || *id < 1 || *id > 3) {
         std::cerr << "usage: lock-service 1|2|3 NAME [found]\n";
         return 2;
     }
     replication::node_options how;
-    how.id = std::stoul(arguments[1]);
+    how.id = *id;
     how.cluster = "locks";
     how.secret = "read it from a file in your own program";
     how.listen = net::endpoint::parse("127.0.0.1:790" + std::to_string(how.id));

@@ -7,6 +7,7 @@
 #include <phoenix/replication/presence.hpp>
 
 #include <phoenix/net/loop.hpp>
+#include <phoenix/net/parse_number.hpp>
 #include <phoenix/net/signals.hpp>
 #include <phoenix/net/when_any.hpp>
 #include <phoenix/replication/node.hpp>
@@ -24,7 +25,7 @@ int main(int argc, char** argv) try {
         return 2;
     }
     replication::node_options how;
-    how.id = std::stoull(argv[1]);
+    how.id = net::parse_number<std::uint64_t>(argv[1]);
     how.cluster = "chat";
     how.secret = "a real cluster reads this from a file";
     how.listen = net::endpoint::parse(std::string("127.0.0.1:") + argv[2]);

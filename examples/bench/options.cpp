@@ -11,6 +11,7 @@
 
 #include <CLI/CLI.hpp>
 #include <resp/command_line.hpp>
+#include <resp/number_options.hpp>
 
 namespace bench {
 
@@ -46,35 +47,40 @@ std::string workload_help() {
 }
 
 void add_options(CLI::App& app, given_options& given, command& made) {
-    static const std::map<std::string, double> thousands{{"k", 1e3}, {"m", 1e6}, {"g", 1e9}};
     app.set_version_flag("--version", "phoenix-bench " PHOENIX_VERSION_STRING);
     app.add_flag("-s,--server", given.is_server, "Wait for clients, and take part in their tests");
     app.add_option("-c,--client", given.host, "Run a test against the server on this host")
         ->type_name("HOST");
     app.add_option("workload", made.wanted.workload, workload_help())->type_name("");
-    app.add_option("-p,--port", given.port, "Port of the server (default: 7801, or 6379 for resp)");
+    resp::bind_number(app, "-p,--port", given.port, "Port of the server (default: 7801, or 6379 for resp)");
     app.add_option("-B,--bind", given.listen, "Address at which the server listens (default: all)");
-    app.add_option("-t,--time", made.wanted.seconds, "Seconds to measure; 0 measures until Ctrl-C")
+    resp::bind_number(app, "-t,--time", made.wanted.seconds, "Seconds to measure; 0 measures until Ctrl-C",
+                      resp::real_number{})
         ->capture_default_str();
-    app.add_option("-O,--omit", given.omit,
-                   "Seconds to run before the measurement (default: 1, or 0 for join, converge and repair)");
-    app.add_option("-i,--interval", made.interval_s, "Seconds between two lines of output")
+    resp::bind_number(
+        app, "-O,--omit", given.omit,
+        "Seconds to run before the measurement (default: 1, or 0 for join, converge and repair)",
+        resp::real_number{});
+    resp::bind_number(app, "-i,--interval", made.interval_s, "Seconds between two lines of output",
+                      resp::real_number{})
         ->capture_default_str();
-    app.add_option("-P,--parallel", made.wanted.parallel, "Number of concurrent connections or writers")
+    resp::bind_number(app, "-P,--parallel", made.wanted.parallel,
+                      "Number of concurrent connections or writers")
         ->capture_default_str();
-    app.add_option("-l,--length", given.bytes, "Bytes of each message, value or object; may end in K or M")
-        ->transform(CLI::AsSizeValue(false));
-    app.add_option(
-           "-b,--rate", given.rate,
-           "Total rate of all connections in messages per second (for the workload stream: bits per second); "
-           "may end in K, M or G. By default, each connection sends its next message after the last one is "
-           "done")
-        ->transform(CLI::AsNumberWithUnit(thousands, CLI::AsNumberWithUnit::CASE_INSENSITIVE));
-    app.add_option("-n,--objects", made.wanted.objects,
-                   "Number of objects (join, converge, repair), or of different keys (resp)")
+    resp::bind_number(app, "-l,--length", given.bytes,
+                      "Bytes of each message, value or object; may end in K or M",
+                      resp::byte_count{.kilo = 1024});
+    resp::bind_number(
+        app, "-b,--rate", given.rate,
+        "Total rate of all connections in messages per second (for the workload stream: bits per second); "
+        "may end in K, M or G. By default, each connection sends its next message after the last one is "
+        "done",
+        resp::rate_format);
+    resp::bind_number(app, "-n,--objects", made.wanted.objects,
+                      "Number of objects (join, converge, repair), or of different keys (resp)")
         ->capture_default_str();
-    app.add_option("--pipeline", made.wanted.pipeline,
-                   "Messages that each connection sends before it waits for their replies (ping, resp)")
+    resp::bind_number(app, "--pipeline", made.wanted.pipeline,
+                      "Messages that each connection sends before it waits for their replies (ping, resp)")
         ->capture_default_str();
     app.add_flag("-J,--json", made.as_json, "Print the result as JSON");
     app.add_option("--report", made.report, "Also write the result as an HTML report")
@@ -142,14 +148,13 @@ void complete(command& made, const given_options& given) {
 parsed_command parse_command(int argc, char** argv) {
     CLI::App app("phoenix-bench: measures throughput and latency between two machines.\n"
                  "On one machine: phoenix-bench -s. On the other: phoenix-bench -c HOST");
-    resp::hide_stray_arguments(app, argc, argv);
     command made;
     given_options given;
     add_options(app, given, made);
     add_redis_options(app, made);
     add_subcommands(app, made);
     try {
-        app.parse(argc, argv);
+        resp::parse_command_line(app, argc, argv);
     } catch (const CLI::ParseError& e) {
         return {{}, app.exit(e) == 0 ? 0 : 2};
     }

@@ -181,7 +181,8 @@ net::task<> connect(replication::visitor* to, std::string name) {
 }
 
 net::task<> compare(net::loop& here, diff_options how, exit_code* code) {
-    const std::string secret = how.secret_file.empty() ? "" : resp::read_secrets(how.secret_file).front();
+    const std::string secret =
+        how.secret_file.empty() ? "" : resp::read_secrets("--secret-file", how.secret_file).front();
     const replication::visitor_options access{
         .cluster = how.cluster, .secret = secret, .security = how.security};
     replication::visitor first(here, access);
@@ -207,7 +208,6 @@ int main(int argc, char** argv) {
     diff_options how;
     CLI::App app("phoenix-diff: lists the keys in which two running nodes differ.\n"
                  "Exits with 0 if there are none, with 1 if there are some, and with 2 after an error.");
-    resp::hide_stray_arguments(app, argc, argv);
     app.set_version_flag("--version", "phoenix-diff " PHOENIX_VERSION_STRING);
     app.add_option("NODES", how.nodes, "HOST:PORT at which each of the two nodes listens for peers")
         ->required()
@@ -218,7 +218,7 @@ int main(int argc, char** argv) {
     app.add_flag("--explain", how.explains, "Print the reason for each difference, and both values");
     exit_code code = failed;
     try {
-        app.parse(argc, argv);
+        resp::parse_command_line(app, argc, argv);
         how.security = links.read(!how.secret_file.empty(), "--secret-file");
         net::loop here({.log = {.level = net::log_level::off}});
         here.run(compare(here, how, &code));

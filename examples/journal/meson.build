@@ -1,2 +1,2 @@
 phoenix_journal = executable('phoenix-journal', 'phoenix_journal.cpp', dependencies: [phoenix_replication_dep, dependency('CLI11')],
-  install: true)
+  include_directories: include_directories('..'), install: true)

@@ -9,6 +9,7 @@
 #include <string>
 
 #include <CLI/CLI.hpp>
+#include <resp/command_line.hpp>
 
 namespace {
 
@@ -76,7 +77,7 @@ int main(int count, char** arguments) try {
                  "the node has peers, no "
                  "repair is needed: they replace the damaged parts");
     try {
-        app.parse(count, arguments);
+        resp::parse_command_line(app, count, arguments);
     } catch (const CLI::ParseError& e) {
         return app.exit(e) == 0 ? 0 : failed;
     }

@@ -1,11 +1,12 @@
 # All sources except phoenix_peer.cpp form a library, which the tests link, too.
 find_package(CLI11 REQUIRED)
+find_package(Tomlplusplus REQUIRED)
 phoenix_sources(sources)
 list(REMOVE_ITEM sources phoenix_peer.cpp)
 add_library(example_resp STATIC ${sources})
 target_include_directories(example_resp PUBLIC "${PROJECT_SOURCE_DIR}/examples")
 target_link_libraries(example_resp PUBLIC phoenix::replication phoenix::tls
-  PRIVATE phoenix_warnings CLI11::CLI11 OpenSSL::Crypto)
+  PRIVATE phoenix_warnings CLI11::CLI11 OpenSSL::Crypto tomlplusplus::headers)
 target_precompile_headers(example_resp PRIVATE "${PROJECT_SOURCE_DIR}/examples/pch/precompiled.hpp")
 if(PHOENIX_PROMETHEUS)
   find_package(Prometheus REQUIRED)

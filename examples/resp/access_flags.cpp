@@ -1,14 +1,14 @@
 #include "access_flags.hpp"
 
 #include "acl_file.hpp"
-#include "command_line.hpp"
+#include "config_file.hpp"
+#include "flag_file.hpp"
+#include "number_options.hpp"
 
 #include <algorithm>
-#include <array>
 #include <charconv>
 #include <chrono>
 #include <filesystem>
-#include <fstream>
 #include <optional>
 #include <set>
 #include <sstream>
@@ -20,26 +20,6 @@ namespace resp {
 namespace {
 
 constexpr std::size_t credentials_bytes_max = 16UL * 1024 * 1024;
-
-/// Reads a file or a pipe.
-[[nodiscard]] std::string read_flag_file(const std::string& flag, const std::string& path,
-                                         std::size_t bytes_max) {
-    std::ifstream file(path, std::ios::binary);
-    std::string text;
-    std::array<char, 4096> part{};
-    while (file && text.size() <= bytes_max) {
-        file.read(part.data(), part.size());
-        text.append(part.data(), static_cast<std::size_t>(file.gcount()));
-    }
-    if (text.size() > bytes_max) {
-        throw std::runtime_error(flag + ": expected at most " + std::to_string(bytes_max) + " bytes in " +
-                                 path);
-    }
-    if (!file.eof() || file.bad()) {
-        throw std::runtime_error(flag + ": expected a file that can be read, found none at " + path);
-    }
-    return text;
-}
 
 /// Returns an empty text if the flag was not given.
 [[nodiscard]] std::string read_pem(const CLI::App& app, const std::string& flag, const std::string& path) {
@@ -53,10 +33,9 @@ constexpr std::size_t credentials_bytes_max = 16UL * 1024 * 1024;
     return text;
 }
 
-template <class Number>
-[[nodiscard]] std::optional<Number> whole_number(const std::string& text, int base) {
-    Number value = 0;
-    const auto [end, error] = std::from_chars(text.data(), text.data() + text.size(), value, base);
+[[nodiscard]] std::optional<std::uint32_t> try_parse_octal(const std::string& text) {
+    std::uint32_t value = 0;
+    const auto [end, error] = std::from_chars(text.data(), text.data() + text.size(), value, 8);
     return error == std::errc() && end == text.data() + text.size() ? std::optional(value) : std::nullopt;
 }
 
@@ -85,12 +64,12 @@ template <class Number>
 } // namespace
 
 void access_flags::add_to(CLI::App& app) {
+    constexpr const char* group = "Access of clients";
     const auto add = [&](const char* name, auto& value, const char* help) {
-        return app.add_option(name, value, help)->group("Access of clients");
+        return app.add_option(name, value, help)->group(group);
     };
-    const CLI::Validator seconds = seconds_validator();
     add("--requirepass-file", password_file_, "A file whose only line is the password of the default user");
-    // The parser of --config would silently cut a password at its first "#", even within quotes.
+    // Configuration files are often shared, and their permissions are not checked.
     add("--requirepass", password_,
         "That password itself, for experiments: all users of the machine can see it. Not allowed in --config")
         ->configurable(false);
@@ -103,11 +82,13 @@ void access_flags::add_to(CLI::App& app) {
         add("--unixsocket", unix_socket_, "The path of a Unix socket at which clients can connect");
     add("--unixsocketperm", unix_permissions_,
         "The permissions of that socket, in octal; 0 leaves them to the umask")
+        ->type_name(integer_or_text)
         ->capture_default_str()
         ->needs(socket);
     CLI::Option* const port = add("--tls-port", tls_ports_,
                                   "[ADDRESS:]PORT at which clients can connect with TLS; may be repeated. "
-                                  "Without an address, uses those of --resp");
+                                  "Without an address, uses those of --resp")
+                                  ->type_name(integer_or_text);
     add("--tls-cert-file", certificate_file_, "The certificate that clients see, followed by its chain")
         ->needs(port);
     add("--tls-key-file", key_file_, "The private key of that certificate")->needs(port);
@@ -118,16 +99,18 @@ void access_flags::add_to(CLI::App& app) {
         ->check(CLI::IsMember({"yes", "no", "optional"}))
         ->capture_default_str();
     add("--tls-protocols", protocols_, "TLSv1.3, or 'TLSv1.2 TLSv1.3'")->capture_default_str();
-    add("--tls-reload-interval", reload_seconds_, "Time between two checks of the TLS files for changes")
-        ->check(seconds)
+    bind_number(app, "--tls-reload-interval", reload_seconds_,
+                "Seconds between two checks of the TLS files for changes", seconds_format)
+        ->group(group)
         ->capture_default_str();
-    add("--tls-handshake-timeout", handshake_seconds_,
-        "Time within which a client must complete its handshake")
-        ->check(seconds)
+    bind_number(app, "--tls-handshake-timeout", handshake_seconds_,
+                "Seconds within which a client must complete its handshake", seconds_format)
+        ->group(group)
         ->capture_default_str();
-    add("--tls-max-handshakes", handshakes_max_,
-        "Maximum number of handshakes in progress; a further one evicts a slow one, or is refused")
-        ->check(CLI::Range(1, 1'000'000))
+    bind_number(app, "--tls-max-handshakes", handshakes_max_,
+                "Maximum number of handshakes in progress; a further one evicts a slow one, or is refused",
+                whole_number{1, 1'000'000})
+        ->group(group)
         ->capture_default_str();
 }
 
@@ -151,7 +134,7 @@ void access_flags::apply(const CLI::App& app, peer_options& made) const {
 void access_flags::apply_addresses(const CLI::App& app, port_options& ports) const {
     for (const std::string& text : tls_ports_) {
         const std::size_t before = ports.tls.size();
-        const std::optional<std::uint16_t> port = whole_number<std::uint16_t>(text, 10);
+        const std::optional<std::uint16_t> port = net::try_parse_number<std::uint16_t>(text);
         if (port == 0) {
             continue; // as in Redis, this means "no TLS"
         }
@@ -183,7 +166,7 @@ void access_flags::apply_addresses(const CLI::App& app, port_options& ports) con
             throw std::runtime_error(
                 "--unixsocket: expected a free path or a socket, found another file at " + unix_socket_);
         }
-        const std::optional<std::uint32_t> permissions = whole_number<std::uint32_t>(unix_permissions_, 8);
+        const std::optional<std::uint32_t> permissions = try_parse_octal(unix_permissions_);
         if (!permissions || *permissions > 0777) {
             throw std::runtime_error("--unixsocketperm: expected an octal number up to 777, found " +
                                      unix_permissions_);

@@ -1,11 +1,11 @@
-// Helpers for the command lines of the programs.
+// Parses the command lines of the programs, with the same result for each version of CLI11. See also number_options.hpp.
 //
 //   CLI::App app("phoenix-peer");
-//   hide_stray_arguments(app, argc, argv);
+//   app.add_option("--data", directory);
+//   parse_command_line(app, argc, argv);
 #pragma once
 
 #include <cstddef>
-#include <cstdlib>
 #include <span>
 #include <string>
 #include <vector>
@@ -14,13 +14,39 @@
 
 namespace resp {
 
-/// Accepts a duration of 0.01 to 3600 seconds.
-[[nodiscard]] inline CLI::Validator seconds_validator() {
-    const auto check = [](const std::string& text) {
-        const double value = std::strtod(text.c_str(), nullptr);
-        return value >= 0.01 && value <= 3600 ? "" : "expected 0.01 to 3600 seconds, found " + text;
-    };
-    return {check, "SECONDS"};
+/// A suffix that makes CLI11 take a value literally. Otherwise, it would split "[a,b]", shorten "[[aa]]", and use the
+/// next argument as the value of "--data=". No real argument can contain this character.
+inline constexpr char literal_mark = '\0';
+
+[[nodiscard]] inline std::string without_literal_mark(std::string text) {
+    std::erase(text, literal_mark);
+    return text;
+}
+
+/// Returns the arguments with the marks that they need, in the reverse order that CLI::App::parse() expects.
+[[nodiscard]] inline std::vector<std::string> literal_arguments(int count, char** values) {
+    std::vector<std::string> arguments;
+    for (int index = count - 1; index > 0; --index) {
+        std::string& argument = arguments.emplace_back(values[index]);
+        if (argument.ends_with(']') || argument.ends_with('=')) {
+            argument += literal_mark;
+        }
+    }
+    return arguments;
+}
+
+/// Makes all options remove the mark from their values, and restricts the values of switches, as in --tls=false.
+inline void accept_literal_arguments(CLI::App& app) {
+    for (CLI::Option* const option : app.get_options()) {
+        option->transform(without_literal_mark);
+        if (option->get_items_expected_max() == 0) {
+            option->check(
+                CLI::IsMember({"true", "false", "yes", "no", "on", "off", "1", "0"}).description(""));
+        }
+    }
+    for (CLI::App* const subcommand : app.get_subcommands([](CLI::App*) { return true; })) {
+        accept_literal_arguments(*subcommand);
+    }
 }
 
 /// Returns the position of the first argument that `app` could not use, from 1; or 0 if it is unknown.
@@ -30,7 +56,7 @@ namespace resp {
         const std::string before = arguments[at - 1];
         const CLI::Option* const option = before.starts_with('-') ? app.get_option_no_throw(before) : nullptr;
         const bool is_value = option != nullptr && option->get_items_expected_min() > 0;
-        if (!is_value && arguments[at] == stray.front()) {
+        if (!is_value && arguments[at] == without_literal_mark(stray.front())) {
             return at;
         }
     }
@@ -50,6 +76,16 @@ inline void hide_stray_arguments(CLI::App& app, int count, char** values) {
                " was not expected. It is not shown, since it may be a password.\n"
                "Run with --help for more information.\n";
     });
+}
+
+/// Replaces app.parse(), and throws like it. `values` must outlive `app`.
+inline void parse_command_line(CLI::App& app, int count, char** values) {
+    if (count > 0) {
+        app.name(values[0]);
+    }
+    hide_stray_arguments(app, count, values);
+    accept_literal_arguments(app);
+    app.parse(literal_arguments(count, values));
 }
 
 } // namespace resp

@@ -82,12 +82,17 @@ security_options link_flags::read(bool has_secret, const std::string& secret_fla
         return made;
     }
     if (certificate_.empty() || key_.empty() || authorities_.empty()) {
-        throw std::runtime_error("TLS: expected the paths " + prefix_ + "-certificate, " + prefix_ +
+        throw std::runtime_error(prefix_ + (tls_.empty() ? "-certificate" : "-tls") +
+                                 ": expected the paths " + prefix_ + "-certificate, " + prefix_ +
                                  "-key and " + prefix_ + "-authorities");
     }
     made.watched_files = {{{certificate_, key_}}, authorities_, revocations_};
     phoenix::net::loop here({.log = {.level = phoenix::net::log_level::off}});
-    here.run(read_watched_files(&made));
+    try {
+        here.run(read_watched_files(&made));
+    } catch (const std::system_error& e) {
+        throw std::runtime_error("the files for " + prefix_ + "-certificate: " + e.what());
+    }
     return made;
 }
 

@@ -47,14 +47,13 @@ std::optional<int> run_maintenance(int argc, char** argv) {
     std::string to;
     std::string from;
     CLI::App app("phoenix-peer: backups");
-    hide_stray_arguments(app, argc, argv);
     app.add_option("--data", directory, "The peer's directory")->required();
     CLI::Option* const backup =
         app.add_option("--backup", to, "Write a backup to this file; the peer may be running");
     app.add_option("--restore", from, "Create the directory from this backup, before the peer is started")
         ->excludes(backup);
     try {
-        app.parse(argc, argv);
+        parse_command_line(app, argc, argv);
     } catch (const CLI::ParseError& e) {
         return app.exit(e) == 0 ? 0 : 2;
     }

@@ -6,6 +6,8 @@ foreach source : fs.read('sources.txt').strip().split('\n')
   endif
 endforeach
 prometheus = get_option('prometheus') ? dependency('prometheus-cpp-pull') : []
+# Only the headers of toml++ are used: Debian's shared library works with neither libc++ nor a cross-compiler.
+cxx.has_header('toml++/toml.h', required: true)
 example_resp = static_library('example_resp', resp_sources,
   cpp_args: '-DPHOENIX_HAS_PROMETHEUS=' + (get_option('prometheus') ? '1' : '0'),
   dependencies: [phoenix_replication_dep, phoenix_tls_dep, libcrypto, dependency('CLI11'), prometheus])

@@ -6,12 +6,12 @@
 #include <phoenix/replication/telemetry/json_log.hpp>
 
 #include "access_flags.hpp"
-#include "command_line.hpp"
+#include "config_file.hpp"
 #include "link_flags.hpp"
 #include "metrics_server.hpp"
+#include "number_options.hpp"
 #include "secret_file.hpp"
 
-#include <charconv>
 #include <cstddef>
 #include <fstream>
 #include <iostream>
@@ -29,25 +29,8 @@ namespace {
 
 namespace net = phoenix::net;
 
-/// Cuts an unknown line of --config after its first word. In Redis's format, the rest may be a password.
-std::string_view without_value(std::string_view error) {
-    constexpr std::string_view unknown = "INI was not able to parse ";
-    return error.starts_with(unknown) ? error.substr(0, error.find_first_of(" \t", unknown.size())) : error;
-}
-
-/// Accepts only decimal digits without a leading zero, since other parsers read 010 as 8.
-std::uint64_t read_id(const std::string& text) {
-    std::uint64_t id = 0;
-    const auto [end, error] = std::from_chars(text.data(), text.data() + text.size(), id);
-    // The id is sent to clients as a RESP integer, and RESP integers are signed.
-    constexpr std::uint64_t id_max = std::numeric_limits<std::int64_t>::max();
-    const bool is_number = error == std::errc() && end == text.data() + text.size() && !text.starts_with('0');
-    if (!is_number || id > id_max) {
-        throw std::runtime_error("--id: expected a number from 1 to " + std::to_string(id_max) + ", found " +
-                                 text);
-    }
-    return id;
-}
+/// Ids are sent to clients as RESP integers, which are signed.
+constexpr whole_number node_id_format{1, std::numeric_limits<std::int64_t>::max()};
 
 net::endpoint read_address(const std::string& flag, const std::string& text) {
     try {
@@ -78,10 +61,27 @@ void check_peer(const std::string& text) {
 }
 
 /// Reads a secret file, and warns if it is not private.
-std::vector<std::string> load_secrets(const std::string& path, const peer_options& of) {
-    std::vector<std::string> secrets = read_secrets(path);
+std::vector<std::string> load_secrets(const std::string& flag, const std::string& path,
+                                      const peer_options& of) {
+    std::vector<std::string> secrets = read_secrets(flag, path);
     of.warn_if_exposed(path);
     return secrets;
+}
+
+/// Runs the library's checks. Their errors name a field, so this adds the flag that sets the field.
+void validate_node_flags(const peer_options& options) {
+    static const std::map<std::string, std::string> flags{
+        {"members", "--member"}, {"cluster", "--cluster"}, {"buffer_bytes_max", "--delta-buffer-bytes"}};
+    try {
+        options.to_node_options().validate();
+    } catch (const std::exception& e) {
+        for (const auto& [field, flag] : flags) {
+            if (std::string_view(e.what()).find("expected " + field + " to be") != std::string_view::npos) {
+                throw std::runtime_error(flag + ": " + e.what());
+            }
+        }
+        throw;
+    }
 }
 
 phoenix::replication::member_options complete_member_options(phoenix::replication::member_options given,
@@ -157,7 +157,6 @@ parsed_options parse_options(int argc, char** argv) {
         {"memory", durability::memory}, {"interval", durability::interval}, {"disk", durability::disk}};
 
     peer_options made;
-    std::string id;
     std::vector<std::string> listen;
     std::vector<std::string> clients{"127.0.0.1:6379"};
     std::string metrics;
@@ -168,12 +167,12 @@ parsed_options parse_options(int argc, char** argv) {
     bool only_checks = false;
 
     CLI::App app("phoenix-peer: a replicated in-memory key-value server for Redis clients");
-    hide_stray_arguments(app, argc, argv);
     app.footer("Backups of a directory: phoenix-peer --data DIR --backup FILE, and later\n"
                "phoenix-peer --data NEW_DIR --restore FILE");
     app.set_version_flag("--version", "phoenix-peer " PHOENIX_VERSION_STRING);
-    app.set_config("--config", "", "A TOML file with these options");
-    app.add_option("--id", id, "This node's number, unique in the cluster, at least 1")->required();
+    config_file config(app);
+    bind_number(app, "--id", made.id, "This node's number, unique in the cluster, at least 1", node_id_format)
+        ->required();
     app.add_option("--listen", listen, "ADDRESS:PORT at which other peers can connect; may be repeated");
     app.add_option("--resp", clients,
                    "ADDRESS:PORT at which Redis clients can connect without TLS; may be repeated. The "
@@ -184,11 +183,11 @@ parsed_options parse_options(int argc, char** argv) {
     app.add_option("--peer", made.peers,
                    "HOST:PORT of a peer to dial, or a name with SRV records, such as "
                    "_phoenix._tcp.example.org; may be repeated");
-    app.add_option(
-           "--member", made.members,
-           "The id of a member of the cluster; repeat this option for each member, including this node. By "
-           "default, every node that this one has heard of is a member, until PHOENIX.FORGET removes it")
-        ->check(CLI::PositiveNumber);
+    bind_number(
+        app, "--member", made.members,
+        "The id of a member of the cluster; repeat this option for each member, including this node. By "
+        "default, every node that this one has heard of is a member, until PHOENIX.FORGET removes it",
+        node_id_format);
     bool is_agreed = false;
     phoenix::replication::member_options listed;
     CLI::Option* const agreed =
@@ -199,23 +198,23 @@ parsed_options parse_options(int argc, char** argv) {
            "--advertise", listed.address,
            "HOST:PORT at which the other members dial this peer; by default, the first --listen address")
         ->needs(agreed);
-    app.add_option("--voters", listed.voters_max,
-                   "Maximum number of peers with --data that vote on the member list")
-        ->check(CLI::Range(3, 7))
+    bind_number(app, "--voters", listed.voters_max,
+                "Maximum number of peers with --data that vote on the member list, 3 to 7",
+                whole_number{3, 7})
         ->capture_default_str()
         ->needs(agreed);
     app.add_option("--driver", driver, "auto, uring or asio")
         ->check(CLI::IsMember(drivers))
         ->capture_default_str();
     std::int64_t busy_poll = 0;
-    app.add_option(
-           "--busy-poll", busy_poll,
-           "Microseconds for which the idle peer polls for requests before it sleeps. Lowers the latency, "
-           "but can use a whole CPU")
-        ->check(CLI::Range(0, 1'000'000'000))
+    bind_number(
+        app, "--busy-poll", busy_poll,
+        "Microseconds for which the idle peer polls for requests before it sleeps. Lowers the latency, "
+        "but can use a whole CPU",
+        whole_number{0, 1'000'000'000})
         ->capture_default_str();
-    app.add_option("--cpu", made.cpu, "The number of a CPU to which the peer pins itself")
-        ->check(CLI::Range(0, 1023));
+    bind_number(app, "--cpu", made.cpu, "The number of a CPU to which the peer pins itself",
+                whole_number{0, 1023});
     app.add_option("--cluster", made.cluster, "The cluster's name; nodes of other clusters are refused")
         ->required();
     const CLI::Option* const secret = app.add_option(
@@ -248,25 +247,24 @@ parsed_options parse_options(int argc, char** argv) {
                    "zlib, lz4, snappy or zstd")
         ->check(CLI::IsMember({"auto", "none", "zlib", "lz4", "snappy", "zstd"}))
         ->capture_default_str();
-    app.add_option("--delta-buffer-bytes", made.delta_buffer_bytes,
-                   "Maximum size of the changes that are kept to be sent to peers, at least 1048576; 0 for "
-                   "the library's default")
+    bind_number(app, "--delta-buffer-bytes", made.delta_buffer_bytes,
+                "Maximum size of the changes that are kept to be sent to peers, at least 1048576; 0 for "
+                "the library's default")
         ->capture_default_str();
-    app.add_option("--updates-kept", made.updates_kept,
-                   "Number of writes that PHOENIX.UPDATES remembers; 0 for none")
-        ->check(CLI::Range(0, 100'000))
+    bind_number(app, "--updates-kept", made.updates_kept,
+                "Number of writes that PHOENIX.UPDATES remembers; 0 for none", whole_number{0, 100'000})
         ->capture_default_str();
-    app.add_option("--memory-max", made.memory_max,
-                   "Limit on the memory of this peer, a whole number such as 512MiB; at least 16MiB. Above "
-                   "it, commands that add data are refused with -OOM. 0 for no limit")
-        ->transform(CLI::AsSizeValue(true))
+    bind_number(app, "--memory-max", made.memory_max,
+                "Limit on the memory of this peer, a whole number such as 512MiB; at least 16MiB. Above "
+                "it, commands that add data are refused with -OOM. 0 for no limit",
+                byte_count{})
         ->capture_default_str();
     std::int64_t repair_interval = made.repair_interval.count();
-    app.add_option(
-           "--repair-interval", repair_interval,
-           "Seconds between two comparisons of all keys with those of the other peers; use the same value on "
-           "all. Keys that differ are repaired. 0 disables this")
-        ->check(CLI::Range(0, 1'000'000))
+    bind_number(
+        app, "--repair-interval", repair_interval,
+        "Seconds between two comparisons of all keys with those of the other peers; use the same value on "
+        "all. Keys that differ are repaired. 0 disables this",
+        whole_number{0, 1'000'000})
         ->capture_default_str();
     app.add_option("--data", made.data,
                    "A directory for this peer's keys, which is created if it does not exist. By default, "
@@ -283,33 +281,30 @@ parsed_options parse_options(int argc, char** argv) {
         "--strict-nx", made.strict_nx,
         "Refuse SET with NX and an expiry: clients use it as a lock, but two peers may both grant it");
     std::int64_t keepalive = made.client_keepalive.count();
-    app.add_option("--client-keepalive", keepalive,
-                   "Seconds of silence after which a client is probed. If it does not answer within the same "
-                   "time, it "
-                   "is disconnected. 0 disables both")
-        ->check(CLI::Range(0, 32767))
+    bind_number(app, "--client-keepalive", keepalive,
+                "Seconds of silence after which a client is probed. If it does not answer within the same "
+                "time, it "
+                "is disconnected. 0 disables both",
+                whole_number{0, 32767})
         ->capture_default_str();
-    app.add_option("--max-clients", made.clients.clients_max,
-                   "Maximum number of clients; a further one evicts a client that has not logged in, or "
-                   "receives an error")
-        ->check(CLI::Range(1, 1'000'000))
+    bind_number(app, "--max-clients", made.clients.clients_max,
+                "Maximum number of clients; a further one evicts a client that has not logged in, or "
+                "receives an error",
+                whole_number{1, 1'000'000})
         ->capture_default_str();
-    app.add_option("--client-backlog-bytes", made.clients.backlog_bytes_max,
-                   "Limit on unread replies of one client; beyond it, the client is disconnected")
+    bind_number(app, "--client-backlog-bytes", made.clients.backlog_bytes_max,
+                "Limit on unread replies of one client; beyond it, the client is disconnected")
         ->capture_default_str();
-    app.add_option(
-           "--total-backlog-bytes", made.clients.total_backlog_bytes_max,
-           "Limit on unread replies of all clients; beyond it, the client with the most is disconnected")
+    bind_number(app, "--total-backlog-bytes", made.clients.total_backlog_bytes_max,
+                "Limit on unread replies of all clients; beyond it, the client with the most is disconnected")
         ->capture_default_str();
     access_flags access;
     access.add_to(app);
     app.add_flag("--check-config", only_checks, "Check the options and exit")->configurable(false);
-    app.allow_config_extras(CLI::config_extras_mode::error);
 
     try {
-        app.parse(argc, argv);
+        config.parse(argc, argv);
         made.logs_json = format == "json";
-        made.id = read_id(id);
         made.client_keepalive = std::chrono::seconds(keepalive);
         made.clients.refused_silence_max = made.client_keepalive;
         made.repair_interval = std::chrono::seconds(repair_interval);
@@ -331,10 +326,10 @@ parsed_options parse_options(int argc, char** argv) {
             made.agreed_members = complete_member_options(std::move(listed), made);
         }
         if (made.memory_max != 0) {
-            // A negative number arrives here as a huge one.
             if (made.memory_max < std::size_t{16} << 20 || made.memory_max > std::size_t{1} << 60) {
-                throw std::invalid_argument("--memory-max: expected 0 or at least 16MiB (16777216), found " +
-                                            std::to_string(static_cast<std::int64_t>(made.memory_max)));
+                throw std::invalid_argument(
+                    "--memory-max: expected 0 or at least 16MiB (16777216), up to 1EiB, found " +
+                    std::to_string(made.memory_max));
             }
             server_options& all = made.clients;
             // The backlog must hold a reply with the largest storable value, plus 2 MiB of other replies.
@@ -355,29 +350,27 @@ parsed_options parse_options(int argc, char** argv) {
         made.compression = phoenix::replication::link_compression_of(compression).value();
         made.security = links.read(secret->count() > 0, "--secret-file");
         if (secret->count() > 0) {
-            made.secrets = load_secrets(secret_file, made);
+            made.secrets = load_secrets("--secret-file", secret_file, made);
         }
         if (visited->count() > 0) {
             if (agents.name.empty()) {
                 throw std::invalid_argument("--agents-cluster: expected a name, found an empty text");
             }
             agents.security = visits.read(agents_secret->count() > 0, "--agents-secret-file");
-            agents.secrets = agents_secret->count() > 0 ? load_secrets(agents_secret_file, made)
-                                                        : std::vector<std::string>(1);
+            agents.secrets = agents_secret->count() > 0
+                                 ? load_secrets("--agents-secret-file", agents_secret_file, made)
+                                 : std::vector<std::string>(1);
             made.clients.agents = std::move(agents);
         }
-        made.to_node_options().validate();
+        validate_node_flags(made);
         if (only_checks) {
             verify_own_certificate(made.security);
         }
-    } catch (const CLI::ConfigError& e) {
-        std::cerr << "phoenix-peer: --config: expected names of options and their values: "
-                  << without_value(e.what()) << '\n';
-        return {{}, 2};
     } catch (const CLI::ParseError& e) {
+        std::cerr << config.location_of(e.what());
         return {{}, app.exit(e) == 0 ? 0 : 2};
     } catch (const std::exception& e) {
-        made.announce(net::log_level::error, "failed", e.what());
+        made.announce(net::log_level::error, "failed", config.location_of(e.what()) + e.what());
         return {{}, 2};
     }
     if (only_checks) {

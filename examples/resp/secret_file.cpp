@@ -2,10 +2,11 @@
 
 #include <phoenix/replication/session/handshake.hpp>
 
+#include "flag_file.hpp"
+
 #include <algorithm>
 #include <cstddef>
 #include <filesystem>
-#include <fstream>
 #include <stdexcept>
 #include <system_error>
 
@@ -54,24 +55,14 @@ std::vector<std::string> parse_secrets(std::string_view text) {
     return found;
 }
 
-std::vector<std::string> read_secrets(const std::string& path) {
-    std::ifstream file(path, std::ios::binary);
-    if (!file) {
-        throw std::runtime_error("--secret-file: expected a file that can be read, found none at " + path);
-    }
+std::vector<std::string> read_secrets(const std::string& flag, const std::string& path) {
     // The file may be an endless pipe, so the size is limited.
     constexpr std::size_t bytes_max = 2 * secrets_max * secret_bytes_max;
-    std::string text(bytes_max + 1, '\0');
-    file.read(text.data(), static_cast<std::streamsize>(text.size()));
-    text.resize(static_cast<std::size_t>(file.gcount()));
-    if (text.size() > bytes_max) {
-        throw std::runtime_error("--secret-file: expected at most " + std::to_string(bytes_max) +
-                                 " bytes in " + path + ", found more");
-    }
+    const std::string text = read_flag_file(flag, path, bytes_max);
     try {
         return parse_secrets(text);
     } catch (const std::runtime_error& e) {
-        throw std::runtime_error("--secret-file: " + path + ": " + e.what());
+        throw std::runtime_error(flag + ": " + path + ": " + e.what());
     }
 }
 

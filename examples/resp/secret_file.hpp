@@ -12,8 +12,8 @@ namespace resp {
 /// are skipped. Throws std::runtime_error, whose message never contains a secret.
 [[nodiscard]] std::vector<std::string> parse_secrets(std::string_view text);
 
-/// Reads a file, or a pipe. Throws std::runtime_error.
-[[nodiscard]] std::vector<std::string> read_secrets(const std::string& path);
+/// Reads a file, or a pipe. Throws std::runtime_error, whose message starts with `flag`.
+[[nodiscard]] std::vector<std::string> read_secrets(const std::string& flag, const std::string& path);
 
 /// True if every user of this machine can read or change the file.
 [[nodiscard]] bool is_open_to_all(const std::string& path);

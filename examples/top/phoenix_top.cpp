@@ -25,6 +25,7 @@
 
 #include <CLI/CLI.hpp>
 #include <resp/command_line.hpp>
+#include <resp/number_options.hpp>
 
 namespace {
 
@@ -60,9 +61,7 @@ struct top_options {
 [[nodiscard]] std::optional<int> parse_options(int count, char** values, top_options& made) {
     double interval = 1;
     double timeout = 2;
-    const CLI::Validator seconds = resp::seconds_validator();
     CLI::App app("phoenix-top: a live view of a cluster of phoenix-peer");
-    resp::hide_stray_arguments(app, count, values);
     app.footer("Keys: q quits; the arrow keys, Page Up and Page Down scroll.\n"
                "Exit status: 1 if a host did not answer in the last of the --iterations; 2 on other errors.");
     app.set_version_flag("--version", "phoenix-top " PHOENIX_VERSION_STRING);
@@ -70,21 +69,20 @@ struct top_options {
                    "HOST[:PORT] at which a peer serves clients (--resp or --tls-port), or unix:PATH; "
                    "the default port is 6379")
         ->required();
-    app.add_option("-d,--interval", interval, "Time between two updates")
-        ->check(seconds)
+    resp::bind_number(app, "-d,--interval", interval, "Seconds between two updates", resp::seconds_format)
         ->capture_default_str();
-    app.add_option("--timeout", timeout, "Time within which a peer must reply")
-        ->check(seconds)
+    resp::bind_number(app, "--timeout", timeout, "Seconds within which a peer must reply",
+                      resp::seconds_format)
         ->capture_default_str();
     app.add_flag("-b,--batch", made.is_batch, "Print each update as plain text; needs no terminal");
-    app.add_option("-n,--iterations", made.iterations, "End after this many updates")
-        ->check(CLI::Range(1, 1'000'000'000));
+    resp::bind_number(app, "-n,--iterations", made.iterations, "End after this many updates",
+                      resp::whole_number{1, 1'000'000'000});
     app.add_flag("--tls", made.login.uses_tls, "Connect with TLS");
     for (const resp_client::login_flag& each : resp_client::login_flags) {
         app.add_option(each.name, made.login.*each.value, each.help)->capture_default_str();
     }
     try {
-        app.parse(count, values);
+        resp::parse_command_line(app, count, values);
     } catch (const CLI::ParseError& e) {
         return app.exit(e) == 0 ? succeeded : failed;
     }

@@ -373,9 +373,9 @@ def check_options(base):
             (("--aclfile", "."), "--aclfile: expected a file that can be read"),
             (("--aclfile", "users.acl", "--requirepass", "sesame"), "expected only one of"),
             (("--requirepass-file", "/dev/null"), "expected a password"),
-            (("--config", "cut.toml"), "requirepass: This option is not allowed"),
-            (("--config", "password.conf"), "not able to parse requirepass\n"),
-            (("--config", "user.conf"), "not able to parse user\n"),
+            (("--config", "cut.toml"), "cut.toml:1: requirepass: expected only on the command line"),
+            (("--config", "password.conf"), "password.conf:1: expected TOML"),
+            (("--config", "user.conf"), "user.conf:1: expected TOML"),
             (("--config", "valid.toml"), "the options are valid"),
             (("--unixsocket", "password"), "found another file"),
             (("--unixsocket", "s", "--unixsocketperm", 800), "expected an octal number")):

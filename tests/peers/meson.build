@@ -2,7 +2,7 @@
 if is_variable('phoenix_peer')
   foreach judge : ['counters', 'partitions', 'overflow', 'hostile', 'operation', 'rolling', 'blocks', 'replies',
       'differences', 'kills', 'agreement', 'locks', 'recovery', 'forgetting', 'metrics', 'top', 'large', 'members',
-      'access']
+      'access', 'config_file_is_not_toml', 'arguments']
     test('peers/' + judge, python, args: ['-B', files(judge + '.py'), phoenix_peer, '--short'], timeout: 300,
       suite: 'peers', is_parallel: false)
   endforeach

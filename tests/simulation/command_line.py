@@ -27,6 +27,9 @@ class CommandLine(unittest.TestCase):
             ("--seeds", "9..3"): "expected the smaller seed first",
             ("--seeds", "1-3"): "a range such as 1..1000",
             ("--jobs", "0"): "--jobs",
+            ("--jobs", "010", "--seeds", "1"): "--jobs: expected a whole number from 1 to 1024",
+            ("--timeout", "0x10", "--seeds", "1"): "--timeout: expected a whole number",
+            ("--seeds", "010"): "expected a seed",
             ("--plan", "/"): "cannot read /",
             ("--journal", "/dev/null/no"): "/dev/null/no",
         }.items():
@@ -39,7 +42,10 @@ class CommandLine(unittest.TestCase):
         with tempfile.TemporaryDirectory() as folder:
             plan = pathlib.Path(folder, "plan")
             for text, expected in {'latence = "1 s"': "there is no setting \"latence\"", "latency = 3": "a whole number and ns",
-                                   "short_rate = 2000000": "short_rate"}.items():
+                                   "short_rate = 2000000": "short_rate", "short_rate = 010": "plan:1: short_rate",
+                                   "# slow\nlatency": "plan:2: expected name = value",
+                                   "disk.sync = '1 ms' # fast\n[disk]\nsync = '2 ms'":
+                                       'plan:3: disk.sync = "2 ms": expected each setting only once'}.items():
                 with self.subTest(text):
                     plan.write_text(text)
                     status, said = run("--plan", str(plan))

@@ -1,4 +1,5 @@
 #include <phoenix/config.hpp>
+#include <phoenix/net/parse_number.hpp>
 #include <phoenix/net/sim/runner/detail/journal_files.hpp>
 #include <phoenix/net/sim/runner/detail/plan_file.hpp>
 #include <phoenix/net/sim/runner/detail/red_seeds.hpp>
@@ -6,7 +7,6 @@
 #include <phoenix/net/sim/runner/scenario.hpp>
 
 #include <algorithm>
-#include <charconv>
 #include <chrono>
 #include <cstdio>
 #include <exception>
@@ -83,18 +83,25 @@ struct command {
     }
 };
 
+/// Parses a number from 1 to `max`. CLI11's own conversion would read 010 as 8.
+unsigned parse_positive(const std::string& flag, const std::string& text, unsigned max) {
+    try {
+        return parse_number(text, 1U, max);
+    } catch (const std::invalid_argument& e) {
+        throw CLI::ValidationError(flag, e.what());
+    }
+}
+
 /// Parses "7" or "1..1000".
 seed_range to_range(std::string_view text) {
     const auto number = [text](std::string_view digits) {
-        std::uint64_t value = 0;
-        const char* const last = digits.data() + digits.size();
-        const auto [end, error] = std::from_chars(digits.data(), last, value);
-        if (error != std::errc() || end != last) {
+        const auto value = try_parse_number<std::uint64_t>(digits);
+        if (!value) {
             throw CLI::ValidationError("--seeds",
                                        "\"" + std::string(text) +
                                            "\": expected a seed such as 7, or a range such as 1..1000");
         }
-        return value;
+        return *value;
     };
     const std::size_t dots = text.find("..");
     const std::uint64_t first = number(text.substr(0, dots));
@@ -323,7 +330,8 @@ int run_scenarios(int count, char** arguments, const std::vector<scenario>& all)
     asked.program = arguments[0];
     asked.scenario = all.front().name;
     std::string seeds = "1..100";
-    std::int64_t timeout = asked.how.seed_time_max.count();
+    std::string jobs = std::to_string(asked.how.jobs);
+    std::string timeout = std::to_string(asked.how.seed_time_max.count());
     bool shows_log = false;
     CLI::App app(
         "Runs scenarios in simulated worlds, one per seed. A seed that fails is called red. Scenarios:" +
@@ -340,12 +348,12 @@ int run_scenarios(int count, char** arguments, const std::vector<scenario>& all)
                        : "there is no scenario \"" + name + "\"; there are:" + names;
         });
     app.add_option("--seeds,--seed", seeds, "one seed, or a range such as 1..1000")->capture_default_str();
-    app.add_option("--jobs", asked.how.jobs, "number of parallel processes")
+    app.add_option("--jobs", jobs, "number of parallel processes")
         ->capture_default_str()
-        ->check(CLI::Range(1, 1024));
+        ->type_name("INTEGER");
     app.add_option("--timeout", timeout, "time limit for each seed, in seconds; a slower seed fails")
         ->capture_default_str()
-        ->check(CLI::Range(1, 86'400));
+        ->type_name("INTEGER");
     app.add_flag("--twice", asked.how.twice, "run each seed twice, and compare the traces");
     app.add_option("--plan", asked.plan,
                    "a file with settings that override those drawn from the seed, see below");
@@ -360,7 +368,8 @@ int run_scenarios(int count, char** arguments, const std::vector<scenario>& all)
     try {
         app.parse(count, arguments);
         asked.seeds = to_range(seeds);
-        asked.how.seed_time_max = std::chrono::seconds(timeout);
+        asked.how.seed_time_max = std::chrono::seconds(parse_positive("--timeout", timeout, 86'400));
+        asked.how.jobs = parse_positive("--jobs", jobs, 1024);
     } catch (const CLI::ParseError& e) {
         return app.exit(e) == 0 ? 0 : 2;
     }

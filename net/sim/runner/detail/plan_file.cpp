@@ -1,7 +1,9 @@
 #include <phoenix/net/sim/runner/detail/plan_file.hpp>
 
+#include <phoenix/net/parse_number.hpp>
+
+#include <algorithm>
 #include <array>
-#include <charconv>
 #include <chrono>
 #include <fstream>
 #include <functional>
@@ -10,8 +12,6 @@
 #include <stdexcept>
 #include <string_view>
 #include <utility>
-
-#include <CLI/CLI.hpp>
 
 namespace phoenix::net::sim::detail {
 
@@ -23,12 +23,11 @@ namespace {
 
 template <class Number>
 Number number_of(const plan_setting& setting, std::string_view digits, const std::string& expected) {
-    Number value{};
-    const auto [end, error] = std::from_chars(digits.data(), digits.data() + digits.size(), value);
-    if (error != std::errc() || end != digits.data() + digits.size()) {
+    const auto value = try_parse_number<Number>(digits);
+    if (!value) {
         refuse(setting, expected);
     }
-    return value;
+    return *value;
 }
 
 nanoseconds time_of(const plan_setting& setting) {
@@ -130,12 +129,24 @@ const std::map<std::string, setter, std::less<>>& all_settings() {
     return all;
 }
 
-std::string name_of(const CLI::ConfigItem& item) {
-    std::string name;
-    for (const std::string& section : item.parents) {
-        name += section + ".";
+std::string without_blanks(std::string text) {
+    text.erase(text.find_last_not_of(" \t\r") + 1);
+    text.erase(0, text.find_first_not_of(" \t"));
+    return text;
+}
+
+/// Parses `name = value`. The value may be quoted.
+plan_setting parse_setting(const std::string& section, const std::string& line) {
+    const std::size_t equals = line.find('=');
+    if (equals == std::string::npos) {
+        throw std::runtime_error("expected name = value, or [section]");
     }
-    return name + item.name;
+    std::string value = without_blanks(line.substr(equals + 1));
+    if (value.size() >= 2 && (value.front() == '"' || value.front() == '\'') &&
+        value.back() == value.front()) {
+        value = value.substr(1, value.size() - 2);
+    }
+    return {section + without_blanks(line.substr(0, equals)), value};
 }
 
 } // namespace
@@ -164,20 +175,30 @@ std::vector<plan_setting> read_plan(const std::string& path) {
         throw std::runtime_error("cannot read " + path + ", or it is empty");
     }
     std::vector<plan_setting> all;
-    for (const CLI::ConfigItem& item : CLI::ConfigTOML().from_config(file)) {
-        // CLI11 adds these items at the start and end of a section.
-        if (item.name == "++" || item.name == "--") {
+    std::string section;
+    std::string line;
+    for (std::size_t number = 1; std::getline(file, line); ++number) {
+        // No valid name or value contains a "#".
+        line = without_blanks(line.substr(0, line.find('#')));
+        if (line.empty()) {
             continue;
         }
-        const plan_setting found{name_of(item), item.inputs.size() == 1 ? item.inputs.front() : ""};
-        plan tried;
+        if (line.starts_with('[') && line.ends_with(']')) {
+            section = without_blanks(line.substr(1, line.size() - 2)) + ".";
+            continue;
+        }
         try {
+            const plan_setting found = parse_setting(section, line);
+            if (std::ranges::find(all, found.name, &plan_setting::name) != all.end()) {
+                refuse(found, "each setting only once");
+            }
+            plan tried;
             apply(found, tried);
             tried.validate();
+            all.push_back(found);
         } catch (const std::exception& e) {
-            throw std::runtime_error(path + ": " + e.what());
+            throw std::runtime_error(path + ":" + std::to_string(number) + ": " + e.what());
         }
-        all.push_back(found);
     }
     return all;
 }

@@ -22,7 +22,7 @@ struct plan_setting {
 };
 
 /// Reads and checks a plan file, so that apply() accepts all returned settings. Throws std::runtime_error,
-/// which names the invalid setting and the expected value.
+/// which names the line, the invalid setting and the expected value.
 [[nodiscard]] std::vector<plan_setting> read_plan(const std::string& path);
 
 /// Returns the names of all settings: "disk.capacity_bytes, disk.corrupt_rate, ...".

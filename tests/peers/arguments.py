@@ -1,0 +1,68 @@
+#!/usr/bin/env python3
+"""The programs refuse malformed numbers, and take texts literally.
+
+  arguments.py PHOENIX_PEER
+
+phoenix-top, phoenix-bench and phoenix-journal must be in the same build or installation.
+"""
+
+import re
+import subprocess
+
+import judge
+from judge import expect
+from peers.processes import Cluster
+
+MALFORMED = ("2,3", "010", "0x10", "-1", "+4", " 4", "4 ", "4x", "1_0", "1'0", "[4]", '"4"', "nan", "inf", "1e999", "true",
+             "", "{}", "18446744073709551620")
+# Redis read these as no limit (issue 15719, pull request 6520), or as 1024 bytes (pull request 15390).
+MALFORMED_SIZES = ("gb", "1234.56", "18014398509481985kib", "1,5GiB", "1.5GiB", "1GiBs", "1iB")
+
+
+def output_of(*command):
+    return subprocess.run(command, stdout=subprocess.PIPE, stderr=subprocess.STDOUT, text=True, timeout=60).stdout
+
+
+def find_tool(peer, name):
+    beside = peer.with_name(f"phoenix-{name}")
+    return beside if beside.exists() else peer.parents[1] / name / beside.name
+
+
+def check(given, _):
+    wrong = []
+
+    def run(words, *command):
+        output = output_of(*command)
+        if words not in output:
+            wrong.append(f"{command[0].name} {command[-2:]}: expected {words!r}, found {output!r}")
+
+    with Cluster(given.program) as cluster:
+        peer = (given.program, "--check-config", "--id", "1", "--cluster", "tea", "--secret-file", cluster.secret_file)
+        top, bench, journal = (find_tool(given.program, name) for name in ("top", "bench", "journal"))
+        for program in (given.program, top, bench, journal):
+            if lax := re.findall(r"(--[\w-]+) +(?:U?INT|FLOAT)\b", output_of(program, "--help")):
+                wrong.append(f"{program.name}: expected bind_number() for {lax}")
+        for command, flags in ((peer, ("--member", "--cpu", "--memory-max", "--client-backlog-bytes", "--tls-reload-interval")),
+                               ((top, "no:host:"), ("--iterations",)), ((bench,), ("--time", "--rate"))):
+            for flag in flags:
+                for text in MALFORMED:
+                    run(f"{flag}: expected", *command, flag, text)
+        for text in MALFORMED_SIZES:
+            run("--memory-max: expected", *peer, "--memory-max", text)
+        for text, size in (("2k", 2000), ("2 KB", 2000), ("2Ki", 2048), ("3mib", 3 << 20), ("7B", 7)):
+            run(f"found {size}\n", *peer, "--memory-max", text)
+        run("from 0 to 65535", bench, "--port", "65536")
+        run("the options are valid", *peer, "--member", "2", "1", "--member=3", "--strict-nx=false")
+        run("--strict-nx: ", *peer, "--strict-nx=0x1")
+        run("--data: expected", *peer, "--data=", "--strict-nx")
+        run("Argument 8 was not expected", *peer, "[a]")
+        for text in ("[127.0.0.1:1,127.0.0.1:2]", "[]", "[[aa]]", "{}", "%%", '"127.0.0.1:1"', "a="):
+            run(f"found {text}: ", *peer, "--listen", text)
+            run(f"found none at {text}\n", *peer, "--aclfile", text)
+        run("[[aa]]", journal, "[[aa]]")
+        run("[a,b]", bench, "report", "[a,b]", cluster.folder / "report.html")
+    expect(not wrong, "\n".join(wrong))
+
+
+if __name__ == "__main__":
+    judge.run(check, __doc__, 1, 1)
