@@ -1,7 +1,9 @@
 # Writes one ctest test for each top-level suite of a test program that was just linked. This script takes the variables
-# EXECUTABLE, NAME, OUTPUT and ENVIRONMENT. A suite counts as skipped if all of its cases were skipped.
+# EXECUTABLE, EMULATOR, NAME, OUTPUT and ENVIRONMENT. A suite counts as skipped if all of its cases were skipped.
 cmake_minimum_required(VERSION 3.25)
-execute_process(COMMAND "${EXECUTABLE}" --list_content
+set(command ${EMULATOR} "${EXECUTABLE}")
+list(JOIN command "]==] [==[" quoted_command)
+execute_process(COMMAND ${command} --list_content
   OUTPUT_VARIABLE listed ERROR_VARIABLE listed RESULT_VARIABLE result)
 # In this output, the names of top-level suites are not indented. A star marks enabled suites. A description may follow.
 string(REPLACE "\n" ";" lines "${listed}")
@@ -12,7 +14,7 @@ foreach(line IN LISTS lines)
     set(suite "${CMAKE_MATCH_1}")
     list(APPEND seen "${suite}")
     string(APPEND content
-      "add_test([==[${NAME}/${suite}]==] [==[${EXECUTABLE}]==] [==[--run_test=${suite}]==] "
+      "add_test([==[${NAME}/${suite}]==] [==[${quoted_command}]==] [==[--run_test=${suite}]==] "
       "--log_level=test_suite --report_level=short --color_output=no)\n"
       "set_tests_properties([==[${NAME}/${suite}]==] PROPERTIES TIMEOUT 300 ENVIRONMENT [==[${ENVIRONMENT}]==]\n"
       "  SKIP_REGULAR_EXPRESSION \"passed with:\\n *[0-9]+ test cases? out of [0-9]+ skipped\")\n")

@@ -55,6 +55,7 @@ function(phoenix_boost_tests name)
   set_property(DIRECTORY APPEND PROPERTY TEST_INCLUDE_FILES "${found}")
   add_custom_command(TARGET ${target} POST_BUILD VERBATIM
     COMMAND "${CMAKE_COMMAND}" "-DEXECUTABLE=$<TARGET_FILE:${target}>" "-DNAME=${name}" "-DOUTPUT=${found}"
+            "-DEMULATOR=${CMAKE_CROSSCOMPILING_EMULATOR}"
             "-DENVIRONMENT=${PHOENIX_TEST_ENVIRONMENT}" -P "${PROJECT_SOURCE_DIR}/cmake/discover_suites.cmake")
 endfunction()
 

@@ -5,6 +5,7 @@ import random
 import signal
 import socket
 import subprocess
+import sys
 import tempfile
 import time
 from pathlib import Path
@@ -25,13 +26,12 @@ class Delayed(Failed):
 
 
 def build(target, what, root=ROOT):
-    """Builds a program of the tree at `root` in release mode; `what` names it in the error message."""
+    """Builds a program of the tree at `root` in release mode; `what` names it. Shows the progress on standard error."""
     for step in (["scripts/install-dependencies", "base"],
-                 ["cmake", "--preset", "release", "-DPHOENIX_EXAMPLES=ON"],
+                 ["cmake", "--preset", "release", "-DPHOENIX_EXAMPLES=ON", "--log-level=WARNING"],
                  ["cmake", "--build", "--preset", "release", "--target", target]):
-        done = subprocess.run(step, cwd=root, stdout=subprocess.PIPE, stderr=subprocess.STDOUT, text=True)
-        if done.returncode != 0:
-            raise Failed(f"{done.stdout[-6000:]}\n{what} could not be built: {' '.join(step)} failed")
+        if subprocess.run(step, cwd=root, stdout=sys.stderr).returncode != 0:
+            raise Failed(f"{what} could not be built: {' '.join(step)} failed")
 
 
 def is_free(port):

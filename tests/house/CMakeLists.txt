@@ -36,7 +36,7 @@ if(PHOENIX_HEADER_CHECKS)
   endforeach()
   add_library(phoenix_headers_alone OBJECT ${sources})
   target_compile_options(phoenix_headers_alone PRIVATE -O0 -g0)
-  target_link_libraries(phoenix_headers_alone PRIVATE phoenix_warnings phoenix::net phoenix::codec phoenix::crdt)
+  target_link_libraries(phoenix_headers_alone PRIVATE phoenix_warnings phoenix_asio Boost::headers phoenix::net phoenix::codec phoenix::crdt)
 endif()
 
 # Frequent mistakes must produce helpful compiler errors.
@@ -58,4 +58,10 @@ if(PHOENIX_INSTALL)
   phoenix_command_test(house/package "${Python3_EXECUTABLE}" -B "${CMAKE_CURRENT_SOURCE_DIR}/package/try_package.py"
     --cmake "${CMAKE_COMMAND}" --build "${PROJECT_BINARY_DIR}" --compiler "${CMAKE_CXX_COMPILER}"
     --work "${CMAKE_CURRENT_BINARY_DIR}/package")
+  phoenix_command_test(house/service "${Python3_EXECUTABLE}" -B "${CMAKE_CURRENT_SOURCE_DIR}/service/try_service.py"
+    "${PROJECT_BINARY_DIR}" "-DCMAKE_CXX_COMPILER=${CMAKE_CXX_COMPILER}")
+  # house/package deletes and rebuilds a library.
+  set_tests_properties(house/package house/service PROPERTIES RESOURCE_LOCK installation)
 endif()
+
+phoenix_command_test(house/dependencies "${Python3_EXECUTABLE}" -B "${CMAKE_CURRENT_SOURCE_DIR}/dependencies.py")

@@ -1,0 +1,15 @@
+# A service with its own Asio, which hosts a node of an installed Phoenix. try_service.py builds and runs it.
+cmake_minimum_required(VERSION 3.25)
+project(service LANGUAGES CXX)
+set(CMAKE_EXPORT_COMPILE_COMMANDS ON)
+find_package(phoenix REQUIRED)
+find_path(SERVICE_ASIO asio.hpp REQUIRED)
+find_path(SERVICE_BOOST boost/asio.hpp REQUIRED)
+
+foreach(kind IN ITEMS asio boost)
+  string(TOUPPER "SERVICE_${kind}" name)
+  add_executable(service_${kind} service.cpp)
+  target_include_directories(service_${kind} SYSTEM PRIVATE "${${name}}")
+  target_compile_definitions(service_${kind} PRIVATE ${name})
+  target_link_libraries(service_${kind} PRIVATE phoenix::replication)
+endforeach()
