@@ -78,7 +78,7 @@ endif
 headers = run_command('find', folders, '-name', '*.hpp', '-not', '-path', '*/detail/*', check: true)
 install_headers(headers.stdout().strip().split('\n'), subdir: 'phoenix', preserve_path: true)
 install_headers(config_hpp, subdir: 'phoenix')
-# Installs a script with which users of the library can find expressions with co_await that g++ 12.2 miscompiles:
+# Installs a script with which users of the library can find expressions with co_await that g++ miscompiles:
 # python3 coroutine_law.py FILE...
 install_data('tests/house/coroutine_law.py', 'tests/house/tree.py', install_dir: get_option('datadir') / 'phoenix')
 pkgconfig = import('pkgconfig')

@@ -1,5 +1,5 @@
 # phoenix_check_coroutines(TARGET) makes the build of a target fail if its sources contain expressions with co_await
-# that g++ 12.2 miscompiles. Call it after the target has its sources. Headers are checked only if they are among
+# that g++ miscompiles. Call it after the target has its sources. Headers are checked only if they are among
 # these sources.
 function(phoenix_check_coroutines target)
   find_package(Python3 REQUIRED COMPONENTS Interpreter)

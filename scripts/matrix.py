@@ -10,6 +10,7 @@ sources, which must be Debian's. Downloads, builds and logs stay in build/matrix
 import argparse
 import json
 import os
+import re
 import shlex
 import shutil
 import subprocess
@@ -126,7 +127,9 @@ def unpack_arm_libraries(job, root):
     job.run("downloading", *apt, "install", "--yes", "--download-only", "--no-install-recommends", *ARM_LIBRARIES.split(),
             owner.partition(":")[0])
     for package in state.glob("archives/*.deb"):
-        subprocess.run(["dpkg-deb", "--extract", package, root], check=True)
+        # The cross-compiler has its own headers of the C and C++ libraries, which may be of another version.
+        if not re.match(r"(libc6|linux-libc|libgcc-\d+|libstdc\+\+-\d+)-dev_", package.name):
+            subprocess.run(["dpkg-deb", "--extract", package, root], check=True)
     for link in [path for path in root.rglob("*") if path.is_symlink() and path.readlink().is_absolute()]:
         target = root / link.readlink().relative_to("/")
         link.unlink()

@@ -36,7 +36,7 @@ std::vector<json::object> parse_documents(std::string_view text, const std::stri
             break;
         }
         const std::string source = file + ", run " + std::to_string(all.size() + 1);
-        json::error_code failed;
+        boost::system::error_code failed;
         parser.reset();
         text.remove_prefix(parser.write_some(text.data(), text.size(), failed));
         if (!parser.done()) {

@@ -1,4 +1,4 @@
-"""The coroutine law: co_await is used only in forms that g++ 12.2 compiles correctly.
+"""The coroutine law: co_await is used only in forms that g++ compiles correctly.
 
 The forms are `co_await x;`, `auto r = co_await x;` (or another declaration with `=`), `r = co_await x;` and
 `co_return co_await x;`, where `x` contains no brace, lambda, `?:`, `&&` or `||`. In addition, a lambda with captures

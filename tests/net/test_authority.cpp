@@ -69,8 +69,10 @@ owned<X509> test_authority::certify(EVP_PKEY& key, const certificate_order& orde
     ASN1_INTEGER_set(X509_get_serialNumber(raw), issuer != nullptr ? ++issuer->serial_ : 1);
     X509_set1_notBefore(raw, asn1_time(now_ + order.from.count()).get());
     X509_set1_notAfter(raw, asn1_time(now_ + order.until.count()).get());
-    X509_NAME_add_entry_by_txt(X509_get_subject_name(raw), "CN", MBSTRING_ASC,
+    const std::unique_ptr<X509_NAME, decltype(&X509_NAME_free)> subject(X509_NAME_new(), &X509_NAME_free);
+    X509_NAME_add_entry_by_txt(subject.get(), "CN", MBSTRING_ASC,
                                reinterpret_cast<const unsigned char*>(order.common_name.c_str()), -1, -1, 0);
+    X509_set_subject_name(raw, subject.get());
     X509_set_issuer_name(raw, X509_get_subject_name(issuer != nullptr ? issuer->certificate_.get() : raw));
     X509_set_pubkey(raw, &key);
     if (order.names.empty()) {
