@@ -35,7 +35,7 @@ if(NOT PROJECT_IS_TOP_LEVEL AND NOT PHOENIX_INSTALL)
 endif()
 
 include(GNUInstallDirs)
-list(APPEND CMAKE_MODULE_PATH "${PROJECT_SOURCE_DIR}/cmake")
+list(PREPEND CMAKE_MODULE_PATH "${PROJECT_SOURCE_DIR}/cmake")
 include(phoenix_build)
 include(phoenix_dependencies)
 include(phoenix_check_coroutines)

@@ -1,5 +1,6 @@
 #include <phoenix/net/loop.hpp>
 
+#include <phoenix/net/core/remote_queue.hpp>
 #include <phoenix/net/cpu_set.hpp>
 #include <phoenix/net/default_driver.hpp>
 #include <phoenix/net/detail/machine.hpp>
@@ -36,7 +37,8 @@ loop::loop(loop_options options) : loop(nullptr, std::move(options)) {}
 
 loop::loop(std::unique_ptr<driver> backend, loop_options options)
     : options_(validated(std::move(options))), logger_(options_.log), driver_(std::move(backend)),
-      roots_(*this), lifeline_(std::make_shared<const loop*>(this)), posts_(options_.post_capacity) {
+      roots_(*this), lifeline_(std::make_shared<const loop*>(this)),
+      remote_ready_(std::make_shared<detail::remote_queue>(*this)), posts_(options_.post_capacity) {
     roots_.is_root_ = true;
     if (driver_ == nullptr) {
         driver_ = make_default_driver(options_, logger_);
@@ -61,10 +63,8 @@ loop::~loop() {
         drive([](const void* self) { return static_cast<const loop*>(self)->is_at_rest(); }, this);
         PHOENIX_ASSERT(owned_ == 0, "a stream, a listener or a file outlives its loop: destroy the loop last",
                        owned_);
-        while (remote_callers_.load() > 0) {
-            ::sched_yield();
-        }
-        remote_ready_.move_to(ready_);
+        remote_ready_->close();
+        remote_ready_->move_to(ready_);
     } else {
         // In a forked child, the tasks belong to the parent and must not run.
         roots_.abandon();
@@ -252,8 +252,8 @@ void loop::begin_turn() noexcept {
         apply_stop();
     }
     drain_posts();
-    if (!remote_ready_.empty()) {
-        remote_ready_.move_to(ready_);
+    if (!remote_ready_->empty()) {
+        remote_ready_->move_to(ready_);
     }
     if (!timers_.empty()) {
         timers_.expire(gave_up_ ? no_deadline : now());
@@ -329,19 +329,8 @@ void loop::poll() noexcept {
     driver_->arm(timers_.next_deadline());
 }
 
-void loop::make_ready_from_any_thread(runnable& item) noexcept {
-    if (on_own_thread()) {
-        make_ready(item);
-        return;
-    }
-    ++remote_callers_;
-    remote_ready_.push(item);
-    wake_if_sleeping();
-    --remote_callers_;
-}
-
 bool loop::has_remote_work() const noexcept {
-    return !posts_.empty() || !remote_ready_.empty() || stop_requested_.load();
+    return !posts_.empty() || !remote_ready_->empty() || stop_requested_.load();
 }
 
 bool loop::prepare_to_sleep() noexcept {

@@ -45,6 +45,10 @@ namespace phoenix::net {
 
 class histogram;
 
+namespace detail {
+class remote_queue;
+}
+
 struct loop_statistics {
     std::uint64_t turns = 0;
     std::uint64_t operations = 0;
@@ -112,7 +116,7 @@ public:
     template <class F>
     void post(F function) {
         if (on_own_thread()) {
-            make_ready(*new own_call<F>(std::move(function), *this));
+            make_ready(*new queued_call<F>(std::move(function), this));
             return;
         }
         auto postable = detail::make_deferrable(std::move(function));
@@ -126,7 +130,7 @@ public:
     template <class F>
     [[nodiscard]] bool try_post(F function) {
         if (on_own_thread()) {
-            make_ready(*new own_call<F>(std::move(function), *this));
+            make_ready(*new queued_call<F>(std::move(function), this));
             return true;
         }
         auto postable = detail::make_deferrable(std::move(function));
@@ -294,14 +298,29 @@ public:
     /// Runs one turn. A hosted driver (driver_capabilities::hosted) calls this on completions, timers and wake().
     void poll() noexcept;
 
-    /// Like make_ready(), but thread-safe. Unlike post(), it never waits, and the loop may be destroyed as soon as
-    /// `item` has run, even if this call has not returned yet.
-    void make_ready_from_any_thread(runnable& item) noexcept;
-
-    /// The same for `function()`. The number of pending calls has no limit, so the caller must bound it.
+    /// A function for the ready queue of `owner`. It deletes itself when it has run, and logs an exception.
     template <class F>
-    void call_from_any_thread(F function) {
-        make_ready_from_any_thread(*new own_call<F>(std::move(function), *this));
+    class queued_call final : public runnable, public detail::pooled {
+    public:
+        queued_call(F function, loop* owner)
+            : runnable(&call), function_(std::move(function)), owner_(owner) {}
+
+    private:
+        static void call(runnable& self) noexcept {
+            const std::unique_ptr<queued_call> here(static_cast<queued_call*>(&self));
+            if (!here->owner_->drops_calls_) {
+                here->owner_->guarded([](void* function) { (*static_cast<F*>(function))(); },
+                                      &here->function_);
+            }
+        }
+
+        F function_;
+        loop* owner_;
+    };
+
+    /// The thread-safe counterpart of make_ready(). See core/remote_queue.hpp.
+    [[nodiscard]] const std::shared_ptr<detail::remote_queue>& remote_ready() const noexcept {
+        return remote_ready_;
     }
 
     /// Counts a closed stream or listener that the driver still uses. ~loop() waits until the count is 0.
@@ -342,24 +361,7 @@ public:
 
 private:
     friend class scope;
-
-    template <class F>
-    class own_call final : public runnable, public detail::pooled {
-    public:
-        own_call(F function, loop& owner) : runnable(&call), function_(std::move(function)), owner_(owner) {}
-
-    private:
-        static void call(runnable& self) noexcept {
-            const std::unique_ptr<own_call> here(static_cast<own_call*>(&self));
-            if (!here->owner_.drops_calls_) {
-                here->owner_.guarded([](void* function) { (*static_cast<F*>(function))(); },
-                                     &here->function_);
-            }
-        }
-
-        F function_;
-        loop& owner_;
-    };
+    friend class detail::remote_queue;
 
     using start_function = bool (*)(void* branch, detail::completion& at_end);
 
@@ -423,9 +425,7 @@ private:
     const std::shared_ptr<const loop*> lifeline_;
     std::atomic<bool> sleeping_{true};
     std::atomic<bool> stop_requested_{false};
-    concurrent_run_queue remote_ready_;
-    // The number of other threads that are inside make_ready_from_any_thread(). The destructor waits for them.
-    std::atomic<std::uint32_t> remote_callers_{0};
+    const std::shared_ptr<detail::remote_queue> remote_ready_;
     detail::post_queue posts_;
 };
 

@@ -28,7 +28,8 @@ class promise_base;
 }
 
 /// The promise of a task. An awaiter that accepts only these promises must resume the task on the task's loop. Any other
-/// awaiter counts as foreign, and may resume its handle on any thread (task.hpp).
+/// awaiter counts as foreign, and may resume its handle on any thread (task.hpp). An awaiter that passes its
+/// handle to one of Phoenix's needs this constraint too.
 template <class Promise>
 concept task_promise = std::is_base_of_v<detail::promise_base, Promise>;
 

@@ -86,12 +86,15 @@ public:
     [[nodiscard]] final_awaiter final_suspend() const noexcept { return {}; }
 
     template <class T>
-    [[nodiscard]] static decltype(auto) await_transform(T&& work) {
+    [[nodiscard, gnu::always_inline]] static decltype(auto) await_transform(T&& work) {
         if constexpr (foreign_awaitable<T>) {
             return foreign_awaiter<T>(std::forward<T>(work));
         } else if constexpr (copies_awaiters && plain_awaiter<T> && !has_awaiter<T>) {
             return awaiter_reference<std::remove_reference_t<T>>(work);
         } else {
+            static_assert(plain_awaiter<T> || has_awaiter<T> || has_free_awaiter<T>,
+                          "a task cannot await this type. If its operator co_await is in another namespace "
+                          "than the type, write: co_await operator co_await(work)");
             return std::forward<T>(work);
         }
     }

@@ -3,15 +3,16 @@
 
 #include <phoenix/net/asio/frame_allocator.hpp>
 #include <phoenix/net/core/branch.hpp>
+#include <phoenix/net/core/remote_queue.hpp>
 #include <phoenix/net/error.hpp>
 #include <phoenix/net/loop.hpp>
 #include <phoenix/net/task.hpp>
 
-#include <atomic>
 #include <cerrno>
 #include <coroutine>
 #include <exception>
 #include <memory>
+#include <mutex>
 #include <optional>
 #include <system_error>
 #include <tuple>
@@ -99,17 +100,39 @@ void spawn_for_handler(loop& guest, task<T> work, Handler handler, const Executo
                                          std::move(target)));
 }
 
-/// An Asio executor that runs functions on a loop, and never inside execute().
+/// An initiation that names its executor, which tokens such as asio::cancel_after need.
+template <class Executor, class Function>
+struct initiation_on : Function {
+    using executor_type = Executor;
+
+    initiation_on(Executor given, Function function)
+        : Function(std::move(function)), executor(std::move(given)) {}
+
+    [[nodiscard]] executor_type get_executor() const noexcept { return executor; }
+
+    Executor executor;
+};
+
+/// An Asio executor that runs functions on a loop, and never inside execute(). It drops them if the loop is gone.
 template <class Context>
 class loop_executor {
     using blocking = typename bridge_traits<Context>::blocking;
 
 public:
-    explicit loop_executor(loop& target) noexcept : loop_(&target) {}
+    loop_executor() = default;
+
+    explicit loop_executor(loop& target) noexcept : loop_(&target), queue_(target.remote_ready()) {}
+
+    // No moves: Asio may use the executor of a handler that it has moved from.
+    loop_executor(const loop_executor&) noexcept = default;
+    loop_executor& operator=(const loop_executor&) noexcept = default;
 
     template <class F>
     void execute(F function) const {
-        loop_->call_from_any_thread(std::move(function));
+        auto call = std::make_unique<loop::queued_call<F>>(std::move(function), loop_);
+        if (queue_->push(*call)) {
+            static_cast<void>(call.release());
+        }
     }
 
     [[nodiscard]] static constexpr blocking query(blocking) noexcept { return typename blocking::never_t(); }
@@ -119,32 +142,20 @@ public:
     friend bool operator==(const loop_executor& left, const loop_executor& right) noexcept = default;
 
 private:
-    loop* loop_;
+    loop* loop_ = nullptr;
+    std::shared_ptr<remote_queue> queue_;
 };
 
-/// The executor for the intermediate steps of an operation, and so for its cancellation. It is the task's loop, except
-/// for asio::co_spawn: a coroutine stays on its own executor, and older versions of Asio cancel it on the calling thread.
-template <class Context, class Initiation, class... Results>
-auto executor_of_steps(const Initiation& initiation, loop& owner) {
-    using first_result = std::tuple_element_t<0, std::tuple<Results..., void>>;
-    if constexpr (std::is_same_v<first_result, std::exception_ptr> &&
-                  requires { initiation.get_executor(); }) {
-        return initiation.get_executor();
-    } else {
-        return loop_executor<Context>(owner);
-    }
-}
-
-template <class Context, class Initiation, class Arguments, class... Results>
+/// Awaits an operation whose intermediate steps, and so its cancellation, run on `Executor`.
+template <class Context, class Executor, class Initiation, class Arguments, class... Results>
 class asio_awaiter : private waitable, private runnable {
     using traits = bridge_traits<Context>;
-    using executor = decltype(executor_of_steps<Context, Initiation, Results...>(std::declval<Initiation>(),
-                                                                                 std::declval<loop&>()));
+    static constexpr bool runs_on_loop = std::is_same_v<Executor, loop_executor<Context>>;
 
 public:
-    asio_awaiter(Initiation initiation, Arguments arguments)
-        : waitable(&stop), runnable(&resume), initiation_(std::move(initiation)),
-          arguments_(std::move(arguments)) {}
+    asio_awaiter(Executor executor, Initiation initiation, Arguments arguments)
+        : waitable(&stop), runnable(&resume), executor_(std::move(executor)),
+          initiation_(std::move(initiation)), arguments_(std::move(arguments)) {}
 
     [[nodiscard]] bool await_ready() const noexcept { return false; }
 
@@ -154,18 +165,29 @@ public:
         if (strand_->stop_requested()) {
             return false;
         }
-        waiting_ = awaiting;
-        Initiation initiation = std::move(initiation_);
-        executor_.emplace(executor_of_steps<Context, Initiation, Results...>(initiation, strand_->owner()));
-        // One reference for the handler, and one for this call. If the initiation throws, the count never reaches 0.
-        references_ = 2;
-        std::apply(
-            [&](auto&&... arguments) {
-                std::move(initiation)(handler(*this), std::forward<decltype(arguments)>(arguments)...);
-            },
-            std::move(arguments_));
-        release()(this);
+        if constexpr (runs_on_loop) {
+            executor_ = Executor(strand_->owner());
+        }
+        const auto started = std::allocate_shared<operation>(frame_allocator<operation>(), *this);
+        operation_ = started;
+        try {
+            std::apply(
+                [&](auto&&... arguments) {
+                    Initiation initiation = std::move(initiation_);
+                    std::move(initiation)(handler(started), std::forward<decltype(arguments)>(arguments)...);
+                },
+                std::move(arguments_));
+        } catch (...) {
+            started->finish(nullptr);
+            throw;
+        }
         strand_->wait_for(*this);
+        const std::lock_guard lock(started->mutex);
+        waiting_ = awaiting;
+        if (started->awaiter == nullptr) {
+            // The handler was called or dropped already. Even then, the task resumes from the ready queue.
+            strand_->owner().make_ready(*this);
+        }
         return true;
     }
 
@@ -186,43 +208,74 @@ public:
     }
 
 private:
-    struct release {
-        void operator()(asio_awaiter* owner) const noexcept {
-            if (--owner->references_ == 0) {
-                // The executor's context may be shutting down, and may be gone when the task resumes.
-                owner->cancellation_.slot().clear();
-                owner->executor_.reset();
-                owner->strand_->owner().make_ready_from_any_thread(*owner);
+    using result_tuple = std::tuple<std::decay_t<Results>...>;
+
+    /// The state that other threads share. It belongs to the handler, so it does not outlive the executor's context.
+    struct operation {
+        explicit operation(asio_awaiter& owner) : awaiter(&owner), executor(std::move(owner.executor_)) {}
+
+        /// `results` is null if the handler was dropped. Only the first call has an effect.
+        void finish(result_tuple* results) {
+            const std::lock_guard lock(mutex);
+            if (awaiter == nullptr) {
+                return;
+            }
+            if (results != nullptr) {
+                awaiter->results_.emplace(std::move(*results));
+            }
+            if (awaiter->waiting_) {
+                awaiter->strand_->owner().remote_ready()->push(*awaiter);
+            }
+            awaiter = nullptr;
+        }
+
+        void cancel() {
+            const std::lock_guard lock(mutex);
+            if (awaiter != nullptr) {
+                cancellation.emit(traits::cancellation_type::terminal);
             }
         }
-    };
 
-    using reference = std::unique_ptr<asio_awaiter, release>;
+        /// Guards `awaiter` and its `waiting_`. Recursive, because a cancellation may call the handler.
+        std::recursive_mutex mutex;
+        asio_awaiter* awaiter;
+        const Executor executor;
+        typename traits::cancellation_signal cancellation;
+    };
 
     /// Any thread may call or destroy the handler.
     class handler {
     public:
         using allocator_type = frame_allocator<void>;
         using cancellation_slot_type = typename traits::cancellation_slot;
-        using executor_type = executor;
+        using executor_type = Executor;
 
-        explicit handler(asio_awaiter& owner) : owner_(&owner), executor_(*owner.executor_) {}
+        explicit handler(std::shared_ptr<operation> started)
+            : operation_(std::move(started)), executor_(operation_->executor) {}
+
+        handler(handler&&) noexcept = default;
+
+        ~handler() {
+            if (operation_ != nullptr) {
+                operation_->finish(nullptr);
+            }
+        }
 
         [[nodiscard]] allocator_type get_allocator() const noexcept { return {}; }
 
         [[nodiscard]] executor_type get_executor() const noexcept { return executor_; }
 
         [[nodiscard]] cancellation_slot_type get_cancellation_slot() const noexcept {
-            return owner_ != nullptr ? owner_->cancellation_.slot() : cancellation_slot_type();
+            return operation_ != nullptr ? operation_->cancellation.slot() : cancellation_slot_type();
         }
 
         void operator()(Results... results) {
-            const reference owner = std::move(owner_);
-            owner->results_.emplace(std::move(results)...);
+            result_tuple values(std::move(results)...);
+            operation_->finish(&values);
         }
 
     private:
-        reference owner_;
+        std::shared_ptr<operation> operation_;
         executor_type executor_;
     };
 
@@ -236,7 +289,7 @@ private:
         return error;
     }
 
-    static auto unpack(std::tuple<std::decay_t<Results>...> results) {
+    static auto unpack(result_tuple results) {
         return std::apply([](auto... values) { return give(std::move(values)...); }, std::move(results));
     }
 
@@ -274,27 +327,15 @@ private:
         return {std::move(first), std::move(second), std::move(rest)...};
     }
 
-    void emit_cancellation() noexcept {
-        // A handler that was called or dropped has released its reference.
-        if (references_ > 1) {
-            cancellation_.emit(traits::cancellation_type::terminal);
-        }
-    }
-
     static void stop(waitable& self) noexcept {
-        auto& here = static_cast<asio_awaiter&>(self);
-        int count = here.references_;
-        do {
-            if (count == 0) {
-                return;
-            }
-        } while (!here.references_.compare_exchange_weak(count, count + 1));
-        reference held(&here);
-        if constexpr (std::is_same_v<executor, loop_executor<Context>>) {
-            here.emit_cancellation();
+        const std::shared_ptr<operation> running = static_cast<asio_awaiter&>(self).operation_.lock();
+        if (running == nullptr) {
+            return;
+        }
+        if constexpr (runs_on_loop) {
+            running->cancel();
         } else {
-            const executor target = *here.executor_;
-            traits::post(target, [owner = std::move(held)] { owner->emit_cancellation(); });
+            traits::post(running->executor, [running] { running->cancel(); });
         }
     }
 
@@ -304,26 +345,41 @@ private:
         here.waiting_.resume();
     }
 
+    Executor executor_;
     Initiation initiation_;
     Arguments arguments_;
-    std::optional<executor> executor_;
-    typename traits::cancellation_signal cancellation_;
-    std::optional<std::tuple<std::decay_t<Results>...>> results_;
+    std::weak_ptr<operation> operation_;
+    std::optional<result_tuple> results_;
     strand* strand_ = nullptr;
     std::coroutine_handle<> waiting_;
-    // Counts await_suspend(), the handler and a pending cancellation. The task resumes when all three have ended.
-    std::atomic<int> references_{0};
 };
 
-/// The base of Asio's async_result for use_task.
+/// Returns the executor for the steps of an operation: the one that is bound to the token, or else the task's loop. But
+/// the coroutine of asio::co_spawn stays on its own executor, and Asio does not always send a cancellation there.
+template <class Context, class... Results>
+auto executor_of_steps(const auto& initiation, const auto& token) {
+    using first_result = std::tuple_element_t<0, std::tuple<Results..., void>>;
+    if constexpr (requires { token.get_executor(); }) {
+        return token.get_executor();
+    } else if constexpr (std::is_same_v<first_result, std::exception_ptr> &&
+                         requires { initiation.get_executor(); }) {
+        return initiation.get_executor();
+    } else {
+        return loop_executor<Context>();
+    }
+}
+
+/// The base of Asio's async_result for use_task, and for use_task with a bound executor.
 template <class Context, class... Results>
 class task_result {
 public:
-    template <class Initiation, class... Arguments>
-    static auto initiate(Initiation&& initiation, use_task_t, Arguments&&... arguments) {
-        using stored_arguments = std::tuple<std::decay_t<Arguments>...>;
-        return asio_awaiter<Context, std::decay_t<Initiation>, stored_arguments, Results...>(
-            std::forward<Initiation>(initiation), stored_arguments(std::forward<Arguments>(arguments)...));
+    template <class Initiation, class Token, class... Arguments>
+    static auto initiate(Initiation&& initiation, const Token& token, Arguments&&... arguments)
+        -> asio_awaiter<Context, decltype(executor_of_steps<Context, Results...>(initiation, token)),
+                        std::decay_t<Initiation>, std::tuple<std::decay_t<Arguments>...>, Results...> {
+        auto executor = executor_of_steps<Context, Results...>(initiation, token);
+        return {std::move(executor), std::forward<Initiation>(initiation),
+                std::tuple<std::decay_t<Arguments>...>(std::forward<Arguments>(arguments)...)};
     }
 };
 

@@ -166,11 +166,11 @@ public:
 
     /// Returns the io_context that hosts a loop. Throws errc::not_supported if there is none of this type.
     [[nodiscard]] static Context& context_of(loop& guest) {
-        auto* const found = dynamic_cast<basic_reactor*>(reactor_of(guest));
-        if (found == nullptr) {
-            throw_not_hosted(traits::context_name);
-        }
-        return found->context_;
+        return *static_cast<Context*>(hosting_context(guest, traits::context_name));
+    }
+
+    [[nodiscard]] void* context_if(std::string_view name) const noexcept override {
+        return name == traits::context_name ? &context_ : nullptr;
     }
 
     void bind(reactor_events& events) noexcept override { state_->events = &events; }

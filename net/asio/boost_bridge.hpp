@@ -12,6 +12,7 @@
 #include <boost/asio/associated_cancellation_slot.hpp>
 #include <boost/asio/associated_executor.hpp>
 #include <boost/asio/async_result.hpp>
+#include <boost/asio/bind_executor.hpp>
 #include <boost/asio/execution/blocking.hpp>
 
 #include <utility>
@@ -37,15 +38,15 @@ inline namespace boost_asio {
 /// The signature is `void(std::exception_ptr)` or `void(std::exception_ptr, T)`. `T` must be default-constructible.
 template <class T, class Token>
 auto co_spawn(loop& guest, task<T> work, Token&& token) {
+    const auto host = boost_asio::asio_context(guest).get_executor();
+    const auto start = [&guest, host](auto handler, task<T> started) {
+        const auto executor = boost::asio::get_associated_executor(handler, host);
+        const auto slot = boost::asio::get_associated_cancellation_slot(handler);
+        detail::spawn_for_handler<boost::asio::io_context>(guest, std::move(started), std::move(handler),
+                                                           executor, slot);
+    };
     return boost::asio::async_initiate<Token, typename detail::spawn_signature<T>::type>(
-        [&guest](auto handler, task<T> started) {
-            const auto executor =
-                boost::asio::get_associated_executor(handler, boost_asio::asio_context(guest).get_executor());
-            const auto slot = boost::asio::get_associated_cancellation_slot(handler);
-            detail::spawn_for_handler<boost::asio::io_context>(guest, std::move(started), std::move(handler),
-                                                               executor, slot);
-        },
-        token, std::move(work));
+        detail::initiation_on(host, start), token, std::move(work));
 }
 
 } // namespace boost_asio
@@ -53,4 +54,9 @@ auto co_spawn(loop& guest, task<T> work, Token&& token) {
 
 template <class... Results>
 class boost::asio::async_result<phoenix::net::use_task_t, void(Results...)>
+    : public phoenix::net::detail::task_result<boost::asio::io_context, Results...> {};
+
+template <class Executor, class... Results>
+class boost::asio::async_result<boost::asio::executor_binder<phoenix::net::use_task_t, Executor>,
+                                void(Results...)>
     : public phoenix::net::detail::task_result<boost::asio::io_context, Results...> {};

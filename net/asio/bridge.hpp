@@ -32,6 +32,7 @@
 #include <asio/associated_cancellation_slot.hpp>
 #include <asio/associated_executor.hpp>
 #include <asio/async_result.hpp>
+#include <asio/bind_executor.hpp>
 #include <asio/execution/blocking.hpp>
 
 #include <utility>
@@ -55,15 +56,15 @@ inline namespace standalone_asio {
 /// The signature is `void(std::exception_ptr)` or `void(std::exception_ptr, T)`. `T` must be default-constructible.
 template <class T, class Token>
 auto co_spawn(loop& guest, task<T> work, Token&& token) {
+    const auto host = standalone_asio::asio_context(guest).get_executor();
+    const auto start = [&guest, host](auto handler, task<T> started) {
+        const auto executor = asio::get_associated_executor(handler, host);
+        const auto slot = asio::get_associated_cancellation_slot(handler);
+        detail::spawn_for_handler<asio::io_context>(guest, std::move(started), std::move(handler), executor,
+                                                    slot);
+    };
     return asio::async_initiate<Token, typename detail::spawn_signature<T>::type>(
-        [&guest](auto handler, task<T> started) {
-            const auto executor =
-                asio::get_associated_executor(handler, standalone_asio::asio_context(guest).get_executor());
-            const auto slot = asio::get_associated_cancellation_slot(handler);
-            detail::spawn_for_handler<asio::io_context>(guest, std::move(started), std::move(handler),
-                                                        executor, slot);
-        },
-        token, std::move(work));
+        detail::initiation_on(host, start), token, std::move(work));
 }
 
 } // namespace standalone_asio
@@ -71,4 +72,8 @@ auto co_spawn(loop& guest, task<T> work, Token&& token) {
 
 template <class... Results>
 class asio::async_result<phoenix::net::use_task_t, void(Results...)>
+    : public phoenix::net::detail::task_result<asio::io_context, Results...> {};
+
+template <class Executor, class... Results>
+class asio::async_result<asio::executor_binder<phoenix::net::use_task_t, Executor>, void(Results...)>
     : public phoenix::net::detail::task_result<asio::io_context, Results...> {};

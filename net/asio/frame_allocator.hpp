@@ -15,7 +15,7 @@ public:
     frame_allocator() noexcept = default;
 
     template <class U>
-    explicit frame_allocator(const frame_allocator<U>&) noexcept {}
+    frame_allocator(const frame_allocator<U>&) noexcept {} // implicit, for any_completion_handler
 
     [[nodiscard]] T* allocate(std::size_t count) {
         return static_cast<T*>(frame_allocate(count * sizeof(T)));

@@ -289,14 +289,15 @@ std::unique_ptr<driver> make_reactor_driver(std::unique_ptr<reactor> backend) {
     return std::make_unique<asio_driver>(std::move(backend));
 }
 
-reactor* reactor_of(loop& guest) noexcept {
+void* hosting_context(loop& guest, std::string_view name) {
     auto* const found = dynamic_cast<asio_driver*>(&guest.backend());
-    return found != nullptr ? &found->backend() : nullptr;
-}
-
-void throw_not_hosted(std::string_view expected) {
-    throw_error(errc::not_supported, "expected a loop inside the program's " + std::string(expected) +
-                                         ": create the loop from make_asio_driver(context)");
+    void* const context =
+        found != nullptr && found->capabilities().hosted ? found->backend().context_if(name) : nullptr;
+    if (context == nullptr) {
+        throw_error(errc::not_supported, "expected a loop inside the program's " + std::string(name) +
+                                             ": create the loop from make_asio_driver(context)");
+    }
+    return context;
 }
 
 } // namespace phoenix::net::detail

@@ -64,6 +64,9 @@ public:
     /// False if the io_context belongs to the program.
     [[nodiscard]] virtual bool owns_context() const noexcept = 0;
 
+    /// Returns the io_context if its type has this name, or else null.
+    [[nodiscard]] virtual void* context_if(std::string_view name) const noexcept = 0;
+
     /// Both are thread-safe.
     [[nodiscard]] virtual bool runs_in_this_thread() const noexcept = 0;
     [[nodiscard]] virtual bool is_stopped() const noexcept = 0;
@@ -86,10 +89,7 @@ public:
 /// Creates a driver with its own io_context, from the library's private copy of Asio.
 [[nodiscard]] std::unique_ptr<driver> make_private_asio_driver();
 
-/// Returns null unless the loop uses the Asio driver.
-[[nodiscard]] reactor* reactor_of(loop& guest) noexcept;
-
-/// Throws errc::not_supported, because a loop does not run in an io_context of the type `expected`.
-[[noreturn]] void throw_not_hosted(std::string_view expected);
+/// Returns the program's io_context that hosts a loop. Throws errc::not_supported if there is none of the type `name`.
+[[nodiscard]] void* hosting_context(loop& guest, std::string_view name);
 
 } // namespace phoenix::net::detail

@@ -1,5 +1,6 @@
 #include <phoenix/net/core/foreign_awaiter.hpp>
 
+#include <phoenix/net/core/remote_queue.hpp>
 #include <phoenix/net/error.hpp>
 #include <phoenix/net/loop.hpp>
 
@@ -15,7 +16,7 @@ relay::coroutine empty_coroutine() {
 
 relay::promise::~promise() {
     if (owner_ != nullptr) {
-        current_strand().owner().make_ready_from_any_thread(*owner_);
+        current_strand().owner().remote_ready()->push(*owner_);
     }
 }
 

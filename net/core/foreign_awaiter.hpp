@@ -103,6 +103,24 @@ using awaiter_of = decltype(detail::get_awaiter(std::declval<T>()));
 template <class T>
 concept foreign_awaitable = requires(awaiter_of<T>& awaiter) { awaiter.await_suspend(relay::handle()); };
 
+/// Calls any of the three forms of await_suspend. Returns false if the coroutine is to continue at once.
+template <class Awaiter, class Handle>
+[[nodiscard, gnu::always_inline]] inline bool suspend_on(Awaiter& awaiter, Handle handle) {
+    using result = decltype(awaiter.await_suspend(Handle()));
+    if constexpr (std::is_same_v<result, bool>) {
+        return awaiter.await_suspend(Handle(handle));
+    } else if constexpr (std::is_void_v<result>) {
+        awaiter.await_suspend(Handle(handle));
+    } else {
+        const std::coroutine_handle<> next = awaiter.await_suspend(Handle(handle));
+        if (next == handle) {
+            return false;
+        }
+        next.resume();
+    }
+    return true;
+}
+
 template <class T>
 class foreign_awaiter {
 public:
@@ -114,7 +132,7 @@ public:
     [[nodiscard]] bool await_suspend(std::coroutine_handle<Promise> awaiting) {
         const relay::handle handle = relay_.open(awaiting.promise().current_strand(), awaiting);
         try {
-            if (suspend(handle)) {
+            if (suspend_on(awaiter_, handle)) {
                 return true;
             }
         } catch (...) {
@@ -131,18 +149,6 @@ public:
     }
 
 private:
-    [[nodiscard]] bool suspend(relay::handle handle) {
-        using result = decltype(awaiter_.await_suspend(relay::handle()));
-        if constexpr (std::is_same_v<result, bool>) {
-            return awaiter_.await_suspend(std::move(handle));
-        } else if constexpr (std::is_void_v<result>) {
-            awaiter_.await_suspend(std::move(handle));
-        } else {
-            awaiter_.await_suspend(std::move(handle)).resume();
-        }
-        return true;
-    }
-
     awaiter_of<T> awaiter_;
     relay relay_;
 };
@@ -159,13 +165,7 @@ public:
 
     template <task_promise Promise>
     [[nodiscard, gnu::always_inline]] bool await_suspend(std::coroutine_handle<Promise> awaiting) const {
-        using result = decltype(awaiter_.await_suspend(awaiting));
-        if constexpr (std::is_void_v<result>) {
-            awaiter_.await_suspend(awaiting);
-            return true;
-        } else {
-            return awaiter_.await_suspend(awaiting);
-        }
+        return suspend_on(awaiter_, awaiting);
     }
 
     [[gnu::always_inline]] decltype(auto) await_resume() const { return awaiter_.await_resume(); }

@@ -1,10 +1,7 @@
-// Intrusive queues of the functions that a loop is to run.
+// An intrusive queue of the functions that a loop is to run.
 #pragma once
 
 #include <phoenix/config.hpp>
-
-#include <atomic>
-#include <utility>
 
 namespace phoenix::net {
 
@@ -25,7 +22,6 @@ protected:
 
 private:
     friend class run_queue;
-    friend class concurrent_run_queue;
 
     runnable* next_ = nullptr;
     function run_;
@@ -68,33 +64,6 @@ public:
 private:
     runnable* head_ = nullptr;
     runnable** tail_ = &head_;
-};
-
-/// A run_queue with many producers and one consumer. Its accesses are sequentially consistent.
-class concurrent_run_queue {
-public:
-    [[nodiscard]] bool empty() const noexcept { return newest_.load() == nullptr; }
-
-    void push(runnable& item) noexcept {
-        runnable* newest = newest_.load();
-        do {
-            item.next_ = newest;
-        } while (!newest_.compare_exchange_weak(newest, &item));
-    }
-
-    /// Appends all items to `target`, the oldest first.
-    void move_to(run_queue& target) noexcept {
-        run_queue ordered;
-        for (runnable* item = newest_.exchange(nullptr); item != nullptr;) {
-            ordered.push_front(*std::exchange(item, item->next_));
-        }
-        while (!ordered.empty()) {
-            target.push(ordered.pop());
-        }
-    }
-
-private:
-    std::atomic<runnable*> newest_{nullptr};
 };
 
 } // namespace phoenix::net

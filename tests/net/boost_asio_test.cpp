@@ -3,10 +3,12 @@
 
 #include "conformance/hosted_world.hpp"
 
+#include <boost/asio/any_completion_handler.hpp>
 #include <boost/asio/awaitable.hpp>
 #include <boost/asio/bind_cancellation_slot.hpp>
 #include <boost/asio/cancellation_signal.hpp>
 #include <boost/asio/co_spawn.hpp>
+#include <boost/asio/deferred.hpp>
 #include <boost/asio/detached.hpp>
 #include <boost/asio/executor_work_guard.hpp>
 #include <boost/asio/io_context.hpp>
@@ -25,6 +27,25 @@ namespace asio = boost::asio;
 
 #define BRIDGE_SUITE boost_bridge_test
 #include "bridge_cases.hpp"
+
+// Asio 1.22 lacks these features.
+BOOST_AUTO_TEST_SUITE(boost_bridge_test)
+
+BOOST_AUTO_TEST_CASE(a_task_awaits_deferred_operations_and_those_that_erase_their_handler) {
+    asio::thread_pool pool(1);
+    net::loop l;
+    const auto erase = [&](asio::any_completion_handler<void()> handler) {
+        asio::post(pool, std::move(handler));
+    };
+    BOOST_CHECK_NO_THROW(l.run(await_custom(erase)));
+    const auto await_deferred = [](asio::thread_pool& target) -> net::task<pid_t> {
+        auto operation = asio::co_spawn(target, thread_of_coroutine(), asio::deferred);
+        co_return co_await std::move(operation)(net::use_task);
+    };
+    BOOST_TEST(l.run(await_deferred(pool)) != ::gettid());
+}
+
+BOOST_AUTO_TEST_SUITE_END()
 
 namespace phoenix::net::conformance {
 

@@ -14,6 +14,7 @@
 
 #include <chrono>
 #include <exception>
+#include <functional>
 #include <future>
 #include <memory>
 #include <stdexcept>
@@ -488,6 +489,57 @@ BOOST_AUTO_TEST_CASE(destroying_a_thread_pool_cancels_the_task_that_awaits_it) {
     pool.reset();
     here.context.run();
     BOOST_TEST(is_canceled(seen));
+}
+
+namespace {
+
+/// Awaits an operation that `initiate(handler)` starts.
+template <class Initiate, class Token = net::use_task_t>
+net::task<> await_custom(Initiate initiate, Token token = Token()) {
+    co_await asio::async_initiate<Token, void()>(initiate, token);
+}
+
+} // namespace
+
+BOOST_AUTO_TEST_CASE(the_executor_of_an_operation_may_outlive_the_loop) {
+    std::function<void()> post_late;
+    bool ran = false;
+    std::make_unique<net::loop>()->run(await_custom([&](auto handler) {
+        post_late = [&ran, executor = handler.get_executor()] {
+            asio::post(executor, [&ran] { ran = true; });
+        };
+        handler();
+    }));
+    post_late();
+    BOOST_TEST(!ran);
+}
+
+BOOST_AUTO_TEST_CASE(a_bound_executor_gets_the_cancellation_and_need_not_run_it_if_the_operation_ends) {
+    for (const bool executor_runs : {true, false}) {
+        asio::io_context other;
+        host here;
+        std::function<void()> complete;
+        bool was_canceled = false;
+        const auto initiate = [&](auto handler) {
+            asio::get_associated_cancellation_slot(handler).assign([&](auto) { was_canceled = true; });
+            complete = [kept = std::make_shared<decltype(handler)>(std::move(handler))] {
+                (*kept)();
+            };
+        };
+        here.guest.spawn(await_custom(initiate, asio::bind_executor(other, net::use_task)));
+        here.context.poll();
+        here.guest.stop();
+        here.context.poll();
+        BOOST_TEST(!was_canceled);
+        if (executor_runs) {
+            other.poll();
+        }
+        complete();
+        here.context.poll();
+        BOOST_TEST(here.guest.is_at_rest());
+        other.poll();
+        BOOST_TEST(was_canceled == executor_runs);
+    }
 }
 
 BOOST_AUTO_TEST_SUITE_END()

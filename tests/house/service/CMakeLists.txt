@@ -2,6 +2,14 @@
 cmake_minimum_required(VERSION 3.25)
 project(service LANGUAGES CXX)
 set(CMAKE_EXPORT_COMPILE_COMMANDS ON)
+
+set(CMAKE_DISABLE_FIND_PACKAGE_ZLIB ON)
+find_package(phoenix QUIET)
+if(phoenix_FOUND OR CMAKE_MODULE_PATH)
+  message(FATAL_ERROR "expected a search without zlib to fail, and to leave no module path: ${CMAKE_MODULE_PATH}")
+endif()
+unset(CMAKE_DISABLE_FIND_PACKAGE_ZLIB)
+
 find_package(phoenix REQUIRED)
 find_path(SERVICE_ASIO asio.hpp REQUIRED)
 find_path(SERVICE_BOOST boost/asio.hpp REQUIRED)
