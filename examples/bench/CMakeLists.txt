@@ -6,7 +6,7 @@ add_library(example_bench STATIC ${sources})
 phoenix_embed_page(example_bench page page.css page.html words.js model.js drawing.js latency.js course.js controls.js)
 target_include_directories(example_bench PUBLIC "${PROJECT_SOURCE_DIR}/examples" PRIVATE "${CMAKE_CURRENT_SOURCE_DIR}")
 target_link_libraries(example_bench PUBLIC phoenix::replication example_resp_client Boost::headers
-  PRIVATE phoenix_warnings CLI11::CLI11)
+  PRIVATE phoenix_warnings example_resp CLI11::CLI11)
 set_source_files_properties(json.cpp PROPERTIES SKIP_UNITY_BUILD_INCLUSION ON)
 add_executable(example_phoenix_bench phoenix_bench.cpp)
 set_target_properties(example_phoenix_bench PROPERTIES OUTPUT_NAME phoenix-bench)

@@ -9,6 +9,7 @@
 
 #include "clock_difference.hpp"
 #include "peer_node.hpp"
+#include "random_values.hpp"
 #include "schedule.hpp"
 #include "workloads.hpp"
 
@@ -32,8 +33,8 @@ struct write_record {
     std::uint64_t number = 0; ///< counts the writes to this object
     std::int64_t due_ns = 0;  ///< the server's steady clock at the time when the write was due
 
-    [[nodiscard]] std::string to_value(std::size_t bytes) const {
-        std::string value(std::max(bytes, sizeof *this), ' ');
+    [[nodiscard]] std::string to_value(random_values& values, std::size_t bytes) const {
+        std::string value = values.next(std::max(bytes, sizeof *this));
         std::memcpy(value.data(), this, sizeof *this);
         return value;
     }
@@ -53,11 +54,12 @@ struct write_record {
 class writer {
 public:
     writer(server_run& run, replication::node& self, std::uint64_t number)
-        : run_(run), self_(self), object_(self.open<text_register>(std::to_string(number))) {}
+        : run_(run), self_(self), object_(self.open<text_register>(std::to_string(number))),
+          values_(run.here.random()) {}
 
     void write(net::monotonic_time due) {
         const std::string value =
-            write_record{written_++, due.time_since_epoch().count()}.to_value(run_.wanted.bytes);
+            write_record{written_++, due.time_since_epoch().count()}.to_value(values_, run_.wanted.bytes);
         object_.change([&](auto& state, auto& me) { return state.set(me, value, self_.stamp()); });
     }
 
@@ -65,6 +67,7 @@ private:
     server_run& run_;
     replication::node& self_;
     replication::object<text_register> object_;
+    random_values values_;
     std::uint64_t written_ = 0;
 };
 
@@ -190,6 +193,8 @@ public:
             .summary = "from a write at one node until it is visible at the other",
             .unit = "writes",
             .worker = "writer",
+            .remark = "Each value starts with 16 bytes of sequence number and time. In a closed loop, "
+                      "batches are not paced.",
         };
         return made;
     }

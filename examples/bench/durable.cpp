@@ -5,6 +5,7 @@
 #include <phoenix/net/with_scope.hpp>
 
 #include "peer_node.hpp"
+#include "random_values.hpp"
 #include "schedule.hpp"
 #include "workloads.hpp"
 
@@ -34,11 +35,12 @@ constexpr net::nanoseconds patience = 1min;
 }
 
 net::task<> write_durably(client_run* run, replication::node* self, std::uint64_t number) {
-    const std::string value(run->wanted.bytes, 'x');
+    random_values values(run->here.random());
     auto object = self->open<text_register>(std::to_string(number));
     const bool is_open_loop = run->wanted.rate > 0;
     const schedule times(run->wanted, number, run->now());
     for (std::uint64_t written = 0;; ++written) {
+        const std::string value = values.next(run->wanted.bytes);
         const net::monotonic_time due = is_open_loop ? times.due(written) : run->now();
         if (run->now() < due) {
             co_await net::sleep_until(due);

@@ -9,6 +9,7 @@
 #include <phoenix/replication/node_status.hpp>
 
 #include "peer_node.hpp"
+#include "random_values.hpp"
 #include "workloads.hpp"
 
 #include <algorithm>
@@ -52,8 +53,9 @@ void for_moved(const plan& wanted, std::uint64_t round, Use&& use) {
 // --- The server
 
 void change_objects(const server_run& run, replication::node& self, std::uint64_t round) {
-    const std::string value(run.wanted.bytes, static_cast<char>('a' + round % 26));
+    random_values values(run.here.random());
     for_moved(run.wanted, round, [&](const std::string& key) {
+        const std::string value = values.next(run.wanted.bytes);
         self.open<text_register>(key).change(
             [&](auto& state, auto& me) { return state.set(me, value, self.stamp()); });
     });
@@ -142,6 +144,7 @@ public:
         traits_.name = name;
         traits_.summary = summary;
         traits_.unit = "objects";
+        traits_.remark = "Periodic comparisons are off.";
         traits_.default_omit_s = 0;
         traits_.receives_objects = true;
         traits_.parallel_max = 1;

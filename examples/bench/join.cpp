@@ -55,6 +55,7 @@ public:
             .name = "join",
             .summary = "a new node receives all objects of another one",
             .unit = "objects",
+            .remark = "The delta buffer is reduced, so that each new node needs a state transfer.",
             .default_omit_s = 0,
             .receives_objects = true,
             .parallel_max = 1,

@@ -11,7 +11,7 @@ foreach file : ['page.css', 'page.html', 'words.js', 'model.js', 'drawing.js', '
 endforeach
 bench_sources += configure_file(input: 'page/page.cpp.in', output: 'bench_page.cpp', configuration: page)
 example_bench = static_library('example_bench', bench_sources,
-  dependencies: [phoenix_replication_dep, example_resp_client_dep, boost_headers, dependency('CLI11')])
+  dependencies: [example_resp_dep, example_resp_client_dep, boost_headers, dependency('CLI11')])
 example_bench_dep = declare_dependency(link_with: example_bench, include_directories: include_directories('..'),
-  dependencies: [phoenix_replication_dep, example_resp_client_dep, boost_headers])
+  dependencies: [example_resp_dep, example_resp_client_dep, boost_headers])
 phoenix_bench = executable('phoenix-bench', 'phoenix_bench.cpp', dependencies: example_bench_dep, install: true)

@@ -11,6 +11,7 @@
 
 #include <CLI/CLI.hpp>
 #include <resp/command_line.hpp>
+#include <resp/link_flags.hpp>
 #include <resp/number_options.hpp>
 
 namespace bench {
@@ -28,6 +29,7 @@ struct given_options {
     std::optional<std::uint64_t> bytes;
     double rate = 0;
     std::string driver = "auto";
+    std::string frame_authentication = "preferred";
     bool is_server = false;
 };
 
@@ -90,6 +92,19 @@ void add_options(CLI::App& app, given_options& given, command& made) {
         ->capture_default_str();
 }
 
+void add_link_options(CLI::App& app, given_options& given, command& made) {
+    app.add_option(
+           "--frame-authentication", given.frame_authentication,
+           "Protects the link between the nodes if it has no TLS; preferred and required both turn it on")
+        ->check(CLI::IsMember({"off", "preferred", "required"}))
+        ->excludes("--server")
+        ->capture_default_str();
+    app.add_option("--compression", made.wanted.links.compression,
+                   "How the link between the nodes is compressed: auto, none, zlib, lz4, snappy or zstd")
+        ->excludes("--server")
+        ->capture_default_str();
+}
+
 void add_redis_options(CLI::App& app, command& made) {
     constexpr const char* group = "Options of resp";
     app.add_option(
@@ -99,7 +114,7 @@ void add_redis_options(CLI::App& app, command& made) {
            "and \"GET __key__\".\n"
            "__key__ is one of -n random keys, the same for all requests of a turn. These keys begin with "
            "phoenix-bench: and are deleted after the test.\n"
-           "__data__ is a value of -l bytes, and __rand_int__ a random number below -n")
+           "__data__ is a new value of -l random bytes, and __rand_int__ a random number below -n")
         ->type_name("TEXT")
         ->allow_extra_args(false)
         ->group(group);
@@ -151,6 +166,8 @@ parsed_command parse_command(int argc, char** argv) {
     command made;
     given_options given;
     add_options(app, given, made);
+    add_link_options(app, given, made);
+    resp::link_flags certificate(app, "--node", "the certificate of this side's node");
     add_redis_options(app, made);
     add_subcommands(app, made);
     try {
@@ -184,6 +201,9 @@ parsed_command parse_command(int argc, char** argv) {
                                  ": expected a host without a port, found '" + made.host +
                                  "'; set the port with --port");
     }
+    made.wanted.credentials = certificate.read(/*has_secret=*/true, "").credentials;
+    made.wanted.links.uses_tls = !given.is_server && !made.wanted.credentials.identities.empty();
+    made.wanted.links.authenticates_frames = given.frame_authentication != "off";
     complete(made, given);
     return {made, std::nullopt};
 }

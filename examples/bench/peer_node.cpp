@@ -5,6 +5,7 @@
 #include <phoenix/replication/node_status.hpp>
 
 #include "control.hpp"
+#include "random_values.hpp"
 
 #include <boost/json/value_to.hpp>
 
@@ -19,13 +20,21 @@ namespace bench {
 
 namespace {
 
-replication::node_options node_with(std::uint64_t id, std::string secret) {
+replication::node_options node_with(std::uint64_t id, std::string secret, const plan& wanted,
+                                    const net::tls_credentials& credentials) {
     replication::node_options how;
     how.id = id;
     how.cluster = "phoenix-bench";
     how.secret = std::move(secret);
-    // The figures describe the protocols themselves. `scripts/bench tls` measures the cost of protecting links.
-    how.security.frames = replication::frame_authentication::off;
+    // The output states the protection, so the link must not fall back to a weaker one.
+    how.security.frames = wanted.links.authenticates_frames ? replication::frame_authentication::required
+                                                            : replication::frame_authentication::off;
+    if (wanted.links.uses_tls) {
+        how.security.tls = replication::tls_mode::required;
+        how.security.credentials = credentials;
+    }
+    how.session.compression =
+        replication::link_compression_of(wanted.links.compression).value_or(how.session.compression);
     how.software = "phoenix-bench " PHOENIX_VERSION_STRING;
     // The data is not needed after the test, so the node does not wait for a peer to take it over.
     how.life.handover_max = std::chrono::milliseconds(1);
@@ -41,7 +50,7 @@ replication::type_registry node_types() {
 }
 
 replication::node_options server_node(const server_run& run) {
-    replication::node_options how = node_with(1, run.secret);
+    replication::node_options how = node_with(1, run.secret, run.wanted, run.credentials);
     how.listen = run.listens.with_port(static_cast<std::uint16_t>(run.listens.port() + 1));
     return how;
 }
@@ -49,15 +58,17 @@ replication::node_options server_node(const server_run& run) {
 replication::node_options client_node(const client_run& run) {
     const auto& server = dynamic_cast<const controlled_server&>(run.server);
     replication::node_options how =
-        node_with(2, boost::json::value_to<std::string>(server.hello().at("connection")));
+        node_with(2, boost::json::value_to<std::string>(server.hello().at("connection")), run.wanted,
+                  run.wanted.credentials);
     const net::endpoint control = server.peer();
     how.peers = {control.with_port(static_cast<std::uint16_t>(control.port() + 1)).to_string()};
     return how;
 }
 
 net::task<> create_objects(const server_run* run, replication::node* self) {
-    const std::string value(run->wanted.bytes, 'x');
+    random_values values(run->here.random());
     for (std::uint64_t number = 0; number < run->wanted.objects; ++number) {
+        const std::string value = values.next(run->wanted.bytes);
         self->open<text_register>(std::to_string(number)).change([&](auto& state, auto& me) {
             return state.set(me, value, self->stamp());
         });
@@ -72,8 +83,11 @@ net::task<> catch_up_with_server(replication::node* self) {
     co_await self->caught_up();
     const replication::node_status now = self->status();
     if (now.links.empty()) {
-        throw std::runtime_error("no link to the server's node at " + now.targets.at(0).address +
-                                 ": check that no firewall blocks this port (the value of --port plus 1)");
+        const replication::target_status& server = now.targets.at(0);
+        throw std::runtime_error(
+            "no link to the server's node at " + server.address +
+            ": check that no firewall blocks this port (the value of --port plus 1)" +
+            (server.failure.empty() ? "" : "; the last attempt failed: " + server.failure));
     }
 }
 

@@ -65,7 +65,7 @@ net::task<> serve_tests(const command* wanted) {
     }
     std::cout << "phoenix-bench " PHOENIX_VERSION_STRING " listens at " << door->local_endpoint().to_string()
               << std::endl;
-    test_server tests(here, door->local_endpoint(), std::cout, boot_id());
+    test_server tests(here, door->local_endpoint(), std::cout, boot_id(), wanted->wanted.credentials);
     const auto talk = std::bind_front(&test_server::talk, &tests);
     co_await net::serve(*door, talk);
 }

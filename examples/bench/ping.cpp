@@ -2,6 +2,7 @@
 #include <phoenix/net/with_scope.hpp>
 
 #include "exchange.hpp"
+#include "random_values.hpp"
 #include "workloads.hpp"
 
 #include <vector>
@@ -12,7 +13,7 @@ namespace {
 
 class pings final : public requests {
 public:
-    explicit pings(std::uint64_t bytes) : message_(bytes) {}
+    explicit pings(std::uint64_t bytes) : message_(bytes) { random_values(0).fill(message_); }
 
     [[nodiscard]] std::span<const std::byte> next() override { return message_; }
 

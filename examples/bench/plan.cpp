@@ -1,6 +1,7 @@
 #include "plan.hpp"
 
 #include <phoenix/config.hpp>
+#include <phoenix/replication/session/link_compression.hpp>
 
 #include "text.hpp"
 
@@ -44,6 +45,11 @@ plan read_fields(const boost::json::object& from) {
         made.rate = from.at("rate").to_number<double>();
         made.objects = from.at("objects").to_number<std::uint64_t>();
         made.pipeline = from.at("pipeline").to_number<std::uint64_t>();
+        if (made.has_nodes()) {
+            made.links = {.uses_tls = from.at("tls").as_bool(),
+                          .authenticates_frames = from.at("frame_authentication").as_bool(),
+                          .compression = boost::json::value_to<std::string>(from.at("compression"))};
+        }
     } catch (const std::exception& e) {
         throw std::runtime_error("expected a test as phoenix-bench " PHOENIX_VERSION_STRING
                                  " describes it, found one with a missing or invalid field (" +
@@ -73,7 +79,14 @@ void plan::validate() const {
     expect(pipeline >= 1 && pipeline <= pipeline_max, "--pipeline", "1 to 10,000", count(pipeline));
     expect(pipeline == 1 || workload == "ping" || workload == "resp", "--pipeline",
            "the workload ping or resp", workload);
-    expect(!login.uses_tls || workload == "resp", "--tls", "the workload resp", workload);
+    expect(!login.uses_tls || workload == "resp", "--tls",
+           has_nodes() ? "the workload resp (nodes use TLS with --node-certificate)" : "the workload resp",
+           workload);
+    expect(has_nodes() || links == link_settings(),
+           "--node-certificate, --frame-authentication and --compression",
+           "a workload with nodes, such as delta", workload);
+    expect(phoenix::replication::link_compression_of(links.compression).has_value(), "--compression",
+           "auto, none, zlib, lz4, snappy or zstd", printable(links.compression));
     expect(pipeline == 1 || !is_open_loop(), "--pipeline", "no --rate", short_number(rate) + " per second");
 }
 
@@ -83,6 +96,11 @@ boost::json::object plan::to_json() const {
                              {"objects", objects},   {"pipeline", pipeline}};
     if (workload == "resp") {
         made["commands"] = boost::json::value_from(commands);
+    }
+    if (has_nodes()) {
+        made["tls"] = links.uses_tls;
+        made["frame_authentication"] = links.authenticates_frames && !links.uses_tls;
+        made["compression"] = links.compression;
     }
     if (login.uses_tls) {
         made["tls"] = true;

@@ -1,6 +1,8 @@
 // The settings of a test, which the client sends to the server.
 #pragma once
 
+#include <phoenix/net/tls/credentials.hpp>
+
 #include <boost/json/object.hpp>
 
 #include <cstdint>
@@ -10,6 +12,17 @@
 #include <resp_client/login_options.hpp>
 
 namespace bench {
+
+/// The settings of the link between the two nodes. The defaults are those of the library.
+struct link_settings {
+    bool uses_tls = false;
+    /// Ignored with TLS.
+    bool authenticates_frames = true;
+    /// A name that replication::link_compression_of() accepts.
+    std::string compression = "auto";
+
+    [[nodiscard]] bool operator==(const link_settings&) const = default;
+};
 
 struct plan {
     std::string workload = "ping";
@@ -32,6 +45,14 @@ struct plan {
     std::vector<std::string> commands = {"SET __key__ __data__", "GET __key__"};
     /// For a Redis-compatible server. Results may be published, so to_json() says only whether TLS is used.
     resp_client::login_options login = {.user = ""};
+    link_settings links = {};
+    /// The certificate of this side's node. It is not part of to_json().
+    phoenix::net::tls_credentials credentials = {};
+
+    /// Returns true if the workload runs a Phoenix node on each side.
+    [[nodiscard]] bool has_nodes() const noexcept {
+        return workload != "ping" && workload != "stream" && workload != "resp";
+    }
 
     [[nodiscard]] bool is_endless() const noexcept { return seconds == 0; }
 

@@ -6,6 +6,7 @@
 #include <phoenix/replication/raft/group/raft_service.hpp>
 
 #include "peer_node.hpp"
+#include "random_values.hpp"
 #include "schedule.hpp"
 #include "workloads.hpp"
 
@@ -22,7 +23,7 @@ namespace {
 
 namespace raft = replication::raft;
 
-/// A state that ignores all commands: the time to agree on a command does not depend on its effect.
+/// A state that ignores all commands, so that only the agreement is measured.
 class empty_state final : public raft::state_machine {
     [[nodiscard]] std::vector<std::byte> apply(const raft::command& /*next*/) override { return {}; }
 
@@ -65,10 +66,12 @@ private:
 };
 
 net::task<> propose_all(client_run* run, raft::group* agreed, std::uint64_t number) {
-    const std::vector<std::byte> command(run->wanted.bytes);
+    random_values values(run->here.random());
+    std::vector<std::byte> command(run->wanted.bytes);
     const bool is_open_loop = run->wanted.rate > 0;
     const schedule times(run->wanted, number, run->now());
     for (std::uint64_t proposed = 0;; ++proposed) {
+        values.fill(command);
         const net::monotonic_time due = is_open_loop ? times.due(proposed) : run->now();
         if (run->now() < due) {
             co_await net::sleep_until(due);
@@ -107,6 +110,7 @@ public:
             .summary = "commands on which both nodes agree",
             .unit = "commands",
             .worker = "client",
+            .remark = "The state machine ignores the commands.",
         };
         return made;
     }

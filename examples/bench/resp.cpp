@@ -46,11 +46,13 @@ net::task<> run_for_all_keys(client_run* test, std::string command) {
     constexpr std::chrono::seconds silence_max(10);
     resp::client_stream peer = co_await connect_to_redis(test);
     request_text request(command, test->wanted.bytes);
+    random_values values(test->here.random());
     reply_counter replies;
     for (std::uint64_t key = 0; key < test->wanted.objects;) {
         std::string batch;
         for (; key < test->wanted.objects && batch.size() < batch_bytes; ++key) {
             request.write(request.keys.front(), key);
+            request.renew_values(values);
             batch += request.bytes;
             replies.expect(1);
         }
@@ -104,7 +106,7 @@ net::task<> clean_up(redis_run* run) {
 net::task<> request_on_one_connection(redis_run* run, std::uint64_t number) {
     resp::client_stream made = co_await connect_to_redis(&run->test);
     resp::client_stream& peer = run->peers.emplace_back(std::move(made));
-    redis_requests all(run->test.wanted, number);
+    redis_requests all(run->test.wanted, run->test.here.random());
     co_await exchange(&run->test, &peer, &all, number);
 }
 

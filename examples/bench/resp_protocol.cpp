@@ -73,10 +73,11 @@ std::string encode_request(std::span<const std::string> words) {
     return made;
 }
 
-request_text::request_text(const std::string& command, std::uint64_t data_bytes) {
+request_text::request_text(const std::string& command, std::uint64_t data_bytes) : value_bytes(data_bytes) {
     std::vector<std::string> words = split_words(command);
     const std::string key = std::string(redis_key_prefix).append(key_number);
-    const std::string data(data_bytes, 'x');
+    // Null bytes mark the values, since a command line cannot contain any.
+    const std::string data(data_bytes, '\0');
     for (std::string& each : words) {
         if (each == "__key__") {
             each = key;
@@ -91,6 +92,16 @@ request_text::request_text(const std::string& command, std::uint64_t data_bytes)
     bytes = encode_request(words);
     keys = find_all(bytes, key_number);
     numbers = find_all(bytes, any_number);
+    for (std::size_t at = bytes.find(data); !data.empty() && at != std::string::npos;
+         at = bytes.find(data, at + data.size())) {
+        values.push_back(at);
+    }
+}
+
+void request_text::renew_values(random_values& source) noexcept {
+    for (const std::size_t position : values) {
+        source.fill(std::as_writable_bytes(std::span(bytes)).subspan(position, value_bytes));
+    }
 }
 
 void request_text::write(std::size_t position, std::uint64_t number) noexcept {
@@ -163,8 +174,9 @@ void reply_counter::end_value() {
     }
 }
 
-redis_requests::redis_requests(const plan& wanted, std::uint64_t number)
-    : random_(static_cast<std::mt19937::result_type>(number)), any_number_(0, wanted.objects - 1) {
+redis_requests::redis_requests(const plan& wanted, std::uint64_t seed)
+    : random_(static_cast<std::mt19937::result_type>(seed)), values_(seed),
+      any_number_(0, wanted.objects - 1) {
     std::size_t keys = 0;
     for (const std::string& each : wanted.commands) {
         commands_.emplace_back(each, wanted.bytes);
@@ -184,6 +196,7 @@ std::span<const std::byte> redis_requests::next() {
     for (const std::size_t position : made.numbers) {
         made.write(position, any_number_(random_));
     }
+    made.renew_values(values_);
     turn_ = (turn_ + 1) % commands_.size();
     replies_.expect(1);
     return std::as_bytes(std::span(made.bytes));

@@ -1,5 +1,5 @@
-// The client's side of RESP2, the protocol of Redis. A request is encoded once, and the numbers in it are overwritten
-// for each use. The parser counts replies without storing them.
+// The client's side of RESP2, the protocol of Redis. A request is encoded once, and its numbers and values are
+// overwritten for each use. The parser counts replies without storing them.
 //
 //   request_text request("GET __key__", 0);
 //   request.write(request.keys.front(), 17);             // GET phoenix-bench:000000000017
@@ -10,6 +10,7 @@
 
 #include "exchange.hpp"
 #include "plan.hpp"
+#include "random_values.hpp"
 
 #include <cstddef>
 #include <cstdint>
@@ -37,11 +38,17 @@ struct request_text {
 
     void write(std::size_t position, std::uint64_t number) noexcept;
 
+    /// Overwrites each value with new random bytes.
+    void renew_values(random_values& source) noexcept;
+
     std::string bytes;
     /// Positions in `bytes` of the key numbers, one for each `__key__`.
     std::vector<std::size_t> keys;
     /// Positions of the numbers that replace `__rand_int__`.
     std::vector<std::size_t> numbers;
+    /// Positions of the values that replace `__data__`.
+    std::vector<std::size_t> values;
+    std::size_t value_bytes;
 };
 
 /// Returns the exception for an error reply, such as "-OOM command not allowed when used memory > 'maxmemory'."
@@ -76,8 +83,8 @@ private:
 /// The requests of one connection, which cycle through the commands of the plan.
 class redis_requests final : public requests {
 public:
-    /// `number` is the number of the connection.
-    redis_requests(const plan& wanted, std::uint64_t number);
+    /// Each connection needs a different `seed`.
+    redis_requests(const plan& wanted, std::uint64_t seed);
 
     [[nodiscard]] std::span<const std::byte> next() override;
 
@@ -87,6 +94,7 @@ public:
 
 private:
     std::mt19937 random_;
+    random_values values_;
     std::uniform_int_distribution<std::uint64_t> any_number_;
     std::vector<request_text> commands_;
     std::size_t turn_ = 0;

@@ -84,6 +84,26 @@ double result::bits_per_s(const activity& part) const noexcept {
     return static_cast<double>(bytes) * bits / part.seconds();
 }
 
+std::string result::settings() const {
+    if (wanted.workload == "resp") {
+        return std::string("TLS ") + (wanted.login.uses_tls ? "on" : "off") +
+               ". Each __data__ is a new random value.";
+    }
+    if (!wanted.has_nodes()) {
+        return "Plain TCP. One random message is repeated.";
+    }
+    const link_settings& links = wanted.links;
+    std::string text = links.uses_tls ? "TLS on" : "TLS off";
+    if (!links.uses_tls) {
+        text.append(", frame authentication ").append(links.authenticates_frames ? "on" : "off");
+    }
+    text.append(", compression ").append(links.compression).append(". Values are random.");
+    if (!about.remark.empty()) {
+        text.append(" ").append(about.remark);
+    }
+    return text;
+}
+
 json::object result::to_json() const {
     const std::uint64_t messages = total.messages();
     const double rate = static_cast<double>(messages) / total.seconds();
@@ -95,6 +115,7 @@ json::object result::to_json() const {
     json::object options = wanted.to_json();
     options.erase("workload");
     made["options"] = std::move(options);
+    made["settings"] = settings();
     made["unit"] = about.unit;
     made["totals"] = json::object{{"messages", messages},
                                   {"seconds", total.seconds()},

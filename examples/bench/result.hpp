@@ -90,6 +90,9 @@ struct result {
     /// Returns the payload throughput during a part of the test, in bits per second. Partly received one-way messages
     /// count too, because on a slow link a large message may take longer than a whole interval.
     [[nodiscard]] double bits_per_s(const activity& part) const noexcept;
+
+    /// Returns sentences that describe the connection's settings and the values.
+    [[nodiscard]] std::string settings() const;
 };
 
 } // namespace bench

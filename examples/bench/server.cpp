@@ -186,6 +186,10 @@ std::unique_ptr<test_server::session> test_server::begin(const json::object& req
     const plan wanted =
         plan::from_json(asked != nullptr && asked->is_object() ? asked->get_object() : json::object());
     (void)find_workload(wanted.workload);
+    if (wanted.links.uses_tls && credentials_.identities.empty()) {
+        throw std::runtime_error(
+            "TLS: expected a certificate at the server, found none: start it with --node-certificate");
+    }
     if (const std::uint64_t room = connections_max(); wanted.parallel > room) {
         throw std::runtime_error("--parallel: expected at most " + count(room) +
                                  ", since the server may not open more files (see ulimit -n), found " +
@@ -242,7 +246,7 @@ net::task<> test_server::steer(net::scope& children, test_server* self, net::str
 }
 
 net::task<> test_server::answer(session* now) {
-    server_run run{loop_, now->wanted, now->seen, now->connections, listens_, now->token};
+    server_run run{loop_, now->wanted, now->seen, now->connections, listens_, now->token, credentials_};
     try {
         co_await find_workload(now->wanted.workload).answer(&run);
     } catch (const std::exception& e) {

@@ -10,6 +10,7 @@
 #include <phoenix/net/scope.hpp>
 #include <phoenix/net/stream.hpp>
 #include <phoenix/net/task.hpp>
+#include <phoenix/net/tls/credentials.hpp>
 
 #include <boost/json/object.hpp>
 #include <boost/json/value.hpp>
@@ -26,9 +27,11 @@ namespace net = phoenix::net;
 class test_server {
 public:
     /// `listens` is the server's address. The server writes a line to `log` at the beginning and the end of each test.
-    /// `boot` is the boot_id() of this machine.
-    test_server(net::loop& here, net::endpoint listens, std::ostream& log, std::string boot) noexcept
-        : loop_(here), listens_(std::move(listens)), log_(log), boot_(std::move(boot)) {}
+    /// `boot` is the boot_id() of this machine. Without `credentials`, the server refuses tests with TLS.
+    test_server(net::loop& here, net::endpoint listens, std::ostream& log, std::string boot,
+                net::tls_credentials credentials = {}) noexcept
+        : loop_(here), listens_(std::move(listens)), log_(log), boot_(std::move(boot)),
+          credentials_(std::move(credentials)) {}
 
     /// Handles a connection, which either begins a test, or belongs to the current test.
     [[nodiscard]] net::task<> talk(net::stream peer);
@@ -54,6 +57,7 @@ private:
     net::endpoint listens_;
     std::ostream& log_;
     std::string boot_;
+    net::tls_credentials credentials_;
     session* current_ = nullptr;
     /// Set when a test has ended, and reset when the next one begins.
     net::event idle_;

@@ -2,6 +2,7 @@
 #include <phoenix/net/sleep.hpp>
 #include <phoenix/net/with_scope.hpp>
 
+#include "random_values.hpp"
 #include "schedule.hpp"
 #include "workloads.hpp"
 
@@ -13,7 +14,8 @@ namespace {
 
 net::task<> send_on_one_connection(client_run* run, std::uint64_t number) {
     net::stream peer = co_await run->server.connect();
-    const std::vector<std::byte> message(run->wanted.bytes);
+    std::vector<std::byte> message(run->wanted.bytes);
+    random_values(number).fill(message);
     ++run->ready;
     const schedule times(run->wanted, number, run->now());
     for (std::uint64_t sent = 0;; ++sent) {

@@ -107,7 +107,8 @@ void terminal::begin(const result& test) {
          << (wanted.is_open_loop()
                  ? short_number(wanted.rate) + " " + std::string(test.about.unit) + "/s are due"
                  : std::string("closed loop"))
-         << (wanted.pipeline > 1 ? " with " + count(wanted.pipeline) + " messages at a time" : "") << "\n\n"
+         << (wanted.pipeline > 1 ? " with " + count(wanted.pipeline) + " messages at a time" : "") << "\n"
+         << test.settings() << "\n\n"
          << row("", {std::string(test.about.unit) + "/s", "payload", test.about.has_latency ? "p50" : "",
                      test.about.has_latency ? "p99" : "", test.about.has_latency ? "max" : ""});
     flush_output(out_);

@@ -50,6 +50,8 @@ struct server_run {
     net::endpoint listens;
     /// A random token that only the two sides of this test know. Their nodes authenticate each other with it.
     std::string secret;
+    /// The certificate of the server's node, for clients that ask for TLS.
+    const net::tls_credentials& credentials;
 };
 
 struct workload_traits {
@@ -59,6 +61,8 @@ struct workload_traits {
     std::string_view unit;
     /// The noun for a worker, such as "writer". A test has `plan::parallel` workers.
     std::string_view worker = "connection";
+    /// Sentences for the output that name any departure from default settings or random values.
+    std::string_view remark = {};
     std::uint64_t default_bytes = 64;
     double default_omit_s = 1;
     bool has_latency = true;

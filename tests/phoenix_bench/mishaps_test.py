@@ -24,6 +24,7 @@ sys.path.insert(0, str(Path(__file__).resolve().parents[2] / "scripts"))
 from peers.processes import ENDS_WITH_US, Failed, best_of, claim, expect_timely, free_ports, within  # noqa: E402
 
 HOST = "127.0.0.1"
+CERTS = Path(__file__).resolve().parents[2] / "scripts" / "certs"
 BRIEF = "-t 0.1 -O 0"
 
 
@@ -52,10 +53,10 @@ class Shell:
         self.processes.append(made)
         return made
 
-    def serve(self, before=""):
+    def serve(self, before="", options=""):
         """Runs the shell commands in `before`, then starts a server. Returns the options that a client needs."""
         port, = free_ports(1)
-        server = self.start(f"{before} exec $BENCH -s -B {HOST} -p {port}")
+        server = self.start(f"{before} exec $BENCH -s -B {HOST} -p {port} {options}")
         expect("listens at", server.stdout.readline())
         return f"-c {HOST} -p {port}"
 
@@ -155,10 +156,37 @@ def a_test_without_messages_has_no_latencies(shell):
         raise Failed(f"expected no latencies, found: {output}")
 
 
+def link_settings_are_stated_or_refused(shell):
+    def files(name):
+        return f"--node-certificate certs/{name}.crt --node-key certs/{name}.key --node-authorities certs/authority.crt"
+
+    shell.run(f"'{CERTS}' certs server=phoenix://phoenix-bench/node/1 client=phoenix://phoenix-bench/node/2")
+    server = shell.serve(options=files("server"))
+    delta = f"$BENCH {server} delta {BRIEF}"
+    expect("TLS off, frame authentication on, compression auto.", shell.run(delta))
+    expect("TLS on, compression auto.", shell.run(f"{delta} {files('client')}"))
+    output = shell.run(f"{delta} --frame-authentication off --compression zlib --json")
+    for setting in ('"tls":false', '"frame_authentication":false', '"compression":"zlib"', "authentication off, compression zlib"):
+        expect(setting, output)
+    expect("phoenix://phoenix-bench/node/2", shell.run(f"{delta} {files('server')}", status=1))
+    expect("start it with --node-certificate", shell.run(f"$BENCH {shell.serve()} delta {files('client')}", status=1))
+    expect("expected a workload with nodes", shell.run(f"$BENCH {server} ping {files('client')}", status=1))
+    expect("--compression: expected auto", shell.run(f"{delta} --compression gzip", status=1))
+
+
+def values_for_disks_are_incompressible(shell):
+    """Complements the simulated test bench_faster_than_cable, since these workloads need real folders."""
+    server = shell.serve()
+    for workload in ("durable", "raft"):
+        result = json.loads(shell.run(f"$BENCH {server} {workload} -t 0.3 -O 0 -l 4K --compression zlib --json"))
+        sent = result["client"].get("sent_bytes_per_message", 0)
+        expect_timely(sent > 3000, f"{workload}: expected about 4 KiB per message, found {sent} bytes")
+
+
 SCENES = (lost_results_are_an_error, results_do_not_reach_a_connection, a_failed_test_leaves_no_report,
           limits_on_open_files_are_raised_or_explained, a_suspended_client_does_not_occupy_the_server,
           used_ports_are_named, link_local_addresses_need_an_interface, a_silent_redis_server_is_reported,
-          a_test_without_messages_has_no_latencies)
+          a_test_without_messages_has_no_latencies, link_settings_are_stated_or_refused, values_for_disks_are_incompressible)
 
 
 def play(program, scene):

@@ -126,6 +126,7 @@ def judge(given, folder):
         return page
 
     documents = samples.documents()
+    documents["delta"]["settings"] = "TLS off, frame authentication on, compression auto. Values are random."
     with Chromium(given.chromium) as browser:
         for name, document in documents.items():
             browser.show(show(name, document))
@@ -134,6 +135,7 @@ def judge(given, folder):
                 judge_page(browser, name, width)
                 for scheme in ("dark", "light") if given.pictures else ():
                     browser.picture(given.pictures / f"{name}-{width}-{scheme}.png", scheme)
+            expect(text_of(browser, "#options").endswith(document.get("settings", ".")), True, f"{name} states its settings")
             if name == "ping":
                 judge_reading(browser, document)
                 expect(browser.count_sheets(), 1, "sheets of paper")

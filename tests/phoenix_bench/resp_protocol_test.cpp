@@ -3,6 +3,7 @@
 
 #include <cstddef>
 #include <cstdint>
+#include <set>
 #include <span>
 #include <stdexcept>
 #include <string>
@@ -128,6 +129,7 @@ BOOST_AUTO_TEST_CASE(commands_are_encoded_with_their_keys_and_data) {
     request_text request("SET  __key__ \"a \\\"b\\\" __data__\" EX __rand_int__", 4);
     request.write(request.keys.at(0), 123);
     request.write(request.numbers.at(0), 999'999'999'999);
+    request.bytes.replace(request.values.at(0), 4, "xxxx");
     BOOST_TEST(request.bytes ==
                "*5\r\n$3\r\nSET\r\n$26\r\nphoenix-bench:000000000123\r\n$10\r\na \"b\" xxxx\r\n"
                "$2\r\nEX\r\n$12\r\n999999999999\r\n");
@@ -136,6 +138,22 @@ BOOST_AUTO_TEST_CASE(commands_are_encoded_with_their_keys_and_data) {
     for (const std::string wrong : {"", " ", "SET \"a", "SET a \"b c", "SET user:__key__ x"}) {
         BOOST_CHECK_THROW(request_text(wrong, 1), std::runtime_error);
     }
+}
+
+BOOST_AUTO_TEST_CASE(no_value_is_sent_twice) {
+    plan wanted = with_commands({"ECHO __data__,__data__"});
+    wanted.bytes = 10;
+    std::set<std::string> values;
+    for (const std::uint64_t seed : {1U, 2U}) {
+        redis_requests all(wanted, seed);
+        for (int round = 0; round < 5; ++round) {
+            const std::string request = text_of(all.next());
+            const std::string argument = request.substr(request.find("$21\r\n") + 5);
+            BOOST_TEST((argument[10] == ',' && argument.substr(21) == "\r\n"));
+            values.insert({argument.substr(0, 10), argument.substr(11, 10)});
+        }
+    }
+    BOOST_TEST(values.size() == 20U);
 }
 
 BOOST_AUTO_TEST_CASE(all_commands_of_a_round_use_the_same_keys) {

@@ -7,6 +7,7 @@
 #include <boost/test/unit_test.hpp>
 
 #include <chrono>
+#include <cstdint>
 #include <functional>
 #include <optional>
 #include <ostream>
@@ -184,6 +185,32 @@ BOOST_AUTO_TEST_CASE(a_stream_reaches_the_bandwidth_of_the_network) {
     BOOST_TEST(rate == 1000, boost::test_tools::tolerance(0.02));
 }
 
+// Links compress with a history, so values that repeat themselves or each other would beat the cable.
+BOOST_AUTO_TEST_CASE(bench_faster_than_cable) {
+    constexpr std::uint64_t cable_bytes_per_second = 2'500'000;
+    sim::plan network = exact_network();
+    network.bytes_per_second = cable_bytes_per_second;
+    for (const std::string workload : {"stream", "join", "delta", "converge"}) {
+        lab here(network);
+        plan wanted = test_of(workload);
+        if (wanted.has_nodes()) {
+            wanted.links.compression = "zlib"; // the automatic choice may not compress in so short a test
+        }
+        wanted.seconds = 0.5;
+        wanted.omit = 0.5;
+        wanted.bytes = 4096;
+        wanted.objects = 1000;
+        wanted.parallel = find_workload(workload).traits().receives_objects ? 1 : 8;
+        const result seen = here.measure(wanted);
+        const double ratio = seen.bits_per_s(seen.total) / 8 / cable_bytes_per_second;
+        BOOST_TEST((ratio > 0 && ratio < 1.05), workload << " reports " << ratio << " times the cable");
+        // A workload with pauses can stay below the cable's rate even if its values shrink.
+        const sample& client = seen.total.client;
+        BOOST_TEST(client.sent_bytes + client.received_bytes > seen.total.messages() * wanted.bytes * 3 / 4,
+                   workload << " has compressible values");
+    }
+}
+
 BOOST_AUTO_TEST_CASE(a_write_is_visible_at_the_other_node_after_the_latency_of_the_network) {
     lab here;
     const result seen = here.measure(test_of("delta", 100));
@@ -191,6 +218,17 @@ BOOST_AUTO_TEST_CASE(a_write_is_visible_at_the_other_node_after_the_latency_of_t
     BOOST_TEST(seen.clock.at("error_us").to_number<double>() == 100, boost::test_tools::tolerance(0.05));
     // The network is symmetric, so the estimated clock offset is far more accurate than `error_us` guarantees.
     BOOST_TEST(in_us(seen.latencies_ns.percentile(50)) == 100, boost::test_tools::tolerance(0.5));
+}
+
+BOOST_AUTO_TEST_CASE(frames_are_authenticated_unless_the_client_turns_that_off) {
+    const auto bytes_per_write = [](const plan& wanted) {
+        const result seen = lab().measure(wanted);
+        return seen.total.client.received_bytes / seen.total.messages();
+    };
+    plan wanted = test_of("delta", 100);
+    const std::uint64_t by_default = bytes_per_write(wanted);
+    wanted.links.authenticates_frames = false;
+    BOOST_TEST(by_default >= bytes_per_write(wanted) + 24);
 }
 
 BOOST_AUTO_TEST_CASE(a_new_node_receives_all_objects) {

@@ -133,7 +133,7 @@ function fill_page(run) {
     const started = new Date(run.started)
         .toLocaleString("en-GB", {dateStyle: "medium", timeStyle: "short", timeZone: "UTC"});
     element("what").textContent = `${run.workload} to ${run.target}, ${started} UTC`;
-    element("options").textContent = options_of(run, latency);
+    element("options").textContent = options_of(run, latency) + (run.settings ? ` ${run.settings}` : "");
     element("figures").append(...figures_of(run, latency).map(([name, value]) =>
         make("div", {}, make("dt", {}, name), make("dd", {}, value))));
     fill_charts(run, latency);
