@@ -64,7 +64,7 @@ struct options {
     std::string only;
     /// Scrapes per second at each node.
     double scrapes = 0;
-    replication::link_protection protection = replication::link_protection::none;
+    replication::link_protection protection = replication::link_protection::authenticated;
     /// With TLS, those of nodes 1 and 2.
     std::vector<net::tls_credentials> credentials;
 };

@@ -106,7 +106,6 @@ struct side {
     how.id = id;
     how.cluster = "bench";
     how.secret = "the secret of a benchmark on loopback";
-    how.security.frames = replication::frame_authentication::off;
     return how;
 }
 

@@ -121,7 +121,6 @@ void measure(const scene& what, const bench::latency_options& how) {
     replication::node_options next;
     next.cluster = "bench";
     next.secret = "the secret of a benchmark on loopback";
-    next.security.frames = replication::frame_authentication::off;
     next.members = {1, 2, 3};
     next.listen = net::endpoint::loopback_v4(0);
     // Each node dials those that have started before it.

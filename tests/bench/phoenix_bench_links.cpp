@@ -103,7 +103,6 @@ struct blackboard {
     made.id = id;
     made.cluster = "bench";
     made.secret = "the secret of a benchmark";
-    made.security.frames = replication::frame_authentication::off;
     made.session.compression = *replication::link_compression_of(how.compression);
     return made;
 }

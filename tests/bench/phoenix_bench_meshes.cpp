@@ -81,7 +81,6 @@ private:
         how.id = index + 1;
         how.cluster = "bench";
         how.secret = "the secret of a simulated cluster";
-        how.security.frames = replication::frame_authentication::off;
         how.listen = net::endpoint::any_v4(7000);
         how.delta = delta_;
         for (const std::size_t other : links_[index]) {
