@@ -12,6 +12,7 @@ from typing import Callable
 from benchmarks.programs import ProgramFailed, progress
 from benchmarks.result import Measured, of_ratios
 
+DEFAULT_BUILD = Path(__file__).resolve().parents[2] / "build" / "bench"
 BENCHMARKS = Path("tests", "bench") # folder of the programs within a build folder
 
 

@@ -1,16 +1,18 @@
 """The suite `durable`: the rate of writes that reach the disk before the client gets its reply. The baselines are
-redis-server with `appendfsync always`, and the rate at which the disk itself can make records durable.
+Valkey with `appendfsync always`, and the rate at which the disk itself can make records durable.
 
 All programs use the same disk and take turns within a round. The suite also times the loading of a million keys."""
 
 import json
+import random
 import re
 import subprocess
 import time
 
 from benchmarks.programs import ProgramFailed, progress
-from benchmarks.resp import OTHER_CPU, PEER, SERVER_CPU, on, pinned, tools
+from benchmarks.resp import OTHER_CPU, PEER, SERVER_CPU, on, pinned
 from benchmarks.result import Measured, of_ratios, of_values
+from benchmarks.valkey import Valkey
 from peers.processes import HOST, Cluster, Failed, Process, free_ports, within
 
 CLIENTS = {1: 4_000, 64: 100_000} # number of requests for each number of clients
@@ -25,15 +27,15 @@ def start_peer(cluster):
     return on(SERVER_CPU, cluster.add(1, free_ports(1)[0], [], level="info", options=options)).start().ready()
 
 
-def redis_command(folder, port):
-    return ["redis-server", "--dir", folder, "--bind", HOST, "--save", "", "--appendonly", "yes", "--appendfsync", "always", "--port", port]
+def valkey_command(valkey, folder, port):
+    return [valkey.server, "--dir", folder, "--bind", HOST, "--save", "", "--appendonly", "yes", "--appendfsync", "always", "--port", port]
 
 
-def start_redis(cluster):
-    folder = cluster.folder / "redis-data"
+def start_valkey(valkey, cluster):
+    folder = cluster.folder / "valkey-data"
     folder.mkdir(exist_ok=True)
     port = free_ports(1)[0]
-    server = on(SERVER_CPU, Process("redis-server", redis_command(folder, port), port, cluster.folder / "redis.log"))
+    server = on(SERVER_CPU, Process(valkey.name, valkey_command(valkey, folder, port), port, cluster.folder / "valkey.log"))
     cluster.others.append(server)
     return server.start().ready()
 
@@ -53,10 +55,10 @@ def start_minimal(cluster, folder):
     return server.start()
 
 
-def writes(server, clients, requests):
+def writes(valkey, server, clients, requests):
     """Returns the SETs per second, and the bytes written to disk per SET."""
     before = disk_bytes(server)
-    words = pinned(OTHER_CPU, ["redis-benchmark", "-p", str(server.port), "-t", "set", "-r", "100000", "-d", str(VALUE_BYTES), "-c",
+    words = pinned(OTHER_CPU, [valkey.benchmark, "-p", str(server.port), "-t", "set", "-r", "100000", "-d", str(VALUE_BYTES), "-c",
                                str(clients), "-n", str(requests), "--csv"])
     done = subprocess.run(words, stdout=subprocess.PIPE, stderr=subprocess.STDOUT, text=True, timeout=300)
     found = re.search(r'^"SET","([\d.]+)"', done.stdout, re.MULTILINE)
@@ -72,13 +74,13 @@ def bare_rate(folder, cluster, seconds):
 
 
 def fill(server, keys):
-    """Writes `keys` keys, each with a value of 100 bytes."""
+    """Writes `keys` keys, each with a random value of 100 bytes."""
     at_once = 500
     with server.client(timeout=120) as client:
         for first in range(0, keys, at_once):
             words = []
             for number in range(first, min(first + at_once, keys)):
-                words += [f"key:{number:09}", f"{number:0{VALUE_BYTES}}"]
+                words += [f"key:{number:09}", random.randbytes(VALUE_BYTES)]
             client("MSET", *words)
 
 
@@ -92,17 +94,17 @@ def load_seconds(server, pattern, scale):
     return float(found[1]) * scale
 
 
-def measure_loading(cluster, peer, redis, repeat, keys):
-    for server in (peer, redis):
+def measure_loading(cluster, peer, rival, repeat, keys):
+    for server in (peer, rival):
         progress(f"filling {server.name}")
         fill(server, keys)
-    # Make sure that each server has a compact file to load: a snapshot, or the base of Redis's append-only file.
-    with redis.client(timeout=120) as client:
+    # Make sure that each server has a compact file to load: a snapshot, or the base of Valkey's append-only file.
+    with rival.client(timeout=120) as client:
         def is_done():
             return "aof_rewrite_in_progress:0" in client("INFO", "persistence")
-        within(60, is_done, "redis-server to end the compaction that it has begun by itself")
+        within(60, is_done, "Valkey to end the compaction that it has begun by itself")
         client("BGREWRITEAOF")
-        within(60, is_done, "redis-server to compact its file")
+        within(60, is_done, "Valkey to compact its file")
     with peer.client() as client:
         within(60, lambda: "phoenix_snapshot_bytes:0\r" not in client("INFO", "persistence"), "phoenix-peer to write a snapshot")
     time.sleep(1)
@@ -110,20 +112,21 @@ def measure_loading(cluster, peer, redis, repeat, keys):
     for number in range(repeat):
         progress(f"loading: round {number + 1} of {repeat}")
         ours.append(load_seconds(peer, r"restored \d+ objects from disk in (\d+) ms", 0.001))
-        theirs.append(load_seconds(redis, r"DB loaded from append only file: ([\d.]+) seconds", 1))
-    return of_ratios(f"loading {keys:,} keys / redis-server", ours, "s", "redis-server", theirs, scene="start", label=f"load {keys:,} keys",
+        theirs.append(load_seconds(rival, r"DB loaded from append only file: ([\d.]+) seconds", 1))
+    return of_ratios(f"loading {keys:,} keys / Valkey", ours, "s", rival.name, theirs, scene="start", label=f"load {keys:,} keys",
                      aim="<= 1")
 
 
 def measure(_, given, find_programs):
-    tools()
+    valkey = Valkey(given.valkey)
     folder = find_programs()
     measured = Measured(rounds=f"{given.repeat}, SET of {VALUE_BYTES} bytes",
-                        note="Each server has one core; redis-benchmark has the other.")
+                        note="Each server has one core; valkey-benchmark has the other. It repeats one value, but there are no links, "
+                             "and neither server compresses its log. The values that are loaded are random.")
     rates, sizes, bare = {}, {}, []
     try:
         with Cluster(folder / PEER, "bench") as cluster:
-            servers = [start_peer(cluster), start_redis(cluster)]
+            servers = [start_peer(cluster), start_valkey(valkey, cluster)]
             minimal = start_minimal(cluster, folder)
             for number in range(given.repeat):
                 progress(f"round {number + 1} of {given.repeat}")
@@ -131,7 +134,7 @@ def measure(_, given, find_programs):
                 for clients, requests in CLIENTS.items():
                     present = servers if clients > 1 else [*servers, minimal]
                     for server in present if number % 2 == 0 else present[::-1]:
-                        rate, size = writes(server, clients, requests // (10 if given.quick else 1))
+                        rate, size = writes(valkey, server, clients, requests // (10 if given.quick else 1))
                         rates.setdefault((clients, server), []).append(rate)
                         sizes.setdefault((clients, server), []).append(size)
             ours, theirs = servers
@@ -141,9 +144,9 @@ def measure(_, given, find_programs):
                                               rates[1, minimal], scene="1 client", label="set, of the fastest possible"))
             for clients in CLIENTS:
                 scene = f"{clients} client{'s' if clients > 1 else ''}"
-                measured.results.append(of_ratios(f"{scene}: SET / redis-server", rates[clients, ours], "requests/s", "redis-server",
+                measured.results.append(of_ratios(f"{scene}: SET / Valkey", rates[clients, ours], "requests/s", valkey.name,
                                                   rates[clients, theirs], scene=scene, label="set", aim=">= 1"))
-                measured.results.append(of_ratios(f"{scene}: written to disk / redis-server", sizes[clients, ours], "bytes", "redis-server",
+                measured.results.append(of_ratios(f"{scene}: written to disk / Valkey", sizes[clients, ours], "bytes", valkey.name,
                                                   sizes[clients, theirs], scene=scene, label="written to disk per SET"))
             measured.results.append(measure_loading(cluster, ours, theirs, given.repeat, KEYS))
             measured.results.append(of_values("loaded memory", [ours.memory_bytes() / 1e6], "MB", scene="start", label="memory afterwards"))

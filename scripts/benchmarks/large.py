@@ -1,6 +1,6 @@
 """The suite `large`: one client writes and reads values of 16 MiB, while another one sends PING.
 
-Two linked phoenix-peers are compared with redis-server and one replica. The peers also report the CPU time of each turn of
+Two linked phoenix-peers are compared with Valkey and one replica. The peers also report the CPU time of each turn of
 their event loops (PHOENIX.TURNS). Unlike the latency of PING, that time does not grow if other programs use the processor."""
 
 import multiprocessing
@@ -9,9 +9,10 @@ import time
 from contextlib import ExitStack
 
 from benchmarks.programs import ProgramFailed, progress
-from benchmarks.resp import PEER, PeerPair, RedisPair, cpu_seconds, tools
+from benchmarks.resp import PEER, PeerPair, ValkeyPair, cpu_seconds
 from benchmarks.result import Measured, Result, of_ratios, of_values
-from peers.processes import Failed, UnprotectedCluster, within
+from benchmarks.valkey import Valkey
+from peers.processes import Cluster, Failed, within
 from peers.resp import Client, ReplyError, encode
 
 VALUE_BYTES = 16 << 20
@@ -148,7 +149,7 @@ def play(scene, pair, value):
 
 
 def play_peers(program, scene, value):
-    with UnprotectedCluster(program) as cluster:
+    with Cluster(program) as cluster:
         pair = PeerPair(cluster)
         for peer in cluster.peers if scene.has_disk else ():
             peer.command += ["--data", str(cluster.folder / f"data-{peer.number}")]
@@ -156,15 +157,15 @@ def play_peers(program, scene, value):
         return play(scene, pair, value)
 
 
-def play_redis(program, scene, value):
-    with UnprotectedCluster(program) as cluster:
-        pair = RedisPair(cluster.folder)
+def play_valkey(valkey, program, scene, value):
+    with Cluster(program) as cluster:
+        pair = ValkeyPair(valkey, cluster.folder)
         cluster.others += [pair.server, pair.other]
         pair.start()
         return play(scene, pair, value)
 
 
-def results_of(scene, ours, theirs):
+def results_of(scene, ours, theirs, rival):
     for name in ("serving peer", "follower"):
         turns, label = [run[name] for run in ours], f"longest turn, {name}"
         yield of_values(f"{scene.name}: {label}", turns, "ms", scene=scene.name, label=label, aim=TURN_AIM)
@@ -172,18 +173,19 @@ def results_of(scene, ours, theirs):
     for name in ("slowest PING", "CPU time in all"):
         values = [run[name] for run in ours]
         if theirs:
-            yield of_ratios(f"{scene.name}: {name} / {RedisPair.name}", values, "ms", RedisPair.name,
+            yield of_ratios(f"{scene.name}: {name} / Valkey", values, "ms", rival,
                             [run[name] for run in theirs], scene=scene.name, label=name)
         else:
             yield of_values(f"{scene.name}: {name}", values, "ms", scene=scene.name, label=name)
 
 
 def measure(_, given, find_programs):
-    tools()
+    valkey = Valkey(given.valkey)
     program = find_programs() / PEER
     value = random.Random(1).randbytes(VALUE_BYTES)
     measured = Measured(rounds=f"{given.repeat}, with {KEYS} keys or fields of {VALUE_BYTES >> 20} MiB",
-                        note="The serving process has one core, and all other processes share another. Turns are measured in CPU time.")
+                        note="The serving process has one core, and all other processes share another. Turns are measured in CPU time. "
+                             "One random value is repeated; it is larger than the history of any compression.")
     for scene in SCENES:
         if given.only and given.only not in scene.name:
             continue
@@ -193,8 +195,8 @@ def measure(_, given, find_programs):
                 progress(f"{scene.name}: round {number + 1} of {given.repeat}")
                 ours.append(play_peers(program, scene, value))
                 if scene.has_rival:
-                    theirs.append(play_redis(program, scene, value))
-            measured.results += results_of(scene, ours, theirs)
+                    theirs.append(play_valkey(valkey, program, scene, value))
+            measured.results += results_of(scene, ours, theirs, valkey.name)
         except (ProgramFailed, Failed, ReplyError, OSError, EOFError) as failure:
             measured.failures.append(f"{scene.name}: {failure}")
     return measured

@@ -26,7 +26,7 @@ def scenes(given):
 
 def measure(_, given, find_programs):
     folder = find_programs()
-    measured = Measured(rounds=f"{given.repeat}, each of {given.seconds:g} s", note="JSON values of 200 bytes")
+    measured = Measured(rounds=f"{given.repeat}, each of {given.seconds:g} s", note="The values are compressible: JSON of 200 bytes.")
     for speed, scene in scenes(given):
         rates = {"auto": [], "none": []}
         try:

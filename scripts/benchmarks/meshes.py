@@ -15,7 +15,7 @@ def result(name, unit, rival, line):
 
 
 def measure(_, given, find_programs):
-    measured = Measured(rounds="1, in virtual time")
+    measured = Measured(rounds="1, in virtual time", note="Keys and elements are numbered names, as in the paper.")
     only = given.only or ("GSet" if given.quick else "")
     found = measure_lines(Programs(find_programs(), 1800), PROGRAM, 1, measured, lambda _: ["--only", only])
     measured.results = [result(*key, lines[0]) for key, lines in found.items()]

@@ -9,9 +9,10 @@ import time
 
 from benchmarks.against import Step
 from benchmarks.programs import ProgramFailed, Programs, by_measure, measure_lines, progress
-from benchmarks.resp import OTHER_CPU, PEER, SERVER_CPU, cpu_seconds, on, pinned, tools
+from benchmarks.resp import OTHER_CPU, PEER, SERVER_CPU, cpu_seconds, on, pinned
 from benchmarks.result import Measured, of_ratios, of_values
-from peers.processes import UnprotectedCluster, free_ports
+from benchmarks.valkey import Valkey
+from peers.processes import Cluster, free_ports
 
 PROGRAM = "phoenix_bench_repair"
 
@@ -58,50 +59,52 @@ def sample_times(server, seconds):
     return last[0] - first[0], last[1] - first[1]
 
 
-def time_writes(program, command, different, seconds):
+def time_writes(valkey, program, command, different, seconds):
     """Returns sample_times() of a peer to which clients write."""
     first, second = free_ports(2)
-    with UnprotectedCluster(program) as cluster:
+    with Cluster(program) as cluster:
         server = on(SERVER_CPU, cluster.add(1, first, [second], level="warning"))
         on(OTHER_CPU, cluster.add(2, second, [first], level="warning"))
         cluster.start()
-        words = pinned(OTHER_CPU, ["redis-benchmark", "-p", str(server.port), "-r", str(different), "-P", "32", "-c", "4", "-q"])
+        words = pinned(OTHER_CPU, [valkey.benchmark, "-p", str(server.port), "-r", str(different), "-P", "32", "-c", "4", "-q"])
         # These writes create the keys.
         done = subprocess.run([*words, "-n", str(2 * different), *command], stdout=subprocess.PIPE, stderr=subprocess.STDOUT, text=True)
         if done.returncode != 0:
-            raise ProgramFailed(f"redis-benchmark: status {done.returncode}: {done.stdout.strip()[-300:]}")
+            raise ProgramFailed(f"valkey-benchmark: status {done.returncode}: {done.stdout.strip()[-300:]}")
         with subprocess.Popen([*words, "-n", "1000000000", *command], stdout=subprocess.DEVNULL) as clients:
             try:
                 times = sample_times(server, seconds)
                 if clients.poll() is not None:
-                    raise ProgramFailed(f"redis-benchmark has ended early, with status {clients.returncode}")
+                    raise ProgramFailed(f"valkey-benchmark has ended early, with status {clients.returncode}")
                 return times
             finally:
                 clients.terminate()
 
 
-def measure_writes(program, given):
+def measure_writes(valkey, program, given):
     """Returns a peer's CPU time under a write load, divided by the CPU time that it did not spend on comparisons."""
     results = []
     for name, (command, different, seconds) in WRITES.items():
         if given.only and given.only not in name:
             continue
         progress(name)
-        whole, comparing = time_writes(program, command, different, 2 if given.quick else seconds)
+        whole, comparing = time_writes(valkey, program, command, different, 2 if given.quick else seconds)
         results.append(of_ratios(f"{name} / without comparisons", [whole], "s", "without comparisons", [whole - comparing],
                                  scene="CPU time", label=name, aim="<= 1.02"))
     return results
 
 
 def measure(_, given, find_programs):
-    tools()
-    measured = Measured(rounds=f"{given.repeat}; all times are CPU times of one thread")
+    valkey = Valkey(given.valkey)
+    measured = Measured(rounds=f"{given.repeat}; all times are CPU times of one thread",
+                        note="Values are short, compressible texts. Bytes are counted without a link, so without compression or "
+                             "authentication. The node that missed changes has a reduced delta buffer.")
     folder = find_programs()
     if not given.only:
         found = measure_lines(Programs(folder, 300), PROGRAM, given.repeat, measured, lambda number: options(given))
         measured.results = [result(*key, lines) for key, lines in found.items()]
     try:
-        measured.results += measure_writes(folder / PEER, given)
+        measured.results += measure_writes(valkey, folder / PEER, given)
     except ProgramFailed as failure:
         measured.failures.append(str(failure))
     return measured

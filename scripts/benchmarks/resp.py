@@ -1,55 +1,55 @@
-"""The suite `resp`: runs redis-benchmark against two linked phoenix-peers, and against redis-server with one replica.
+"""The suite `resp`: two linked phoenix-peers against Valkey with one replica.
 
-The measured server runs on one core; redis-benchmark, the other peer and the replica run on another. phoenix-peer and redis-server
+The measured server runs on one core; the clients, the other peer and the replica run on another. phoenix-peer and Valkey
 take turns several times within a measurement, so that a change in the speed of the machine affects both alike.
-SET and INCR choose among 100,000 keys. SADD and HSET use one key, and choose among 100,000 elements or fields. The scene
-"default list" runs redis-benchmark without options: each command uses a single key."""
+SET and INCR choose among 100,000 keys. SADD and HSET use one key, and choose among 100,000 elements or fields.
 
+valkey-benchmark repeats one value, which the peers' link could compress, so phoenix-bench sends SET and HSET instead. The
+scene "default list" runs valkey-benchmark without options: each command uses a single key and a single value."""
+
+import json
 import os
 import re
-import shutil
 import subprocess
-import sys
 import time
 from contextlib import ExitStack
 from dataclasses import dataclass
+from pathlib import Path
 
-from benchmarks.against import Step, in_one_call
+from benchmarks.against import BENCHMARKS, DEFAULT_BUILD, Step, in_one_call
 from benchmarks.programs import ProgramFailed, progress
 from benchmarks.result import Measured, of_ratios
-from peers.processes import HOST, Failed, Process, UnprotectedCluster, free_ports, within
+from benchmarks.valkey import Valkey
+from peers.processes import HOST, Cluster, Failed, Process, free_ports, within
 
 WRITES = ("set", "incr", "sadd", "hset")
-# The tests that redis-benchmark runs by default, without those on lists and sorted sets, and without SPOP.
+# The tests that valkey-benchmark runs by default, without those on lists and sorted sets, and without SPOP.
 DEFAULT_LIST = ("ping_inline", "ping_mbulk", "set", "get", "incr", "sadd", "hset", "mset")
 KEYS = 100_000
+CONNECTIONS = 50
+VALUE_BYTES = 64
+WITH_VALUES = {"set": "SET key:__rand_int__ __data__", "hset": "HSET myhash element:__rand_int__ __data__"}
 
 
 @dataclass(frozen=True)
 class Scene:
     name: str
     commands: tuple
-    options: tuple # for redis-benchmark
+    pipeline: int
     requests: int # in a run, which takes about a second
     quick_requests: int
 
 
-ONE_BY_ONE = Scene("-P 1", WRITES, ("-r", KEYS), 60_000, 10_000)
-PIPELINED = Scene("-P 32", WRITES, ("-r", KEYS, "-P", 32), 640_000, 64_000)
-DEFAULT = Scene("default list", DEFAULT_LIST, (), 30_000, 5_000)
+ONE_BY_ONE = Scene("-P 1", WRITES, 1, 60_000, 10_000)
+PIPELINED = Scene("-P 32", WRITES, 32, 640_000, 64_000)
+DEFAULT = Scene("default list", DEFAULT_LIST, 1, 30_000, 5_000)
 
 RATE = ("", "requests/s")
 SERVER_TIME = (", CPU per request", "us")
 FOLLOWER_TIME = (", CPU of the follower per request", "us")
 SENT = (", sent per write", "bytes")
 PEER = "../../examples/resp/phoenix-peer" # relative to the folder tests/bench of a build
-
-
-def tools():
-    missing = [name for name in ("redis-server", "redis-benchmark") if shutil.which(name) is None]
-    if missing:
-        sys.exit(f"the suite resp needs {' and '.join(missing)} (Debian: redis-server, redis-tools)")
-
+LOADER = "../../examples/bench/phoenix-bench"
 
 CPUS = sorted(os.sched_getaffinity(0))
 SERVER_CPU, OTHER_CPU = CPUS[0], CPUS[-1]
@@ -64,18 +64,58 @@ def pinned(cpu, command):
     return ["taskset", "-c", str(cpu), *command]
 
 
-class RedisPair:
-    """A redis-server with one replica and without persistence."""
+def output_of(command):
+    words = [str(word) for word in command]
+    done = subprocess.run(words, capture_output=True, text=True, timeout=300)
+    if done.returncode != 0:
+        raise ProgramFailed(f"{' '.join(words)}: status {done.returncode}: {(done.stdout + done.stderr).strip()[-300:]}")
+    return done.stdout
 
-    name = "redis-server"
 
-    def __init__(self, folder):
+def write_random_values(loader, port, request, *options):
+    """Runs phoenix-bench, whose command line starts with the words `loader`. Returns the requests per second."""
+    output = output_of([*loader, "-c", HOST, "-p", port, "resp", "--command", request, "-O", 0, "--json", *options])
+    return json.loads(output)["totals"]["messages_per_s"]
+
+
+def commands_processed(server):
+    with server.client() as client:
+        return int(re.search(r"total_commands_processed:(\d+)", client("INFO", "stats"))[1])
+
+
+@dataclass(frozen=True)
+class Load:
+    """The programs that send the requests."""
+    valkey_benchmark: str
+    phoenix_bench: Path
+
+    def send(self, server, scene, command, requests):
+        """Returns the number of requests sent, and their rate. phoenix-bench runs for a time, so its number differs from `requests`."""
+        if scene is not DEFAULT and command in WITH_VALUES:
+            before = commands_processed(server)
+            rate = write_random_values(pinned(OTHER_CPU, [self.phoenix_bench]), server.port, WITH_VALUES[command], "-n", KEYS,
+                                       "-l", VALUE_BYTES, "-P", CONNECTIONS, "--pipeline", scene.pipeline,
+                                       "-t", requests / scene.requests)
+            return commands_processed(server) - before, rate
+        options = () if scene is DEFAULT else ("-r", KEYS, "-c", CONNECTIONS, "-P", scene.pipeline)
+        output = output_of(pinned(OTHER_CPU, [self.valkey_benchmark, "-p", server.port, "-t", command, "-n", requests, *options, "--csv"]))
+        found = re.search(rf'^"{command}[^"]*","([\d.]+)"', output, re.MULTILINE | re.IGNORECASE)
+        if not found:
+            raise ProgramFailed(f"valkey-benchmark: expected the rate of {command}, found: {output.strip()[-300:]}")
+        return requests, float(found[1])
+
+
+class ValkeyPair:
+    """A Valkey server with one replica and without persistence."""
+
+    def __init__(self, valkey, folder):
+        self.name = valkey.name
         first, second = free_ports(2)
         options = ("--bind", HOST, "--save", "", "--appendonly", "no", "--repl-diskless-sync-delay", "0")
-        command = ["redis-server", "--dir", folder, *options, "--port"]
-        self.server = on(SERVER_CPU, Process("redis-server", [*command, first], first, folder / "redis-server.log"))
+        command = [valkey.server, "--dir", folder, *options, "--port"]
+        self.server = on(SERVER_CPU, Process(valkey.name, [*command, first], first, folder / "valkey-server.log"))
         self.other = on(OTHER_CPU, Process("the replica", [*command, second, "--replicaof", HOST, first], second,
-                                           folder / "redis-replica.log"))
+                                           folder / "valkey-replica.log"))
 
     def start(self):
         self.server.start().ready()
@@ -143,20 +183,15 @@ class Run:
         return {SERVER_TIME: cpu_seconds(self.pair.server.process) * 1e6, FOLLOWER_TIME: cpu_seconds(self.pair.other.process) * 1e6,
                 SENT: self.pair.sent_bytes()}
 
-    def send(self, requests):
-        options = ("-p", self.pair.server.port, "-t", self.command, "-n", requests, *self.scene.options, "--csv")
-        words = pinned(OTHER_CPU, ["redis-benchmark", *map(str, options)])
-        done = subprocess.run(words, stdout=subprocess.PIPE, stderr=subprocess.STDOUT, text=True, timeout=300)
-        found = re.search(rf'^"{self.command}[^"]*","([\d.]+)"', done.stdout, re.MULTILINE | re.IGNORECASE)
-        if done.returncode != 0 or not found:
-            raise ProgramFailed(f"{' '.join(words)}: status {done.returncode}: {done.stdout.strip()[-300:]}")
+    def send(self, load, requests):
+        requests, rate = load.send(self.pair.server, self.scene, self.command, requests)
         with self.pair.server.client() as client:
             # WAIT covers only writes on its own connection, so write something first. It is acknowledged after all earlier writes.
             client("SET", "last", "")
             if client("WAIT", 1, 20_000) < 1:
                 raise ProgramFailed(f"the second {self.pair.name} did not acknowledge all writes of the first within 20 s")
         self.requests += requests
-        self.seconds += requests / float(found[1])
+        self.seconds += requests / rate
 
     def results(self):
         """Returns the value of each measure: the rate, and the growth of each total per request."""
@@ -173,29 +208,29 @@ def requests_of(given, scene):
     return scene.quick_requests if given.quick else scene.requests
 
 
-def play_in_turns(pairs, scene, command, requests, slices):
+def play_in_turns(load, pairs, scene, command, requests, slices):
     """Measures a command with each pair of servers. The pairs take turns. Returns the results of each pair."""
     runs = [Run(pair, scene, command) for pair in pairs]
     for number in range(slices):
         for run in runs if number % 2 == 0 else runs[::-1]:
-            run.send(requests // slices)
+            run.send(load, requests // slices)
     return [run.results() for run in runs]
 
 
-def compare_builds(folders, scene, command, requests):
+def compare_builds(load, folders, scene, command, requests):
     try:
         with ExitStack() as clusters:
-            pairs = [PeerPair(clusters.enter_context(UnprotectedCluster(folder / PEER))) for folder in folders]
-            results = play_in_turns(pairs, scene, command, requests, 2 * (requests // scene.quick_requests))
+            pairs = [PeerPair(clusters.enter_context(Cluster(folder / PEER))) for folder in folders]
+            results = play_in_turns(load, pairs, scene, command, requests, 2 * (requests // scene.quick_requests))
     except (Failed, OSError) as failure:
         raise ProgramFailed(str(failure)) from None
     return [{(scene.name, command + label, unit): value for (label, unit), value in each.items()} for each in results]
 
 
 def steps(given):
-    tools()
+    load = Load(Valkey(given.valkey).benchmark, Path(given.build_dir or DEFAULT_BUILD) / BENCHMARKS / LOADER)
     return [Step(f"{command}, {scene.name}", PEER,
-                 lambda folders, _, scene=scene, command=command: compare_builds(folders, scene, command, requests_of(given, scene)),
+                 lambda folders, _, scene=scene, command=command: compare_builds(load, folders, scene, command, requests_of(given, scene)),
                  in_one_call)
             for scene, command in chosen(given, (ONE_BY_ONE, PIPELINED))]
 
@@ -208,35 +243,38 @@ def aim_of(scene, command, measure):
     return ">= 1.0" if measure == RATE else ""
 
 
-def compared(scene, command, rounds):
+def compared(scene, command, rounds, rival):
     """Returns a result for each measure. `rounds` has the results of both pairs for each round."""
     for measure in rounds[0][0]:
         label, unit = command + measure[0], measure[1]
         ours, theirs = ([each[measure] for each in pair] for pair in zip(*rounds))
-        yield of_ratios(f"{scene.name}: {command} / {RedisPair.name}{measure[0]}", ours, unit, RedisPair.name, theirs,
+        yield of_ratios(f"{scene.name}: {command} / Valkey{measure[0]}", ours, unit, rival, theirs,
                         scene=scene.name, label=label, aim=aim_of(scene, command, measure))
 
 
 def measure(_, given, find_programs):
-    tools()
-    program = find_programs() / PEER
-    measured = Measured(rounds=f"{given.repeat}, with {KEYS:,} keys, elements or fields, and 50 connections",
+    valkey = Valkey(given.valkey)
+    folder = find_programs((PEER, LOADER))
+    load = Load(valkey.benchmark, folder / LOADER)
+    measured = Measured(rounds=f"{given.repeat}, with {KEYS:,} keys, elements or fields, and {CONNECTIONS} connections",
                         note="The measured server has one core, and all other processes share another. "
-                             "-P is the number of commands in flight on each connection.")
+                             "-P is the number of commands in flight on each connection. Nothing is written to disk.\n"
+                             f"SET and HSET write {VALUE_BYTES} new random bytes. Keys, fields and elements are numbered names. "
+                             "The default list repeats one key and one value.")
     found = {}
     try:
-        with UnprotectedCluster(program) as cluster:
-            pairs = [PeerPair(cluster), RedisPair(cluster.folder)]
+        with Cluster(folder / PEER) as cluster:
+            pairs = [PeerPair(cluster), ValkeyPair(valkey, cluster.folder)]
             cluster.others += [pairs[1].server, pairs[1].other]
             for pair in pairs:
                 pair.start()
             for number in range(given.repeat):
                 for scene, command in chosen(given, (ONE_BY_ONE, PIPELINED, DEFAULT)):
                     progress(f"{command}, {scene.name}: round {number + 1} of {given.repeat}")
-                    # Each slice starts redis-benchmark anew, so many short slices would mostly measure new connections.
-                    results = play_in_turns(pairs, scene, command, requests_of(given, scene), 1 if given.quick else 4)
+                    # Each slice starts the clients anew, so many short slices would mostly measure new connections.
+                    results = play_in_turns(load, pairs, scene, command, requests_of(given, scene), 1 if given.quick else 4)
                     found.setdefault((scene, command), []).append(results)
     except (ProgramFailed, Failed, OSError) as failure:
         measured.failures.append(str(failure))
-    measured.results = [result for (scene, command), rounds in found.items() for result in compared(scene, command, rounds)]
+    measured.results = [result for (scene, command), rounds in found.items() for result in compared(scene, command, rounds, valkey.name)]
     return measured

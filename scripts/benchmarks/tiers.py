@@ -17,7 +17,8 @@ def result(name, unit, lines):
 
 def measure(_, given, find_programs):
     programs = Programs(find_programs().resolve(), 300)
-    measured = Measured(rounds=f"{given.repeat}, each of {given.seconds:g} s", note="CPU time of one thread")
+    measured = Measured(rounds=f"{given.repeat}, each of {given.seconds:g} s",
+                        note="CPU time of one thread. There are no links, and one short text is repeated.")
     options = ("--seconds", str(given.seconds), *(["--only", given.only] if given.only else []))
     # The program keeps its data in the current directory.
     with tempfile.TemporaryDirectory(prefix="phoenix-bench-") as scratch, contextlib.chdir(scratch):

@@ -247,7 +247,7 @@ class Cluster:
 
 
 class UnprotectedCluster(Cluster):
-    """A cluster whose frames are not authenticated, for benchmarks and recordings."""
+    """A cluster whose frames are not authenticated, for recordings."""
 
     def __init__(self, program, name="bench", secret=None):
         super().__init__(program, name, secret)

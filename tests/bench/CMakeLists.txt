@@ -39,7 +39,7 @@ phoenix_bench_program(phoenix_bench_tiers "phoenix_bench_tiers.cpp;crdt/measure.
 phoenix_bench_program(phoenix_bench_meshes "phoenix_bench_meshes.cpp;meshes/rivals.cpp;meshes/workloads.cpp;crdt/measure.cpp" phoenix::replication)
 phoenix_bench_program(phoenix_bench_links "phoenix_bench_links.cpp;crdt/measure.cpp" phoenix::replication)
 
-# `scripts/bench resp` runs phoenix-peer.
+# `scripts/bench resp` runs phoenix-peer and phoenix-bench.
 if(TARGET example_phoenix_peer)
-  add_dependencies(phoenix_benchmarks example_phoenix_peer)
+  add_dependencies(phoenix_benchmarks example_phoenix_peer example_phoenix_bench)
 endif()

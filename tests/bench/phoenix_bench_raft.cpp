@@ -2,9 +2,9 @@
 //
 //   phoenix_bench_raft [--only core|memory|disk|idle] [--clients N] [--seconds S] [--cpu N] [--far-cpu N]
 //
-// - core: the algorithm alone. Three members in one process, without network and disks.
-// - memory, disk: three nodes in three processes. Clients are coroutines of the leader's process. Each proposes a
-//   command of 256 bytes, waits until it was applied, and proposes the next one.
+// - core: the algorithm alone. Three members in one process, without network, disks and state machine.
+// - memory, disk: three nodes in three processes. Clients are coroutines of the leader's process. Each writes 256 random
+//   bytes to a random key of a map with 100,000 keys, and waits until the write is applied.
 // - idle: the processor time of a node that leads a thousand idle groups.
 #include <phoenix/net/loop.hpp>
 #include <phoenix/net/sleep.hpp>
@@ -12,6 +12,7 @@
 #include <phoenix/replication/node.hpp>
 #include <phoenix/replication/raft/core/consensus.hpp>
 #include <phoenix/replication/raft/group/raft_service.hpp>
+#include <phoenix/replication/raft/group/snapshot_map.hpp>
 
 #include "crdt/measure.hpp"
 #include "far_process.hpp"
@@ -23,6 +24,7 @@
 #include <chrono>
 #include <cstdio>
 #include <cstdlib>
+#include <cstring>
 #include <deque>
 #include <exception>
 #include <memory>
@@ -43,7 +45,10 @@ using namespace std::chrono_literals;
 using crdt::bench::report;
 namespace raft = replication::raft;
 
-constexpr std::size_t command_bytes = 256;
+// scripts/benchmarks/raft.py gives etcd and phoenix-peer the same keys and values.
+constexpr std::uint64_t key_count = 100'000;
+constexpr std::string_view first_key = "raft:000000000000";
+constexpr std::size_t value_bytes = 256;
 constexpr std::uint64_t nodes = 3;
 
 struct options {
@@ -74,7 +79,7 @@ public:
 
     /// Commits `count` commands, proposed at the same time by `count` clients.
     void commit(std::size_t count) {
-        static const std::vector<std::byte> command(command_bytes);
+        static const std::vector<std::byte> command(value_bytes);
         for (std::size_t client = 0; client < count; ++client) {
             members_.front()->propose(
                 now_, {client + 1, raft::first_group_kind, raft::shared_bytes::copy_of(command)});
@@ -139,17 +144,39 @@ void measure_core(const options& how) {
 
 // --- Whole nodes.
 
-class counter final : public raft::state_machine {
-    std::vector<std::byte> apply(const raft::command& /*next*/) override {
-        ++count_;
+/// A key, followed by its value.
+using put_command = std::vector<std::byte>;
+
+[[nodiscard]] put_command make_put(std::uint64_t key, crdt::bench::random_numbers& random) {
+    put_command command(first_key.size() + value_bytes);
+    std::memcpy(command.data(), first_key.data(), first_key.size());
+    for (std::size_t at = first_key.size(); at > 0 && key > 0; key /= 10) {
+        command[--at] = static_cast<std::byte>('0' + key % 10);
+    }
+    static_assert(value_bytes % sizeof(std::uint64_t) == 0);
+    for (std::size_t at = first_key.size(); at < command.size(); at += sizeof(std::uint64_t)) {
+        const std::uint64_t word = random.next();
+        std::memcpy(&command[at], &word, sizeof word);
+    }
+    return command;
+}
+
+class key_value_map final : public raft::state_machine {
+    std::vector<std::byte> apply(const raft::command& next) override {
+        const std::string_view put(reinterpret_cast<const char*>(next.data.data()), next.data.size());
+        values_.edit(put.substr(0, first_key.size())) = put.substr(first_key.size());
         return {};
     }
 
-    void snapshot(crdt::byte_writer& out) const override { out.write_varint(count_); }
+    void snapshot(crdt::byte_writer& /*out*/) const override {}
 
-    void restore(crdt::byte_reader& in) override { count_ = in.read_varint(); }
+    std::unique_ptr<raft::snapshot_parts> stream_parts() override { return values_.stream_parts(); }
 
-    std::uint64_t count_ = 0;
+    void restore(crdt::byte_reader& /*in*/) override { values_.clear(); }
+
+    void restore_part(crdt::byte_reader& in) override { values_.restore_part(in); }
+
+    raft::snapshot_map<std::string, std::string> values_;
 };
 
 struct board {
@@ -173,14 +200,36 @@ struct run_plan {
     results* seen = nullptr;
 };
 
+void require_committed(const raft::outcome& outcome) {
+    if (!outcome.is_committed()) {
+        throw std::runtime_error("a command was not committed: " + outcome.reason);
+    }
+}
+
+net::task<> create_keys(raft::group* group, std::uint64_t first, std::uint64_t step) {
+    crdt::bench::random_numbers random(first);
+    for (std::uint64_t key = first; key < key_count; key += step) {
+        const put_command command = make_put(key, random);
+        const raft::outcome outcome = co_await group->propose(command);
+        require_committed(outcome);
+    }
+}
+
+net::task<> fill_map(net::scope& children, raft::group* group) {
+    constexpr std::uint64_t writers = 1000;
+    for (std::uint64_t writer = 0; writer < writers; ++writer) {
+        children.spawn(create_keys(group, writer, writers));
+    }
+    co_await children.join();
+}
+
 net::task<> propose_until(raft::group* group, net::monotonic_time end, results* seen) {
     net::loop& here = co_await net::this_loop();
-    const std::vector<std::byte> command(command_bytes);
+    crdt::bench::random_numbers random(here.random());
     for (net::monotonic_time began = here.now(); began < end;) {
-        const raft::outcome found = co_await group->propose(command);
-        if (!found.is_committed()) {
-            throw std::runtime_error("a command was not committed: " + found.reason);
-        }
+        const put_command command = make_put(random.below(key_count), random);
+        const raft::outcome outcome = co_await group->propose(command);
+        require_committed(outcome);
         const net::monotonic_time now = here.now();
         seen->times.push_back(now - began);
         began = now;
@@ -221,6 +270,7 @@ net::task<> lead_idle(std::vector<raft::group>* groups, const run_plan* how) {
 
 net::task<> lead(raft::group* group, const run_plan* how) {
     co_await found_with_all(group);
+    co_await net::with_scope(&fill_map, group);
     if (!how->directory.empty()) {
         // New members allocate the spare files of their journals in the background, which keeps the disk busy.
         co_await net::sleep_for(1s);
@@ -249,20 +299,19 @@ void run_node(const run_plan& how) {
     options.id = how.id;
     options.cluster = "bench";
     options.secret = "a secret for benchmarks only";
-    options.security.frames = replication::frame_authentication::off;
     options.life.handover_max = 10ms;
     for (std::uint64_t id = 1; id <= nodes; ++id) {
         options.peers.push_back("127.0.0.1:" + std::to_string(how.first_port + id));
     }
     options.listen = net::endpoint::parse(options.peers[how.id - 1]);
-    counter state;
+    key_value_map state;
     raft::service_options groups;
     groups.directory = how.directory;
     raft::raft_service service(here, how.id, groups);
     raft::group group = service.open("bench", state);
-    std::deque<counter> idle_states(how.idle);
+    std::deque<key_value_map> idle_states(how.idle);
     std::vector<raft::group> idle;
-    for (counter& each : idle_states) {
+    for (key_value_map& each : idle_states) {
         idle.push_back(service.open("idle" + std::to_string(idle.size()), each));
     }
     replication::node self(here, {}, options);
