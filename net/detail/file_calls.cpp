@@ -36,6 +36,26 @@ int open_file(const open_file_op& opening) noexcept {
         [&] { return ::open(opening.path, native_flags(opening.options), opening.options.permissions); });
 }
 
+int write_at(const write_at_op& writing) noexcept {
+    const auto offset = static_cast<off_t>(writing.offset);
+    // The kernel only reads from the buffer.
+    const iovec data{const_cast<std::byte*>(writing.data.data()), writing.data.size()};
+    if (writing.is_durable) {
+        const int written =
+            result_of([&] { return ::pwritev2(writing.descriptor, &data, 1, offset, RWF_DSYNC); });
+        // qemu-user lacks this call, and some sandboxes forbid it. Nothing was written then.
+        if (written != -EOPNOTSUPP && written != -ENOSYS && written != -EPERM) {
+            return written;
+        }
+    }
+    const int written = result_of([&] { return ::pwritev(writing.descriptor, &data, 1, offset); });
+    if (written < 0 || !writing.is_durable) {
+        return written;
+    }
+    const int synced = result_of([&] { return ::fdatasync(writing.descriptor); });
+    return synced < 0 ? synced : written;
+}
+
 int find_size(file_size_op& measuring) noexcept {
     struct stat found{};
     const int result = result_of([&] { return ::fstat(measuring.descriptor, &found); });
@@ -109,15 +129,8 @@ int run_blocking(file_op& operation) noexcept {
                            static_cast<off_t>(reading.offset));
         });
     }
-    case op_kind::write_at: {
-        const auto& writing = static_cast<const write_at_op&>(operation);
-        // The kernel only reads from the buffer.
-        const iovec data{const_cast<std::byte*>(writing.data.data()), writing.data.size()};
-        return result_of([&] {
-            return ::pwritev2(descriptor, &data, 1, static_cast<off_t>(writing.offset),
-                              writing.is_durable ? RWF_DSYNC : 0);
-        });
-    }
+    case op_kind::write_at:
+        return write_at(static_cast<const write_at_op&>(operation));
     case op_kind::sync_data:
         return result_of([&] { return ::fdatasync(descriptor); });
     case op_kind::file_size:

@@ -4,6 +4,7 @@
 #include <phoenix/net/when_any.hpp>
 #include <phoenix/net/with_scope.hpp>
 
+#include "child.hpp"
 #include "folder.hpp"
 #include "suite.hpp"
 #include "talk.hpp"
@@ -21,6 +22,7 @@
 #include <vector>
 
 #include <sys/resource.h>
+#include <sys/syscall.h>
 #include <unistd.h>
 
 namespace phoenix::net::conformance {
@@ -432,6 +434,15 @@ task<> write_over_the_limit(const folder& place) {
     BOOST_TEST(size == 50'000U);
 }
 
+task<> write_durably(const folder& place, std::error_code expected) {
+    file kept = co_await file::open(place / "a", writable());
+    const std::vector<std::byte> written = pattern(100, 1);
+    const std::error_code code = co_await code_of(kept.write_durably_at(20, written));
+    expect(code == expected, "expected " + expected.message() + ", found " + code.message());
+    const std::uint64_t size = co_await kept.size();
+    expect(size == 120, "expected 120 bytes in the file");
+}
+
 task<> write_for_ever(file& shared, std::uint64_t offset) {
     const std::vector<std::byte> written = pattern(200'000, offset);
     for (;;) {
@@ -552,6 +563,22 @@ CONFORMANCE_CASE(file_names_are_listed_in_alphabetical_order, needs_files) {
 
 CONFORMANCE_CASE(file_that_failed_to_synchronize_refuses_writes, needs_kernel | needs_files) {
     row.open(loop_options())->run(sync_what_cannot());
+}
+
+CONFORMANCE_CASE(durable_writes_use_fdatasync_where_pwritev2_is_missing,
+                 needs_kernel | needs_files | needs_seccomp) {
+    if (row.has_ring) {
+        return;
+    }
+    for (const int refusal : {ENOSYS, EPERM}) {
+        const folder place(row);
+        BOOST_TEST(in_child([&] {
+                       refuse_system_call(SYS_pwritev2, refusal);
+                       row.open(loop_options())->run(write_durably(place, std::error_code()));
+                       refuse_system_call(SYS_fdatasync, EIO);
+                       row.open(loop_options())->run(write_durably(place, make_error(EIO)));
+                   }) == "");
+    }
 }
 
 CONFORMANCE_CASE(writing_to_a_full_device_fails, needs_kernel | needs_files) {
