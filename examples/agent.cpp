@@ -1,6 +1,8 @@
 // An agent with one field of each kind, on three nodes, through a partition and a restart: agent [PORT PORT PORT]
 // All three nodes run in this process, on loopback. In a real program, each process has one `server`.
+#include <phoenix/net/sleep.hpp>
 #include <phoenix/net/when_any.hpp>
+#include <phoenix/replication/raft/group/group.hpp>
 #include <phoenix/replication/state_node.hpp>
 
 #include <cstdlib>
@@ -95,6 +97,13 @@ net::task<> show(server* at) {
               << '"' << std::endl;
 }
 
+/// A new group accepts updates with two voters, but survives the loss of a node only with three.
+net::task<> until_all_vote(replication::raft::group group) {
+    while (group.status().members.voters.size() < 3 || group.status().members.is_joint()) {
+        co_await net::sleep_for(10ms);
+    }
+}
+
 net::task<> partition(server* one, server* three) {
     std::cout << "Three nodes start." << std::endl;
     co_await one->self.found(); // once in the life of a cluster, on one node
@@ -102,6 +111,7 @@ net::task<> partition(server* one, server* three) {
     co_await cache_prices(&one->worker, "tea 3");
     co_await work(&one->worker, "brew");
     co_await count_everywhere(three);
+    co_await until_all_vote(one->self.group());
 
     std::cout << "Node 3 is cut off. It can work, but only the majority can change the settings."
               << std::endl;
