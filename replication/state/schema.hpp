@@ -48,7 +48,8 @@ public:
         static_assert(std::is_aggregate_v<State>,
                       "a state must be a plain struct of fields, without constructors or private members");
         check_kind(name, typeid(State));
-        const std::shared_ptr<State> layout(new State{});
+        // With `new State{}`, g++ 14 and newer would report an impossible policy without its advice.
+        const std::shared_ptr<State> layout(new State(State{}));
         const std::size_t first = fields_.size();
         [&]<std::size_t... Index>(std::index_sequence<Index...>) {
             (add_field<State, Index>(name, boost::pfr::get<Index>(*layout)), ...);

@@ -168,6 +168,11 @@ def check_terminal(top, cluster):
     expect(piped.returncode == 2 and "--batch" in piped.stderr, f"expected advice without a terminal, found {piped}")
     if "without ncurses" in piped.stderr:
         return say("phoenix-top was built without ncurses")
+    try:
+        for descriptor in pty.openpty():
+            os.close(descriptor)
+    except OSError as error:
+        return say(f"skipped the live view: this system has no pseudo-terminal, as in a chroot without /dev/pts ({error})")
     unknown = Terminal(command, "no-such-terminal")
     unknown.until("TERM")
     unknown.expect_end(2)

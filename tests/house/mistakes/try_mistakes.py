@@ -23,7 +23,10 @@ def check(name):
     missing = []
     for words in expected:
         if found := next((error for error in errors if words in error), None):
-            errors.remove(found)
+            index = errors.index(found)
+            # Newer versions of g++ report a failed consteval call in two lines; the second has the advice.
+            has_introduction = index > 0 and errors[index - 1].startswith("call to consteval function")
+            del errors[index - has_introduction:index + 1]
         else:
             missing.append(words)
     if missing or errors or not expected:
