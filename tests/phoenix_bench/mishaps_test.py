@@ -178,8 +178,11 @@ def values_for_disks_are_incompressible(shell):
     """Complements the simulated test bench_faster_than_cable, since these workloads need real folders."""
     server = shell.serve()
     for workload in ("durable", "raft"):
-        result = json.loads(shell.run(f"$BENCH {server} {workload} -t 0.3 -O 0 -l 4K --compression zlib --json"))
-        sent = result["client"].get("sent_bytes_per_message", 0)
+        # On a busy disk, a short run can end before its first write is durable.
+        for seconds in (0.3, 2, 10):
+            result = json.loads(shell.run(f"$BENCH {server} {workload} -t {seconds} -O 0 -l 4K --compression zlib --json"))
+            if sent := result["client"].get("sent_bytes_per_message", 0):
+                break
         expect_timely(sent > 3000, f"{workload}: expected about 4 KiB per message, found {sent} bytes")
 
 
