@@ -259,11 +259,13 @@ sync_request decode<sync_request>(std::span<const std::byte> payload, const limi
 
 frame encode(const barrier& message, const limits& bounds) {
     check_has("barrier.answers", message.answers, bounds);
-    message_builder out(barrier::kind, bounds, 24 * message.answers.size());
+    detail::require_ascending("barrier.unlinked", message.unlinked);
+    message_builder out(barrier::kind, bounds, 24 * message.answers.size() + 8 * message.unlinked.size());
+    const auto unlinked = out.column(std::span(message.unlinked));
     const auto answers = out.rows<wire::VectorEntry>(std::span(message.answers));
     return out.finish(wire::CreateBarrier(out.flat(), message.about.node, message.about.incarnation,
-                                          message.version, message.asks, answers, message.folds,
-                                          message.list));
+                                          message.version, message.asks, answers, message.folds, message.list,
+                                          unlinked));
 }
 
 template <>
@@ -271,12 +273,15 @@ barrier decode<barrier>(std::span<const std::byte> payload, const limits& bounds
     const auto& flat = verified<wire::Barrier>(barrier::kind, payload, bounds);
     const auto answers = rows<vector_entry>("barrier.answers", flat.answers());
     check_has("barrier.answers", answers, bounds);
+    const auto unlinked = detail::column("barrier.unlinked", flat.unlinked());
+    detail::require_ascending("barrier.unlinked", unlinked);
     return {{flat.node(), flat.incarnation()},
             flat.version(),
             flat.asks(),
             owned(answers),
             flat.folds(),
-            flat.list()};
+            flat.list(),
+            owned(unlinked)};
 }
 
 frame encode(const watermark& message, const limits& bounds) {

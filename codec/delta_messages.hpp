@@ -202,6 +202,8 @@ struct barrier {
     std::uint64_t folds = 0;
     /// The number of the agreed member list that the node `about` used when it answered; 0 if it had none.
     std::uint64_t list = 0;
+    /// Ids of the members to which the node `about` had no link when it answered, ascending.
+    std::vector<std::uint64_t> unlinked = {};
 
     friend bool operator==(const barrier&, const barrier&) = default;
 };

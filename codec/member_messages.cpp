@@ -33,6 +33,7 @@ struct flat_member {
 };
 
 constexpr std::uint32_t dismissed_flag = 1;
+constexpr std::uint32_t named_flag = 2;
 
 /// A list of numbers for each member. The lists are concatenated in `numbers`; `ends` holds their end positions.
 struct lists {
@@ -98,10 +99,16 @@ frame encode(const members& message, const limits& bounds) {
     std::vector<std::uint32_t> skipped_ends;
     std::vector<std::uint64_t> skipped;
     std::vector<vector_entry> uncovered;
+    std::vector<std::uint32_t> exclusions;
     for (const member& each : message.rows) {
         flat.push_back({each.node, each.incarnation, each.listing, each.object_bytes_max,
                         each.frame_bytes_max, each.entries_max, each.key_bytes_max,
-                        each.is_dismissed ? dismissed_flag : 0});
+                        (each.is_dismissed ? dismissed_flag : 0) | (each.is_named ? named_flag : 0)});
+        if (each.exclusion != 0) {
+            require_at_most("members.exclusions", member::exclusion_max, each.exclusion);
+            exclusions.resize(message.rows.size());
+            exclusions[flat.size() - 1] = each.exclusion;
+        }
         types.insert(types.end(), each.types.begin(), each.types.end());
         type_ends.push_back(static_cast<std::uint32_t>(types.size()));
         skipped.insert(skipped.end(), each.skipped.begin(), each.skipped.end());
@@ -112,15 +119,16 @@ frame encode(const members& message, const limits& bounds) {
     check_members(flat, {type_ends, types}, {skipped_ends, skipped}, bounds);
     message_builder out(members::kind, bounds,
                         (sizeof(flat_member) + 8) * flat.size() + 8 * (types.size() + skipped.size()) +
-                            sizeof(vector_entry) * uncovered.size());
+                            sizeof(vector_entry) * uncovered.size() + 4 * exclusions.size());
     const auto flat_rows = out.rows<wire::Member>(std::span<const flat_member>(flat));
     const auto flat_type_ends = out.column(std::span<const std::uint32_t>(type_ends));
     const auto flat_types = out.column(std::span<const std::uint64_t>(types));
     const auto flat_skipped_ends = out.column(std::span<const std::uint32_t>(skipped_ends));
     const auto flat_skipped = out.column(std::span<const std::uint64_t>(skipped));
     const auto flat_uncovered = out.rows<wire::UncoveredEntry>(std::span<const vector_entry>(uncovered));
+    const auto flat_exclusions = out.column(std::span<const std::uint32_t>(exclusions));
     return out.finish(wire::CreateMembers(out.flat(), flat_rows, flat_type_ends, flat_types,
-                                          flat_skipped_ends, flat_skipped, flat_uncovered));
+                                          flat_skipped_ends, flat_skipped, flat_uncovered, flat_exclusions));
 }
 
 template <>
@@ -131,6 +139,10 @@ members decode<members>(std::span<const std::byte> payload, const limits& bounds
     const lists skipped{column("members.skipped_ends", flat.skipped_ends()),
                         column("members.skipped", flat.skipped())};
     check_members(found, types, skipped, bounds);
+    const auto exclusions = column("members.exclusions", flat.exclusions());
+    if (!exclusions.empty()) {
+        detail::require_rows("members.exclusions", found.size(), exclusions.size());
+    }
     members message;
     message.rows.reserve(found.size());
     for (std::size_t row = 0; row < found.size(); ++row) {
@@ -146,6 +158,9 @@ members decode<members>(std::span<const std::byte> payload, const limits& bounds
         made.types.assign(types.at(row).begin(), types.at(row).end());
         made.skipped.assign(skipped.at(row).begin(), skipped.at(row).end());
         made.is_dismissed = (each.flags & dismissed_flag) != 0;
+        made.is_named = (each.flags & named_flag) != 0;
+        made.exclusion = exclusions.empty() ? 0 : exclusions[row];
+        require_at_most("members.exclusions", member::exclusion_max, made.exclusion);
     }
     add_uncovered(rows<vector_entry>("members.uncovered", flat.uncovered()), message.rows);
     return message;

@@ -18,6 +18,7 @@ namespace phoenix::codec {
 
 struct member {
     static constexpr std::size_t uncovered_max = 8;
+    static constexpr std::uint32_t exclusion_max = 1U << 30;
 
     std::uint64_t node = 0;
     /// The latest known incarnation.
@@ -39,6 +40,10 @@ struct member {
     /// Batches of this node whose changes may have reached another node without the batches, for example in an
     /// interrupted state transfer. One entry for each of at most `uncovered_max` incarnations, ascending.
     std::vector<vector_entry> uncovered = {};
+    /// True once another node has reached this node at an address that it was told to dial.
+    bool is_named = false;
+    /// A counter that is odd while the other members forget data without waiting for this one. Never decreases.
+    std::uint32_t exclusion = 0;
 
     friend bool operator==(const member&, const member&) = default;
 };

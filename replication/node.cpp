@@ -111,6 +111,14 @@ std::uint64_t node::cluster_time() const {
     return impl_->cluster_time();
 }
 
+std::vector<std::uint64_t> node::absent_members() const {
+    return impl_->absences().absent();
+}
+
+void node::set_memory_gauge(std::function<std::size_t()> gauge) {
+    impl_->absences().set_memory_gauge(std::move(gauge));
+}
+
 std::uint64_t node::settled_until() const noexcept {
     return impl_->others().settled_until();
 }

@@ -202,9 +202,17 @@ public:
     /// Returns the cluster time, in microseconds since 1970 (membership/cluster_clock.hpp).
     [[nodiscard]] std::uint64_t cluster_time() const;
 
-    /// Returns a cluster time such that all earlier changes have reached every member; 0 if unknown. May decrease when
-    /// a node restarts.
+    /// Returns a cluster time such that all earlier changes have reached every member that is not excluded; 0 if unknown.
+    /// May decrease when a node restarts or returns.
     [[nodiscard]] std::uint64_t settled_until() const noexcept;
+
+    /// Returns the ids of the unreachable members that keep this node from freeing expired and removed data, ascending.
+    [[nodiscard]] std::vector<std::uint64_t> absent_members() const;
+
+    /// Sets a function that returns the bytes in use, for a program that enforces node_options::memory_max. Above three
+    /// quarters of the limit, a majority then excludes absent members early. A minority leaves it to the program to refuse
+    /// writes. The function is called on the loop's thread, about once a second while a member is absent.
+    void set_memory_gauge(std::function<std::size_t()> gauge);
 
     /// Opens an object. Throws errc::unknown_type if T is not registered.
     template <crdt::delta_crdt T>

@@ -1,4 +1,5 @@
 #include <phoenix/replication/core/error.hpp>
+#include <phoenix/replication/core/identity.hpp>
 
 #include "agreed_commands.hpp"
 #include "command.hpp"
@@ -429,7 +430,11 @@ outcome executor::execute(client_state& client, std::span<const std::string_view
         }
         if (options_.memory_max != 0 && found->has(command_flag::deny_oom) &&
             peers_.used_memory() > options_.memory_max) [[unlikely]] {
-            refuse("OOM command not allowed when used memory > 'maxmemory'.");
+            const std::vector<std::uint64_t> absent = peers_.absent_members();
+            refuse("OOM command not allowed when used memory > 'maxmemory'." +
+                   (absent.empty() ? ""
+                                   : " Expired and deleted keys cannot be freed in the absence of " +
+                                         replication::describe_nodes(absent) + "."));
         }
     } catch (const command_error& refused) {
         return refuse_request(client, request, refused.what(), reply);

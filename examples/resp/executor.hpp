@@ -85,6 +85,8 @@ public:
     /// Returns the number of bytes that the process has allocated. The value may be some milliseconds old.
     [[nodiscard]] virtual std::size_t used_memory() = 0;
 
+    [[nodiscard]] virtual std::vector<std::uint64_t> absent_members() const { return {}; }
+
     /// Calls net::loop::measure_turns() for this peer's loop. Null ends the measurement.
     virtual void measure_turns(net::histogram* /*into*/) {}
 

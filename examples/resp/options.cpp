@@ -120,6 +120,7 @@ phoenix::replication::node_options peer_options::to_node_options() const {
     how.repair.interval = repair_interval;
     how.directory = data;
     how.memory_max = memory_max;
+    how.forgetting.on_absence = on_absence;
     how.updates_kept = updates_kept;
     if (delta_buffer_bytes > 0) {
         how.delta.buffer_bytes_max = delta_buffer_bytes;
@@ -259,6 +260,13 @@ parsed_options parse_options(int argc, char** argv) {
                 "it, commands that add data are refused with -OOM. 0 for no limit",
                 byte_count{})
         ->capture_default_str();
+    std::string on_absence = "exclude";
+    app.add_option("--on-absence", on_absence,
+                   "If expired and deleted keys take too much memory because a peer is absent: exclude (a "
+                   "majority goes "
+                   "on without that peer, and renewals that only it has seen are lost) or refuse-writes")
+        ->check(CLI::IsMember({"exclude", "refuse-writes"}))
+        ->capture_default_str();
     std::int64_t repair_interval = made.repair_interval.count();
     bind_number(
         app, "--repair-interval", repair_interval,
@@ -339,6 +347,8 @@ parsed_options parse_options(int argc, char** argv) {
                 std::min(all.total_backlog_bytes_max, std::max(made.memory_max / 4, one_value));
             all.backlog_bytes_max = std::min(all.backlog_bytes_max, all.total_backlog_bytes_max);
         }
+        made.on_absence = on_absence == "exclude" ? phoenix::replication::absence_policy::exclude
+                                                  : phoenix::replication::absence_policy::refuse_writes;
         made.driver = drivers.at(driver);
         made.busy_poll = std::chrono::microseconds(busy_poll);
         if (app.count("--data") > 0 && made.data.empty()) {

@@ -46,7 +46,18 @@ using namespace resp;
 class node_cluster final : public cluster {
 public:
     node_cluster(net::loop& here, replication::node& self, const agreement& agreed)
-        : loop_(here), self_(self), agreed_(agreed), heap_(here, self.buffers()), started_(here.now()) {}
+        : loop_(here), self_(self), agreed_(agreed), heap_(here, self.buffers()), started_(here.now()) {
+        self_.set_memory_gauge([this] { return heap_.used(); });
+    }
+
+    node_cluster(const node_cluster&) = delete;
+    node_cluster& operator=(const node_cluster&) = delete;
+
+    ~node_cluster() override { self_.set_memory_gauge({}); }
+
+    [[nodiscard]] std::vector<std::uint64_t> absent_members() const override {
+        return self_.absent_members();
+    }
 
     [[nodiscard]] replication::node_status status() const override { return self_.status(); }
 

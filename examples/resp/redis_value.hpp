@@ -140,6 +140,11 @@ public:
         return deadlines_.is_bottom() ? never : latest_deadline();
     }
 
+    /// Lets the node count expired keys as memory that absent peers pin. `cluster_time` is in microseconds.
+    [[nodiscard]] bool is_expired(std::uint64_t cluster_time) const {
+        return deadline() <= cluster_time / 1000;
+    }
+
     /// Prefetches up to 16 elements or fields that are about to be accessed.
     void prefetch(std::span<const std::string_view> names) const;
 

@@ -48,6 +48,8 @@ public:
             return "the entries are no longer in the log";
         case errc::reloading:
             return "the node is about to load again";
+        case errc::members_absent:
+            return "absent members pin too much memory";
         case errc::invalid_token:
             return "invalid token";
         }
@@ -79,6 +81,7 @@ public:
         case errc::unavailable:
         case errc::invalid_request:
         case errc::compacted:
+        case errc::members_absent:
         case errc::reloading:
             break;
         }

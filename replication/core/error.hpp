@@ -30,6 +30,7 @@ enum class errc : int {
     compacted,       ///< the entries of a Raft group were replaced by a snapshot
     reloading, ///< the node must reload its data, and refuses new writes until its earlier ones have reached a peer
     invalid_token, ///< a causal token is malformed, or is from another cluster
+    members_absent, ///< absent members keep the node from freeing expired and removed data, so it refuses writes
 };
 
 [[nodiscard]] const std::error_category& category() noexcept;

@@ -23,4 +23,13 @@ crdt::version_vector from_wire(const std::vector<codec::vector_entry>& entries) 
     return has;
 }
 
+std::string describe_nodes(std::span<const std::uint64_t> ids) {
+    std::string text = ids.size() == 1 ? "node" : "nodes";
+    for (std::size_t index = 0; index < ids.size(); ++index) {
+        text += index == 0 ? " " : ", ";
+        text += std::to_string(ids[index]);
+    }
+    return text;
+}
+
 } // namespace phoenix::replication

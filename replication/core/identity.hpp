@@ -6,6 +6,7 @@
 #include <phoenix/crdt/version_vector.hpp>
 
 #include <cstddef>
+#include <cstdint>
 #include <span>
 #include <string>
 #include <string_view>
@@ -35,5 +36,8 @@ namespace phoenix::replication {
 [[nodiscard]] inline std::span<const std::byte> key_bytes_of(std::string_view key) noexcept {
     return std::as_bytes(std::span(key.data(), key.size()));
 }
+
+/// Returns a text such as "node 3" or "nodes 2, 3".
+[[nodiscard]] std::string describe_nodes(std::span<const std::uint64_t> ids);
 
 } // namespace phoenix::replication

@@ -27,8 +27,31 @@ void batch_log::append(const crdt::replica_id& origin, logged_batch batch) {
     }
     bytes_ += log.back().bytes;
     while (arrivals_.size() > 1 && (bytes_ > bytes_max_ || arrivals_.size() > batches_max_)) {
-        evict_oldest();
+        const crdt::replica_id oldest = arrivals_.front();
+        logged_batch evicted = evict_oldest();
+        if (overflow_) {
+            overflow_(oldest, std::move(evicted));
+        }
     }
+    check();
+}
+
+void batch_log::erase_prefixes(
+    const std::function<bool(const crdt::replica_id&, std::uint64_t)>& is_unneeded) {
+    for (auto& [origin, log] : by_origin_) {
+        std::size_t erased = 0;
+        for (; !log.empty() && is_unneeded(origin, log.front().last); log.pop_front(), ++erased) {
+            bytes_ -= log.front().bytes;
+        }
+        if (erased > 0) {
+            std::erase_if(arrivals_, [&erased, wanted = origin](const crdt::replica_id& each) {
+                const bool is_erased = each == wanted && erased > 0;
+                erased -= is_erased ? 1 : 0;
+                return is_erased;
+            });
+        }
+    }
+    std::erase_if(by_origin_, [](const auto& each) { return each.second.empty(); });
     check();
 }
 
@@ -101,17 +124,19 @@ void batch_log::thin_samples() {
     }
 }
 
-void batch_log::evict_oldest() {
+logged_batch batch_log::evict_oldest() {
     const auto log = by_origin_.find(arrivals_.front());
-    const logged_batch& oldest = log->second.front();
+    logged_batch& oldest = log->second.front();
     remember({log->first, oldest.last, oldest.arrived, oldest.first, oldest.changes});
     bytes_ -= oldest.bytes;
+    logged_batch evicted = std::move(oldest);
     log->second.pop_front();
     if (log->second.empty()) {
         by_origin_.erase(log);
     }
     arrivals_.pop_front();
     ++evicted_;
+    return evicted;
 }
 
 void batch_log::check() const noexcept {

@@ -12,9 +12,11 @@
 #include <cstddef>
 #include <cstdint>
 #include <deque>
+#include <functional>
 #include <map>
 #include <memory>
 #include <optional>
+#include <utility>
 #include <vector>
 
 namespace phoenix::replication {
@@ -41,6 +43,11 @@ class batch_log {
 public:
     batch_log(std::size_t bytes_max, std::size_t batches_max) noexcept
         : bytes_max_(bytes_max), batches_max_(batches_max) {}
+
+    /// Sets a function that receives each batch that is evicted because the log exceeds a limit. It must not throw.
+    void on_overflow(std::function<void(const crdt::replica_id&, logged_batch)> callback) noexcept {
+        overflow_ = std::move(callback);
+    }
 
     /// Appends a batch. Its number must exceed that of every logged batch from the same origin. Gaps are allowed.
     void append(const crdt::replica_id& origin, logged_batch batch);
@@ -81,6 +88,15 @@ public:
         }
     }
 
+    /// Erases the oldest batches of each origin, as long as `is_unneeded(origin, last number)` returns true. Unlike
+    /// trim(), this takes linear time if anything is erased, and can empty the log.
+    void erase_prefixes(const std::function<bool(const crdt::replica_id&, std::uint64_t)>& is_unneeded);
+
+    /// The batches of each origin that has any, in ascending order.
+    [[nodiscard]] const std::map<crdt::replica_id, std::deque<logged_batch>>& by_origin() const noexcept {
+        return by_origin_;
+    }
+
     void clear() noexcept {
         by_origin_.clear();
         arrivals_.clear();
@@ -109,12 +125,13 @@ private:
     void remember(const evicted_sample& latest);
     /// Drops every second sample of each origin, and keeps the latest.
     void thin_samples();
-    void evict_oldest();
+    logged_batch evict_oldest();
     void check() const noexcept;
 
     std::map<crdt::replica_id, std::deque<logged_batch>> by_origin_;
     std::deque<crdt::replica_id> arrivals_;
     std::deque<evicted_sample> samples_;
+    std::function<void(const crdt::replica_id&, logged_batch)> overflow_;
     std::size_t bytes_max_;
     std::size_t batches_max_;
     std::size_t bytes_ = 0;

@@ -44,7 +44,8 @@ net::monotonic_time batch_sender::serve(net::monotonic_time now) {
         send_parts();
         return !large_ || has_room_for_part() ? now : net::no_deadline;
     }
-    if (unsent_revision_ == with_.joined.vector.revision() && next_due_ > now && !to_.lacks_watermark) {
+    if (unsent_revision_ == with_.joined.vector.revision() && next_due_ > now && !to_.lacks_watermark &&
+        !to_.has_further_watermark) {
         return next_due_;
     }
     // Reset first, so that the next call does not return early if this call throws.
@@ -85,7 +86,10 @@ bool batch_sender::send_batches_of(net::monotonic_time now, const crdt::replica_
     const std::uint64_t last = with_.joined.vector.at(origin);
     std::uint64_t next = sent_.at(origin) + 1;
     while (next <= last) {
-        const logged_batch* const batch = with_.joined.log.find(origin, next);
+        const logged_batch* batch = with_.joined.log.find(origin, next);
+        if (batch == nullptr && to_.has_further_watermark) [[unlikely]] {
+            batch = with_.unsent.find_batch(origin, next);
+        }
         if (batch == nullptr) {
             is_peer_behind_ = true;
             return true;

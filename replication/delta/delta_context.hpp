@@ -7,6 +7,7 @@
 #include <phoenix/replication/delta/delta_options.hpp>
 #include <phoenix/replication/delta/forwarding_tree.hpp>
 #include <phoenix/replication/delta/joined_batches.hpp>
+#include <phoenix/replication/delta/unsent_changes.hpp>
 #include <phoenix/replication/membership/report_exchange.hpp>
 #include <phoenix/replication/membership/watermarks.hpp>
 #include <phoenix/replication/store/object_store.hpp>
@@ -36,6 +37,7 @@ struct delta_context {
     /// memory that is kept for reuse is in proportion to the log.
     crdt::buffer_allocator buffers{options.buffer_bytes_max / 2};
     forwarding_tree tree{options.forward_delay};
+    unsent_changes unsent{*this};
 };
 
 } // namespace phoenix::replication

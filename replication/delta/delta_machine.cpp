@@ -33,6 +33,9 @@ delta_machine::delta_machine(object_store& objects, const delta_options& how,
       context_{objects_, options_, lowest_, joined_, reports_, marks_, out_, counters_}, own_(context_),
       uncovered_(context_), removals_(context_), incoming_(context_, uncovered_) {
     options_.validate();
+    joined_.log.on_overflow([this](const crdt::replica_id& origin, logged_batch batch) {
+        context_.unsent.add(origin, std::move(batch));
+    });
     if (objects_.options().key_bytes_max > options_.frames.key_bytes_max) {
         throw_error(errc::invalid_options,
                     "delta_options: expected frames.key_bytes_max to be at least the store's limit of " +
@@ -84,6 +87,8 @@ void delta_machine::link_down(net::monotonic_time now, link_id link) noexcept {
         links_.erase(found);
         std::erase_if(out_.frames, [&](const protocol_output::outgoing& each) { return each.link == link; });
     }
+    // The vector of an absent peer is about to be dropped (peer_table::retire).
+    context_.unsent.update_held();
     // If link_up() failed midway, `reports_` can have a link that is not in `links_`.
     reports_.link_down(now, link);
     check();
@@ -223,6 +228,9 @@ net::monotonic_time delta_machine::note_changes(net::monotonic_time now) {
 }
 
 void delta_machine::trim_log() {
+    if (!context_.unsent.empty() && !links_.empty()) [[unlikely]] {
+        context_.unsent.trim();
+    }
     // Skipped changes, such as those of unknown types, are not in the store, so the log may hold their only copy.
     if (!objects_.skipped_types().empty()) {
         return;

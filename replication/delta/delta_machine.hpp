@@ -132,6 +132,9 @@ public:
     /// Returns the watermark protocol, which must be added to the node before this machine.
     [[nodiscard]] watermarks& marks() noexcept { return marks_; }
 
+    /// The changes that this node would have to hand over, and that are no longer in the log.
+    [[nodiscard]] unsent_changes& unsent() noexcept { return context_.unsent; }
+
     /// Makes batches of the changes that no peer has. Returns true once the relevant peers have everything that this
     /// node has. A peer is relevant if it is in the phase `open` and has a watermark that this node lacks.
     [[nodiscard]] bool hand_over(net::monotonic_time now);

@@ -86,6 +86,7 @@ void delta_machine::drop_state() {
     objects_.drop_all();
     joined_.vector.assign({});
     joined_.log.clear();
+    context_.unsent.clear();
     joined_.sources = {};
     marks_.clear();
     reports_.history() = {};

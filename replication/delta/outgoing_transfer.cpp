@@ -23,10 +23,26 @@ std::vector<codec::vector_entry> outgoing_transfer::missing_at_peer(std::size_t 
     return missing;
 }
 
+bool outgoing_transfer::is_handing_over() const {
+    return !to_.lacks_watermark && with_.marks.writers_to_hand_over(to_.id).has_value();
+}
+
+net::monotonic_time outgoing_transfer::objects_due(net::monotonic_time now) {
+    const bool makes_progress = !sender_.window().empty() && !with_.unsent.is_covered_by(to_.has);
+    if (makes_progress || objects_due_ == net::no_deadline) {
+        objects_due_ = net::later(now, with_.options.stall_max / 2);
+    }
+    return objects_due_;
+}
+
 net::monotonic_time outgoing_transfer::announce(net::monotonic_time now) {
     if (source_) {
         // If the peer still lacks batches after this transfer, it gets another announcement when the transfer ends.
         return net::no_deadline;
+    }
+    if (is_handing_over() && with_.unsent.find_interval(to_.has) == nullptr && objects_due(now) > now) {
+        next_announcement_ = {};
+        return objects_due_;
     }
     if (next_announcement_ <= now) {
         // The announcement is repeated, since the peer's transfer from another node may have failed.
@@ -45,6 +61,30 @@ void outgoing_transfer::receive(net::monotonic_time now, const codec::transfer_r
     if (source_ && !source_->is_over()) {
         throw_error(errc::protocol_violation, "expected one transfer at a time, found a request for another");
     }
+    const delta_interval* const interval = with_.unsent.find_interval(to_.has);
+    if (is_handing_over() && (interval != nullptr || objects_due(now) > now)) {
+        begin_deltas(message.transfer, interval);
+    } else {
+        begin_objects(message);
+    }
+    with_.unsent.split_after(brings_);
+    sender_.set_progress(now);
+    ++with_.counters.transfers_sent;
+    with_.out.log(net::log_level::info, "transfer_sending",
+                  "sending a state transfer to node " + std::to_string(to_.peer.node),
+                  {{"peer", to_.peer.node}});
+    const crdt::timestamp& latest = with_.objects.timestamps().last();
+    const codec::transfer_begin begin{message.transfer,
+                                      to_wire(brings_),
+                                      {latest.wall_us, latest.logical},
+                                      deltas_ ? deltas_->size() : with_.objects.size()};
+    began_ = now;
+    objects_expected_ = begin.objects;
+    with_.out.send(to_.id, codec::encode(begin, with_.lowest));
+    check();
+}
+
+void outgoing_transfer::begin_objects(const codec::transfer_request& message) {
     object_store& objects = with_.objects;
     const bool is_known = from_wire(message.since_of) == objects.self() && message.since <= objects.changes();
     transfer_progress::entry before = interrupted_.find(to_.peer);
@@ -64,20 +104,22 @@ void outgoing_transfer::receive(net::monotonic_time now, const codec::transfer_r
                           " lacks, and hands over whole objects: removed data may return in these objects",
                       {{"peer", to_.peer.node}});
     }
-    sender_.set_progress(now);
-    ++with_.counters.transfers_sent;
-    with_.out.log(net::log_level::info, "transfer_sending",
-                  "sending a state transfer to node " + std::to_string(to_.peer.node),
-                  {{"peer", to_.peer.node}});
-    const crdt::timestamp& latest = objects.timestamps().last();
+    deltas_.reset();
     // The vector is captured before the first object is encoded, so the objects contain every batch in the vector.
-    const codec::transfer_begin begin{
-        message.transfer, missing_at_peer(), {latest.wall_us, latest.logical}, objects.size()};
-    brings_ = from_wire(begin.has);
-    began_ = now;
-    objects_expected_ = begin.objects;
-    with_.out.send(to_.id, codec::encode(begin, with_.lowest));
-    check();
+    brings_ = from_wire(missing_at_peer());
+}
+
+void outgoing_transfer::begin_deltas(std::uint64_t id, const delta_interval* interval) {
+    brings_ = {};
+    if (interval != nullptr) {
+        deltas_ = interval->deltas;
+        brings_.advance(interval->origin, interval->last);
+        objects_due_ = net::no_deadline;
+    } else {
+        deltas_ = std::make_shared<object_store>(with_.objects.types(), with_.objects.self());
+    }
+    source_.emplace(id, *deltas_, 0, transfer_mark{}, sender_.readable());
+    source_->omit_change_number();
 }
 
 void outgoing_transfer::receive(net::monotonic_time now, const codec::transfer_ack& message) {
@@ -91,6 +133,7 @@ void outgoing_transfer::receive(net::monotonic_time now, const codec::transfer_c
     if (source_ && source_->id() == message.transfer) {
         interrupt();
         source_.reset();
+        deltas_.reset();
         sender_.recheck();
         sender_.set_progress(now);
     }
@@ -98,7 +141,7 @@ void outgoing_transfer::receive(net::monotonic_time now, const codec::transfer_c
 }
 
 void outgoing_transfer::interrupt() {
-    if (source_) {
+    if (source_ && !deltas_) {
         interrupted_.set({to_.peer, since_, source_->reached()});
     }
 }
@@ -123,13 +166,15 @@ bool outgoing_transfer::serve() {
         with_.options.filled(with_.reports.members().limits_for(to_.peer.node, with_.options.frames));
     for (const std::size_t before = source_->in_flight();
          has_room() && source_->in_flight() - before < with_.options.step_bytes;) {
-        with_.out.send(to_.id, source_->next(with_.objects, accepted, with_.out, with_.is_corrupt));
+        with_.out.send(to_.id, deltas_ ? source_->next(*deltas_, accepted, with_.out)
+                                       : source_->next(with_.objects, accepted, with_.out, with_.is_corrupt));
     }
     check();
     if (!source_->is_over() || !brings_.leq(to_.has)) {
         return has_room();
     }
     source_.reset();
+    deltas_.reset();
     interrupted_.erase(to_.peer.node);
     with_.out.log(net::log_level::info, "transfer_sent",
                   "node " + std::to_string(to_.peer.node) + " has received its state transfer",

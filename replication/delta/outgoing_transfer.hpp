@@ -5,7 +5,11 @@
 //   to.receive(now, request);
 //   to.serve();                                     // at the end of each turn
 //
-// A transfer starts only when the peer requests it, since the peer may get one from another node. Not thread-safe.
+// A transfer starts only when the peer requests it, since the peer may get one from another node.
+//
+// A stale node (membership/watermarks.hpp) transfers joined deltas instead of its objects (unsent_changes.hpp). If it
+// has none for the missing batches, it first gives other nodes time to supply them. Only then does it send its objects,
+// reduced to the data of the batches' origins. Not thread-safe.
 #pragma once
 
 #include <phoenix/codec/delta_messages.hpp>
@@ -22,6 +26,7 @@
 #include <cstdint>
 #include <limits>
 #include <map>
+#include <memory>
 #include <optional>
 #include <vector>
 
@@ -89,6 +94,13 @@ public:
     void interrupt();
 
 private:
+    /// True if this node is stale for the peer, and the peer can join batches of this node.
+    [[nodiscard]] bool is_handing_over() const;
+    /// Returns the earliest time at which a handover may send objects.
+    [[nodiscard]] net::monotonic_time objects_due(net::monotonic_time now);
+    /// Each of these sets `source_` and `brings_`. A null interval gives an empty transfer.
+    void begin_objects(const codec::transfer_request& message);
+    void begin_deltas(std::uint64_t id, const delta_interval* interval);
     [[nodiscard]] std::vector<codec::vector_entry>
     missing_at_peer(std::size_t entries_max = std::numeric_limits<std::size_t>::max()) const;
     void check() const noexcept;
@@ -98,6 +110,9 @@ private:
     const peer_link& to_;
     transfer_progress& interrupted_;
     std::optional<transfer_source> source_;
+    /// The store that `source_` reads; null if that is the node's own.
+    std::shared_ptr<const object_store> deltas_;
+    net::monotonic_time objects_due_ = net::no_deadline;
     /// The transfer contains the objects that changed after this change number of the store.
     std::uint64_t since_ = 0;
     crdt::version_vector brings_;

@@ -11,7 +11,8 @@ namespace phoenix::replication {
 void repeated_removals::members_changed() noexcept {
     const auto& rows = with_.reports.members().rows();
     const auto own = rows.find(with_.objects.self().node);
-    if (own == rows.end() || std::exchange(listing_, own->second.listing) == own->second.listing) {
+    const std::uint64_t absences = own != rows.end() ? own->second.listing + own->second.exclusion : 0;
+    if (std::exchange(absences_, absences) == absences) {
         return;
     }
     if (with_.objects.table().size() > 0) {

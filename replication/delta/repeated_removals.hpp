@@ -1,4 +1,4 @@
-// Sends a node's removals again when the node returns to the cluster after it was taken off the member list.
+// Sends a node's removals again when the node returns after it was excluded, or taken off the member list.
 //
 // A removal can reach the other nodes before the matching addition. Suppose that the only node with that addition is
 // then taken off the member list. The others forget the removal, and the added data would reappear when the node
@@ -35,8 +35,8 @@ private:
     std::size_t repeat(std::size_t place);
 
     delta_context& with_;
-    /// The last seen value of codec::member::listing in this node's row of the member list.
-    std::uint64_t listing_ = 0;
+    /// The last seen sum of codec::member::listing and `exclusion` in this node's row of the member list.
+    std::uint64_t absences_ = 0;
     /// The search continues at the place `next_`, with the objects that have changed after change number `since_`.
     std::size_t next_ = no_place;
     std::optional<std::uint64_t> since_;

@@ -44,6 +44,9 @@ public:
     /// Restricts the transfer to all removals, plus the live data written by `writers` (stored_object::part_of).
     void keep_only(std::vector<crdt::replica_id> writers) noexcept { writers_ = std::move(writers); }
 
+    /// Declares that the store is not the node's own, so that a later transfer cannot build on its change numbers.
+    void omit_change_number() noexcept { until_ = 0; }
+
     [[nodiscard]] std::uint64_t id() const noexcept { return id_; }
 
     [[nodiscard]] std::size_t in_flight() const noexcept { return in_flight_; }

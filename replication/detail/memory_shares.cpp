@@ -12,6 +12,9 @@ node_options with_memory_shares(node_options how) {
         lower(how.delta.buffer_bytes_max, 8);
         lower(how.durability.journal.backlog_bytes_max, 8);
         lower(how.forgetting.copies_bytes_max, 64);
+        if (how.forgetting.pinned_bytes_max == 0) {
+            how.forgetting.pinned_bytes_max = how.memory_max / 4;
+        }
         // Batches in flight are usually in the log too, so their windows need no share of their own.
         lower(how.delta.buffer_bytes_kept, 8);
         lower(how.delta.window_bytes, 8);

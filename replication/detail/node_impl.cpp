@@ -78,7 +78,7 @@ node_impl::node_impl(net::loop& owner, type_registry types, const node_options& 
       members_(delta_.reports().members(), how.delta.frames, how.delta.reports.nodes_max,
                [this] { members_changed(); }),
       barriers_(objects_.self(), delta_.reports(), delta_.lowest_limits(), delta_.options().reports),
-      forgetter_({objects_, delta_, barriers_, how.forgetting,
+      forgetter_({objects_, delta_, barriers_, members_, how.forgetting, how.memory_max,
                   [this] { return repair_.is_busy() || (disk_ && disk_->is_writing_snapshot()); },
                   [this] {
                       return loop_.backend().now();
@@ -168,6 +168,7 @@ void node_impl::members_changed() {
     objects_.select_versions([&](std::uint64_t type) { return members.find_without(type); });
     objects_.limit_keys(members.lowest_limits(delta_.options().frames).key_bytes_max);
     forgetter_.members_changed();
+    have_targets_changed_ = true;
     work_.set();
 }
 
@@ -291,6 +292,9 @@ void node_impl::tick() {
         mesh_.close(which, failed.is_violation ? close_reason::protocol_violation : close_reason::too_slow,
                     failed.why);
     };
+    if (std::exchange(have_targets_changed_, false)) {
+        mark_named_members();
+    }
     if (disk_) {
         disk_->tick();
         if (durable_.is_sync_wanted()) {

@@ -67,6 +67,8 @@ public:
 
     [[nodiscard]] bool is_disk_behind() const noexcept { return disk_ && disk_->is_behind(); }
 
+    [[nodiscard]] absence_monitor& absences() noexcept { return forgetter_.absences(); }
+
     [[nodiscard]] anti_entropy& repairs() noexcept { return repair_; }
 
     [[nodiscard]] object_store& objects() noexcept { return objects_; }
@@ -178,6 +180,8 @@ private:
     void share_settings(protocol& added) const;
     void publish_abilities();
     void members_changed();
+    /// Sets codec::member::is_named for the members that have answered at a dialled address.
+    void mark_named_members();
     void write_metrics(telemetry::metric_writer& out) const;
 
     // --- mesh_handler
@@ -190,7 +194,10 @@ private:
     void overtaken(std::uint64_t highest) override;
     [[nodiscard]] std::uint64_t kept_time() const override;
 
-    void targets_changed() noexcept override { work_.set(); }
+    void targets_changed() noexcept override {
+        have_targets_changed_ = true;
+        work_.set();
+    }
 
     /// Returns true if this process has never heard of another node.
     [[nodiscard]] bool is_alone() const noexcept { return delta_.reports().peers().all().empty(); }
@@ -307,6 +314,7 @@ private:
     /// True while the open batch waits for more changes, and its timer will soon call tick(). These changes need no
     /// tick of their own.
     bool is_collecting_ = false;
+    bool have_targets_changed_ = false;
     bool is_overtaken_ = false;
     bool is_running_ = false;
 };

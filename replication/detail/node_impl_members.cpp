@@ -17,6 +17,15 @@ bool node_impl::forget(std::uint64_t node, departure how) {
            members_.forget(node, reports.peers().find(node) != nullptr, how == departure::for_good);
 }
 
+void node_impl::mark_named_members() {
+    const auto& rows = others().members().rows();
+    for (const target_status& each : mesh_.targets()) {
+        if (const auto row = rows.find(each.node); row != rows.end() && !row->second.is_named) {
+            members_.merge({.node = each.node, .is_named = true});
+        }
+    }
+}
+
 void node_impl::set_source(member_source& source) {
     source_ = &source;
     is_outsider_ = true;

@@ -97,6 +97,10 @@ void write_forgetting(metric_writer& out, const forgetting_status& status) {
     if (status.fold_blocked_by != 0) {
         blocked.add({{"peer", std::to_string(status.fold_blocked_by)}, {"step", "fold"}}, 1);
     }
+    out.gauge("phoenix_forgetting_absent_members", "Unreachable members that expiry and forgetting wait for.")
+        .add(status.absent.size());
+    out.gauge("phoenix_forgetting_excluded_members", "Unreachable members without which a majority goes on.")
+        .add(status.excluded.size());
     out.counter("phoenix_forgetting_forgotten_objects_total", "Removed objects that were forgotten.")
         .add(status.forgotten_objects);
     out.counter("phoenix_forgetting_folded_objects_total",

@@ -7,6 +7,7 @@
 #include <phoenix/replication/core/identity.hpp>
 #include <phoenix/replication/delta/part_assembly.hpp>
 #include <phoenix/replication/durability/data_directory.hpp>
+#include <phoenix/replication/durability/recovery.hpp>
 
 #include <algorithm>
 #include <array>
@@ -28,6 +29,12 @@ public:
 
     /// Keeps the content of the frame if `keeps` is set; otherwise only counts its objects.
     void add(const codec::received_frame& frame, bool keeps) {
+        // The unsent changes that follow the first transfer are contained in its objects.
+        has_ended_ = has_ended_ || frame.kind() == codec::frame_kind::transfer_end ||
+                     (frame.kind() == codec::frame_kind::transfer_begin && count > 0);
+        if (has_ended_) {
+            return;
+        }
         const codec::limits limits = any_limits();
         switch (frame.kind()) {
         case codec::frame_kind::members:
@@ -98,6 +105,7 @@ private:
 
     std::uint64_t id_;
     part_assembly object_;
+    bool has_ended_ = false;
 };
 
 [[nodiscard]] net::task<snapshot_frames> read_frames(std::string path, snapshot_head head, bool keeps) {
@@ -191,6 +199,9 @@ void append(std::vector<std::byte>& to, const codec::frame& added) {
 std::string describe(const record& each) {
     if (each.kind == record_kind::all_durable) {
         return "all earlier records are on disk";
+    }
+    if (each.kind == held_record) {
+        return "the batches that other members hold";
     }
     codec::frame_reader reader(any_limits());
     std::string text;

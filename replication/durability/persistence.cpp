@@ -5,6 +5,7 @@
 #include <phoenix/net/deadline.hpp>
 #include <phoenix/net/error.hpp>
 #include <phoenix/replication/core/error.hpp>
+#include <phoenix/replication/core/identity.hpp>
 #include <phoenix/replication/core/type_id.hpp>
 #include <phoenix/replication/durability/batch_payload.hpp>
 #include <phoenix/replication/durability/data_directory.hpp>
@@ -110,6 +111,19 @@ void persistence::append_members() {
     append();
 }
 
+void persistence::append_held_if_due() {
+    const delta_options& limits = delta_.options();
+    if (batches_since_held_ <= limits.buffer_batches_max / 8 &&
+        bytes_since_held_ <= std::min(limits.buffer_bytes_max, limits.window_bytes) / 8) {
+        return;
+    }
+    batches_since_held_ = bytes_since_held_ = 0;
+    const codec::frame encoded =
+        codec::encode(codec::behind{to_wire(delta_.unsent().update_held())}, any_limits());
+    const std::array pieces{encoded.bytes()};
+    journal_->append(held_record, pieces);
+}
+
 void persistence::coverage::add(const journaled_batch& added, std::uint64_t first) {
     if (first <= journaled.at(added.origin) + 1) {
         journaled.advance(added.origin, added.last);
@@ -132,6 +146,8 @@ void persistence::batch_joined(const crdt::replica_id& origin, const logged_batc
             batch.large != nullptr
                 ? journal_->append(batch_record, std::make_unique<batch_payload>(batch.large))
                 : journal_->append(batch_record, pieces_);
+        ++batches_since_held_;
+        bytes_since_held_ += batch.bytes;
         const journaled_batch added{record, origin, batch.last};
         present_.add(added, batch.first);
         if (next_) {
@@ -148,6 +164,7 @@ void persistence::tick() {
     if (!journal_) {
         return;
     }
+    append_held_if_due();
     if (open_group_ || objects_.has_strict_changes()) {
         commit();
     }

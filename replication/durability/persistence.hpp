@@ -155,6 +155,8 @@ private:
     void batch_joined(const crdt::replica_id& origin, const logged_batch& batch) noexcept override;
     [[nodiscard]] journal_owner owner() const noexcept;
     void append_members();
+    /// Records which batches other members hold, often enough for a replay to learn it before its log overflows.
+    void append_held_if_due();
     [[nodiscard]] bool is_healed() const;
     /// Makes all changes made so far durable as soon as possible.
     void commit();
@@ -202,6 +204,9 @@ private:
     std::uint64_t interruptions_seen_ = 0;
     std::uint64_t transfers_seen_ = 0;
     std::uint64_t members_seen_ = 0;
+    /// The batches in the journal after its last `held_record`, and their size.
+    std::size_t batches_since_held_ = 0;
+    std::size_t bytes_since_held_ = 0;
 
     std::shared_ptr<commit_group> open_group_;
     std::deque<std::shared_ptr<commit_group>> groups_;

@@ -89,6 +89,7 @@ net::task<> persistence::write_snapshot() {
         content.members.push_back(row);
     }
     content.watermarks = delta_.marks().all();
+    content.unsent = delta_.unsent().parts();
     next_ = coverage{content.has, {}};
     const crdt::version_vector has = content.has;
     const bool heals = is_damaged_ && is_healed();

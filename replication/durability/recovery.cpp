@@ -5,6 +5,7 @@
 #include <phoenix/net/file.hpp>
 #include <phoenix/net/file_system.hpp>
 #include <phoenix/replication/core/error.hpp>
+#include <phoenix/replication/core/identity.hpp>
 #include <phoenix/replication/durability/data_directory.hpp>
 
 #include <algorithm>
@@ -70,6 +71,9 @@ net::task<> recovery::restore_snapshot(const snapshot_head& head) {
     }
     objects_.timestamps().restore(content.latest);
     restore_members(content.members);
+    if (content.is_complete) {
+        delta_.unsent().restore(loop_.now(), std::move(content.unsent));
+    }
     covered_ = std::move(content.covered);
     co_await renew_snapshot_head(path, head);
     found_.snapshot_id = head.id;
@@ -88,6 +92,9 @@ void recovery::restore(const record& found) {
         batch_observer* const observer = delta_.set_observer(nullptr);
         delta_.restore_batch(loop_.now(), std::move(frames));
         delta_.set_observer(observer);
+    } else if (found.kind == held_record) {
+        delta_.unsent().restore_held(
+            from_wire(codec::decode<codec::behind>(frames.front(), any_limits()).has));
     } else if (found.kind == members_record) {
         restore_members(codec::decode<codec::members>(frames.front(), any_limits()).rows);
     }

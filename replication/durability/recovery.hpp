@@ -28,6 +28,8 @@ namespace phoenix::replication {
 /// Record kinds of a node's journal. A record holds the frames of a batch (or group of batches), or a `members` frame.
 inline constexpr auto batch_record = record_kind{1};
 inline constexpr auto members_record = record_kind{2};
+/// A `behind` frame with the result of unsent_changes::update_held().
+inline constexpr auto held_record = record_kind{3};
 
 struct recovered_data {
     journal_content journal;

@@ -7,6 +7,7 @@
 #include <phoenix/net/sleep.hpp>
 #include <phoenix/replication/core/error.hpp>
 #include <phoenix/replication/core/identity.hpp>
+#include <phoenix/replication/delta/batch_frames.hpp>
 #include <phoenix/replication/delta/transfer_source.hpp>
 #include <phoenix/replication/delta/transfer_target.hpp>
 #include <phoenix/replication/durability/data_directory.hpp>
@@ -26,7 +27,8 @@ namespace phoenix::replication {
 
 namespace {
 
-constexpr std::uint32_t snapshot_format = 1;
+/// Format 1 is the same, without unsent changes.
+constexpr std::uint32_t snapshot_format = 2;
 constexpr std::size_t bytes_at_once = 512UL * 1024;
 constexpr std::size_t frame_alignment = 8;
 constexpr net::nanoseconds between_reports = std::chrono::seconds(1);
@@ -100,6 +102,33 @@ private:
     }
 }
 
+[[nodiscard]] net::task<> write_batch(frame_file& to, const logged_batch& batch) {
+    // Damaged memory must not make the whole snapshot unreadable.
+    if (batch.large == nullptr && are_intact(batch.frames, batch.bytes)) {
+        for (const codec::frame& each : batch.frames) {
+            co_await to.add(each);
+        }
+    }
+    for (large_batch::reader frames(batch.large); batch.large != nullptr && !frames.is_done();) {
+        codec::frame next = frames.next();
+        if (next.empty()) {
+            break;
+        }
+        co_await to.add(std::move(next));
+    }
+}
+
+[[nodiscard]] net::task<> write_interval(frame_file& to, const delta_interval& interval,
+                                         codec::limits limits) {
+    codec::transfer_begin begin;
+    begin.transfer = interval.first;
+    begin.has.push_back({to_wire(interval.origin), interval.last});
+    begin.objects = interval.deltas->size();
+    codec::frame encoded = codec::encode(begin, limits);
+    co_await to.add(std::move(encoded));
+    co_await write_objects(to, interval.first, *interval.deltas, limits);
+}
+
 } // namespace
 
 net::task<std::uint64_t> write_snapshot(std::string path, snapshot_head head, snapshot_content content,
@@ -133,6 +162,13 @@ net::task<std::uint64_t> write_snapshot(std::string path, snapshot_head head, sn
     begin.objects = objects.size();
     co_await frames.add(codec::encode(begin, vectors));
     co_await write_objects(frames, head.id, objects, limits_of_objects(limits));
+    for (const unsent_part& each : content.unsent) {
+        if (const auto* const batch = std::get_if<logged_batch>(&each)) {
+            co_await write_batch(frames, *batch);
+        } else if (const auto* const interval = std::get_if<delta_interval>(&each)) {
+            co_await write_interval(frames, *interval, limits_of_objects(limits));
+        }
+    }
     co_await frames.flush();
     co_await file.sync_data();
 
@@ -199,7 +235,7 @@ net::task<std::optional<snapshot_head>> read_snapshot_head(std::string path) {
     }
     head_payload payload;
     std::memcpy(&payload, found->payload.data(), sizeof(payload));
-    if (payload.format != snapshot_format) {
+    if (payload.format == 0 || payload.format > snapshot_format) {
         throw_error(errc::unsupported_format,
                     "reading a snapshot: expected format " + std::to_string(snapshot_format) + ", found " +
                         std::to_string(payload.format) + ", which a later release of Phoenix has written");
@@ -230,6 +266,9 @@ public:
             return take(codec::decode<codec::watermark>(frame, limits_));
         case codec::frame_kind::transfer_begin: {
             const auto begin = codec::decode<codec::transfer_begin>(frame, limits_);
+            if (has_ended_) {
+                return begin_interval(begin);
+            }
             target_.begin(begin);
             total_ = begin.objects;
             // A fallback: the exact value is in the snapshot's last frame (`behind`), which may be unreadable.
@@ -242,18 +281,26 @@ public:
             for (const codec::entry& each : view.entries()) {
                 expect_known(each.type);
             }
-            target_.take(view, objects_, changed_);
+            target_.take(view, *destination_, changed_);
             break;
         }
         case codec::frame_kind::transfer_part: {
             const auto part = codec::decode<codec::transfer_part>(frame, limits_);
             expect_known(part.part.type);
-            target_.take(part, objects_, limits_.object_bytes_max, changed_, buffers_);
+            target_.take(part, *destination_, limits_.object_bytes_max, changed_, buffers_);
             break;
         }
         case codec::frame_kind::transfer_end:
-            content.has = target_.finish(codec::decode<codec::transfer_end>(frame, limits_));
+            // The vector of an interval adds nothing to that of the objects.
+            content.has.merge(target_.finish(codec::decode<codec::transfer_end>(frame, limits_)));
+            has_ended_ = true;
             break;
+        case codec::frame_kind::batch:
+            return take_batch(frame, codec::batch_view::read(frame.payload(), limits_).head(), true);
+        case codec::frame_kind::batch_part: {
+            const auto [head, part] = codec::decode<codec::batch_part>(frame, limits_);
+            return take_batch(frame, head, part.offset + part.bytes.size() == part.total);
+        }
         case codec::frame_kind::behind:
             content.covered = from_wire(codec::decode<codec::behind>(frame, limits_).has);
             content.is_complete = true;
@@ -281,6 +328,33 @@ private:
         content.watermarks.back().merge(from_wire(page.has));
     }
 
+    void begin_interval(const codec::transfer_begin& begin) {
+        if (begin.has.size() != 1) {
+            throw_error(errc::protocol_violation,
+                        "reading a snapshot: expected the deltas of one origin, found " +
+                            std::to_string(begin.has.size()));
+        }
+        const auto deltas = std::make_shared<object_store>(objects_.types(), objects_.self());
+        content.unsent.emplace_back(delta_interval{from_wire(begin.has.front().origin), begin.transfer,
+                                                   begin.has.front().number, deltas});
+        destination_ = deltas.get();
+        target_ = transfer_target(begin.transfer, link_id{}, {});
+        target_.begin(begin);
+    }
+
+    /// Collects the frames of a batch or a group. Drops the frames of an earlier one that has remained incomplete.
+    void take_batch(const codec::received_frame& frame, const codec::batch_head& head, bool ends_batch) {
+        const codec::vector_entry name{head.origin, std::max(head.last, head.group_last)};
+        if (std::exchange(batch_name_, name) != name) {
+            batch_ = {};
+        }
+        batch_.frames.push_back(frame.share());
+        batch_.bytes += frame.bytes().size();
+        if (ends_batch && head.last == name.number) {
+            content.unsent.emplace_back(std::exchange(batch_, {}));
+        }
+    }
+
     /// Throws errc::unknown_type if the type is not registered. Skipping the type is not safe: its objects would be
     /// missing from the next snapshot.
     void expect_known(std::uint64_t type) const {
@@ -296,6 +370,11 @@ private:
     const codec::limits& limits_;
     crdt::buffer_allocator* buffers_;
     transfer_target target_;
+    /// The store into which `target_` joins: first the node's own, and then that of each interval.
+    object_store* destination_ = &objects_;
+    bool has_ended_ = false;
+    logged_batch batch_;
+    codec::vector_entry batch_name_{};
     std::uint64_t total_ = 0;
     bool continues_watermark_ = false;
     std::vector<std::size_t> changed_;

@@ -11,6 +11,9 @@
 // Objects can change while the snapshot is written, so it may contain changes made after its start. These changes are
 // also in the journal. The head is written last, once these changes are durable in the journal. So a snapshot with a
 // head is complete, and never contains a change whose batch could be lost.
+//
+// The transfer is followed by the node's unsent changes (delta/unsent_changes.hpp): batches as they were encoded, and
+// one further transfer for each delta interval. The id of such a transfer is the number of its first batch.
 #pragma once
 
 #include <phoenix/codec/frame_reader.hpp>
@@ -21,6 +24,7 @@
 #include <phoenix/crdt/version_vector.hpp>
 #include <phoenix/net/file.hpp>
 #include <phoenix/net/task.hpp>
+#include <phoenix/replication/delta/unsent_changes.hpp>
 #include <phoenix/replication/journal/segment.hpp>
 #include <phoenix/replication/store/object_store.hpp>
 
@@ -54,6 +58,8 @@ struct snapshot_content {
     /// A version vector that covers every change in the objects. It exceeds `has` if the objects changed while the
     /// snapshot was being written, or if they contain changes from batches that were not joined (uncovered_objects.hpp).
     crdt::version_vector covered;
+    /// The changes in `has` that a majority of the members may lack. Of a batch, only the frames are restored.
+    std::vector<unsent_part> unsent;
     /// False if a part of the snapshot cannot be read. The objects before that part were still joined.
     bool is_complete = false;
 };

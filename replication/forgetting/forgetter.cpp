@@ -1,27 +1,59 @@
 #include <phoenix/replication/forgetting/forgetter.hpp>
 
 #include <algorithm>
+#include <string>
 #include <utility>
 
 namespace phoenix::replication {
 
 forgetter::forgetter(forgetting_context with)
-    : with_(std::move(with)), collector_(with_), folder_(with_), expiry_(with_) {
+    : with_(std::move(with)), collector_(with_), folder_(with_), expiry_(with_), absences_(with_) {
     with_.options.validate();
 }
 
-void forgetter::tick(net::monotonic_time now, protocol_output& /*out*/) {
+void forgetter::tick(net::monotonic_time now, protocol_output& out) {
     next_tick_ = net::no_deadline;
     // A node that is loading does not know all members yet.
     if (with_.delta.reports().phase() == codec::node_phase::open) {
         next_tick_ = expiry_.serve(now);
         if (with_.options.is_enabled) {
-            next_tick_ = std::min({next_tick_, collector_.serve(now), folder_.serve(now)});
+            next_tick_ =
+                std::min({next_tick_, absences_.serve(now, out), collector_.serve(now), folder_.serve(now)});
         }
+    }
+    if (excluded_ != with_.delta.reports().members().excluded()) [[unlikely]] {
+        announce_exclusions(out);
     }
     if (draft_ || with_.barrier.needs_seal()) {
         answer(now);
     }
+}
+
+void forgetter::announce_exclusions(protocol_output& out) {
+    report_exchange& reports = with_.delta.reports();
+    const std::vector<std::uint64_t> before = std::exchange(excluded_, reports.members().excluded());
+    for (const std::uint64_t node : excluded_) {
+        if (!std::ranges::binary_search(before, node)) {
+            out.log(net::log_level::warning, "member_excluded",
+                    "a majority goes on without node " + std::to_string(node) +
+                        ", whose absence has pinned too much memory. On its return, it hands over its "
+                        "changes and "
+                        "loads again; renewals of deadlines that only it has seen may come too late",
+                    {{"peer", node}});
+        }
+    }
+    for (const std::uint64_t node : before) {
+        if (reports.members().is_awaited(node)) {
+            out.log(net::log_level::info, "member_included",
+                    "expiry and forgetting wait for node " + std::to_string(node) + " again",
+                    {{"peer", node}});
+        }
+    }
+    // The answers bring the peers' new settled times, so that expired objects are removed at once.
+    for (const auto& [id, link] : reports.links()) {
+        static_cast<void>(reports.ask(id));
+    }
+    request_tick();
 }
 
 void forgetter::answer(net::monotonic_time now) {
@@ -46,12 +78,14 @@ void forgetter::answer(net::monotonic_time now) {
 
 void forgetter::members_changed() {
     folder_.members_changed();
+    absences_.recheck();
 }
 
 void forgetter::reset() {
     draft_.reset();
     collector_.reset();
     folder_.reset();
+    absences_.reset();
 }
 
 forgetting_status forgetter::status(net::monotonic_time now) const {
@@ -60,9 +94,11 @@ forgetting_status forgetter::status(net::monotonic_time now) const {
         status.watermark.merge(each);
     }
     status.removed_objects = with_.objects.table().removed();
-    status.pinned_bytes = with_.objects.table().removed_bytes() + collector_.copied_bytes();
+    status.pinned_bytes = collector_.copied_bytes();
+    status.unsent_deltas = with_.delta.unsent().deltas();
     collector_.describe(now, status);
     folder_.describe(status);
+    absences_.describe(now, status);
     return status;
 }
 

@@ -1,18 +1,19 @@
 // Forgets three kinds of data: removed data (collector.hpp), the counter shares of former incarnations (folder.hpp),
 // and expired objects (expiry_sweeper.hpp).
 //
-//   forgetter forgetting({objects, delta, barrier, options, is_copying, clock});
+//   forgetter forgetting({objects, delta, barrier, members, options, memory_max, is_copying, clock});
 //   self.add(forgetting);                           // after the other protocols of the context
 //
 // The forgetter sends no frames of its own. Once all changes of this node are in batches and on disk, the forgetter
 // lets the barrier protocol answer the requests of other nodes. Forgetting depends on every member's answer, not on
-// age, so an absent member delays forgetting, folding and the removal of expired objects. tests/models/forgetting.py is
-// a model of the rules. Not thread-safe.
+// age, so an absent member delays forgetting, folding and the removal of expired objects, within the bound of
+// absence_monitor.hpp. tests/models/forgetting.py is a model of the rules. Not thread-safe.
 #pragma once
 
 #include <phoenix/codec/delta_messages.hpp>
 #include <phoenix/replication/core/protocol.hpp>
 #include <phoenix/replication/durability/persistence.hpp>
+#include <phoenix/replication/forgetting/absence_monitor.hpp>
 #include <phoenix/replication/forgetting/collector.hpp>
 #include <phoenix/replication/forgetting/expiry_sweeper.hpp>
 #include <phoenix/replication/forgetting/folder.hpp>
@@ -21,6 +22,7 @@
 
 #include <optional>
 #include <span>
+#include <vector>
 
 namespace phoenix::replication {
 
@@ -36,9 +38,11 @@ public:
 
     [[nodiscard]] std::span<const codec::frame_kind> kinds() const noexcept override { return {}; }
 
-    void link_up(net::monotonic_time /*now*/, link_id /*link*/, const link_peer& /*peer*/) override {}
+    void link_up(net::monotonic_time /*now*/, link_id /*link*/, const link_peer& /*peer*/) override {
+        absences_.recheck();
+    }
 
-    void link_down(net::monotonic_time /*now*/, link_id /*link*/) noexcept override {}
+    void link_down(net::monotonic_time /*now*/, link_id /*link*/) noexcept override { absences_.recheck(); }
 
     void receive(net::monotonic_time /*now*/, link_id /*link*/,
                  const codec::received_frame& /*frame*/) override {}
@@ -56,17 +60,23 @@ public:
     /// The size of the states that the present collection has copied.
     [[nodiscard]] std::size_t copied_bytes() const noexcept { return collector_.copied_bytes(); }
 
+    [[nodiscard]] absence_monitor& absences() noexcept { return absences_; }
+
     [[nodiscard]] forgetting_status status(net::monotonic_time now) const;
 
 private:
     /// Seals and publishes this node's barrier row (membership/barriers.hpp).
     void answer(net::monotonic_time now);
+    void announce_exclusions(protocol_output& out);
 
     forgetting_context with_;
     persistence* disk_ = nullptr;
     collector collector_;
     folder folder_;
     expiry_sweeper expiry_;
+    absence_monitor absences_;
+    /// The excluded members at the last call of announce_exclusions().
+    std::vector<std::uint64_t> excluded_;
     /// A sealed barrier row, to be published once `unsaved_` is on disk.
     std::optional<codec::barrier> draft_;
     persistence::position unsaved_;

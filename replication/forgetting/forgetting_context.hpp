@@ -4,9 +4,11 @@
 #include <phoenix/replication/delta/delta_machine.hpp>
 #include <phoenix/replication/forgetting/forgetting_options.hpp>
 #include <phoenix/replication/membership/barriers.hpp>
+#include <phoenix/replication/membership/member_exchange.hpp>
 #include <phoenix/replication/store/object_store.hpp>
 
 #include <chrono>
+#include <cstddef>
 #include <cstdint>
 #include <functional>
 #include <vector>
@@ -20,7 +22,10 @@ struct forgetting_context {
     object_store& objects;
     delta_machine& delta;
     barriers& barrier;
+    member_exchange& members;
     forgetting_options options;
+    /// node_options::memory_max.
+    std::size_t memory_max;
     /// Returns true while a repair is in progress or a snapshot is being written. Both copy objects.
     std::function<bool()> is_copying;
     /// Returns the current time. Unlike loop::now(), it advances during a turn of the event loop.

@@ -9,6 +9,7 @@ void forgetting_options::validate() const {
     expect(interval > net::nanoseconds(0), "interval", "above zero");
     expect(search_interval > net::nanoseconds(0), "search_interval", "above zero");
     expect(copies_bytes_max > 0, "copies_bytes_max", "at least 1");
+    expect(absence_min >= net::nanoseconds(0), "absence_min", "no less than zero");
 }
 
 } // namespace phoenix::replication

@@ -5,8 +5,17 @@
 
 #include <chrono>
 #include <cstddef>
+#include <cstdint>
 
 namespace phoenix::replication {
+
+/// The reaction to absent members that pin too much memory.
+enum class absence_policy : std::uint8_t {
+    /// A majority goes on without them. If only they have seen the renewal of a deadline, the object expires anyway.
+    exclude,
+    /// Local changes throw errc::members_absent until the members return or are removed. No renewal is lost.
+    refuse_writes,
+};
 
 struct forgetting_options {
     /// If false, this node neither forgets nor folds anything. It still lets the other nodes do so.
@@ -21,6 +30,13 @@ struct forgetting_options {
 
     /// A search copies the states that it finds, and pauses when the copies reach this size, in bytes.
     std::size_t copies_bytes_max = 4UL * 1024 * 1024;
+    /// Bound on the expired and removed data that absent members may keep in memory, in bytes. 0 stands for a quarter
+    /// of node_options::memory_max or, without that limit, for the size of the live data, but at least 64 MiB.
+    std::size_t pinned_bytes_max = 0;
+    /// The reaction above that bound. Use the same policy on all nodes.
+    absence_policy on_absence = absence_policy::exclude;
+    /// A shorter absence, such as a restart, causes no reaction unless the memory is nearly full.
+    net::nanoseconds absence_min = std::chrono::seconds(5);
 
     /// Throws errc::invalid_options with the name of the invalid field.
     void validate() const;

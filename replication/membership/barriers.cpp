@@ -155,7 +155,7 @@ std::uint64_t barriers::answer_of(std::uint64_t node) const noexcept {
 }
 
 std::vector<std::uint64_t> barriers::participants() const {
-    std::vector<std::uint64_t> all = other_members(reports_.peers(), reports_.members());
+    std::vector<std::uint64_t> all = awaited_members(reports_.peers(), reports_.members());
     for (const auto& [id, link] : reports_.links()) {
         if (!reports_.members().is_listed(link.peer.node)) {
             all.push_back(link.peer.node);
@@ -208,6 +208,24 @@ std::uint64_t barriers::find_blocker(std::uint64_t request) const {
     return own_.asks >= request && silent != all.end() ? *silent : self_.node;
 }
 
+std::optional<std::vector<std::uint64_t>> barriers::find_unreachable(std::uint64_t request) const {
+    std::vector<std::uint64_t> answered;
+    std::vector<std::uint64_t> silent;
+    for (const std::uint64_t node : participants()) {
+        if (answer_of(node) >= request) {
+            answered.push_back(node);
+        } else if (reports_.neighbours().is_linked(node)) {
+            return std::nullopt;
+        } else {
+            silent.push_back(node);
+        }
+    }
+    const auto reaches_none = [&](std::uint64_t node) {
+        return std::ranges::includes(others_.at(node).row.unlinked, silent);
+    };
+    return std::ranges::all_of(answered, reaches_none) ? std::optional(silent) : std::nullopt;
+}
+
 codec::barrier barriers::seal() {
     needs_seal_ = false;
     sealed_list_ = reports_.members().number();
@@ -219,6 +237,13 @@ codec::barrier barriers::seal() {
     for (const auto& [node, known] : others_) {
         if (known.row.asks > 0 && row.answers.size() < entries_per_frame(frames_)) {
             row.answers.push_back({known.row.about, known.row.asks});
+        }
+    }
+    // Three ids take the room of one answer.
+    const std::size_t room = 3 * (entries_per_frame(frames_) - row.answers.size());
+    for (const std::uint64_t node : participants()) {
+        if (!reports_.neighbours().is_linked(node) && row.unlinked.size() < room) {
+            row.unlinked.push_back(node);
         }
     }
     return row;

@@ -11,8 +11,9 @@
 //
 // A request passes once two conditions hold. First, every member has joined everything that this node had at the time
 // of the request. Second, this node has joined everything that each member had when that member answered. Any node that
-// is linked to this node counts as a member. With an agreed member list, an answer counts only if it was given under
-// the list that this node uses: a node with a later list may have sent data to a newcomer that this node does not know.
+// is linked to this node counts as a member, and an excluded one does not. With an agreed member list, an answer counts
+// only if it was given under the list that this node uses: a node with a later list may have sent data to a newcomer
+// that this node does not know.
 //
 // Each node publishes a row: a message with its latest request and its answers to the requests of other nodes. A node
 // accepts a row, and relays it, only after joining all batches that the sending peer had. Rows are not
@@ -27,6 +28,7 @@
 
 #include <cstdint>
 #include <map>
+#include <optional>
 #include <set>
 #include <span>
 #include <vector>
@@ -63,6 +65,10 @@ public:
 
     /// Returns the number of the latest local request that `node` has answered in its current incarnation; 0 if none.
     [[nodiscard]] std::uint64_t answer_of(std::uint64_t node) const noexcept;
+
+    /// Returns the participants that have not answered a request, once neither this node nor any node that has answered
+    /// is linked to one of them. Returns nothing until then.
+    [[nodiscard]] std::optional<std::vector<std::uint64_t>> find_unreachable(std::uint64_t request) const;
 
     /// Returns the ids of the other nodes that must answer, in ascending order.
     [[nodiscard]] std::vector<std::uint64_t> participants() const;

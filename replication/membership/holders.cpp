@@ -54,16 +54,40 @@ std::vector<std::uint64_t> other_members(const peer_table& peers, const member_l
     return all;
 }
 
-std::uint64_t earliest_time(const peer_table& peers, const member_list& members,
-                            std::uint64_t known_peer::* time) noexcept {
-    for (const std::uint64_t node : members.configured()) {
-        if (node != members.self() && peers.find(node) == nullptr) {
-            return 0;
+std::vector<std::uint64_t> awaited_members(const peer_table& peers, const member_list& members) {
+    std::vector<std::uint64_t> all = other_members(peers, members);
+    std::erase_if(all,
+                  [&](std::uint64_t node) { return std::ranges::binary_search(members.excluded(), node); });
+    return all;
+}
+
+std::uint64_t held_in_every_majority(const peer_table& peers, const member_list& members,
+                                     const crdt::replica_id& origin) {
+    std::vector<std::uint64_t> numbers;
+    for (const std::uint64_t node : members.electorate()) {
+        if (const known_peer* const known = peers.find(node); node != members.self()) {
+            numbers.push_back(known != nullptr ? known->has.at(origin) : 0);
         }
     }
+    // The worst majority consists of the nodes that have the least.
+    std::ranges::sort(numbers);
+    const std::size_t best = members.electorate().size() / 2;
+    return best < numbers.size() ? numbers[best] : std::numeric_limits<std::uint64_t>::max();
+}
+
+std::uint64_t earliest_time(const peer_table& peers, const member_list& members,
+                            std::uint64_t known_peer::* time) noexcept {
     std::uint64_t earliest = std::numeric_limits<std::uint64_t>::max();
-    for (const auto& [node, known] : peers.all()) {
-        earliest = members.is_listed(node) ? std::min(earliest, known.*time) : earliest;
+    const auto include = [&](std::uint64_t node) {
+        if (node != members.self() && members.is_awaited(node)) {
+            const known_peer* const known = peers.find(node);
+            earliest = std::min(earliest, known != nullptr ? known->*time : 0);
+        }
+    };
+    std::ranges::for_each(members.configured(), include);
+    std::ranges::for_each(std::views::keys(peers.all()), include);
+    if (!PHOENIX_PLANTED(members_from_disk_ignored)) {
+        std::ranges::for_each(std::views::keys(members.rows()), include);
     }
     return earliest;
 }

@@ -29,8 +29,16 @@ namespace phoenix::replication {
 /// Returns the ids of all other members, ascending.
 [[nodiscard]] std::vector<std::uint64_t> other_members(const peer_table& peers, const member_list& members);
 
-/// Returns the minimum of the field `time` over all other members, or `2^64 - 1` if there are none. Returns 0 if
-/// nothing is known about a configured member, since that member may have changes that no other node knows of.
+/// Like other_members(), without the excluded members.
+[[nodiscard]] std::vector<std::uint64_t> awaited_members(const peer_table& peers, const member_list& members);
+
+/// Returns the highest batch number of `origin` that each majority without the local node is known to have on one of
+/// its nodes. Returns `2^64 - 1` if the other members cannot form a majority.
+[[nodiscard]] std::uint64_t held_in_every_majority(const peer_table& peers, const member_list& members,
+                                                   const crdt::replica_id& origin);
+
+/// Returns the minimum of the field `time` over awaited_members(), or `2^64 - 1` if there are none. Returns 0 if this
+/// process has no report of one of them, since that member may have changes that no other node knows of.
 [[nodiscard]] std::uint64_t earliest_time(const peer_table& peers, const member_list& members,
                                           std::uint64_t known_peer::* time) noexcept;
 

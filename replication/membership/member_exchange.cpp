@@ -62,6 +62,12 @@ bool member_exchange::forget(std::uint64_t node, bool is_reported, bool is_for_g
     return true;
 }
 
+void member_exchange::exclude(std::uint64_t node) {
+    members_.exclude(node);
+    changed_();
+    request_tick();
+}
+
 void member_exchange::check_rows(std::span<const codec::member> rows) const {
     std::size_t nodes = members_.rows().size();
     for (const codec::member& each : rows) {
@@ -100,7 +106,7 @@ void member_exchange::apply(std::span<const codec::member> rows) {
     for (const codec::member& each : rows) {
         members_.merge(each);
     }
-    // A row may have removed a node that is still linked to this one. Such a node becomes a member again.
+    // A row may have removed or excluded a node that is still linked to this one. That is undone.
     for (const auto& [id, link] : links_) {
         members_.restore(link.node);
     }

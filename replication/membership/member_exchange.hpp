@@ -41,6 +41,9 @@ public:
     /// the previous release send no rows.
     bool forget(std::uint64_t node, bool is_reported = false, bool is_for_good = false);
 
+    /// Like member_list::exclude(). Precondition: the node is not linked to this one.
+    void exclude(std::uint64_t node);
+
 private:
     struct link_state {
         std::uint64_t node = 0;

@@ -38,6 +38,8 @@ void join(codec::member& known, const codec::member& row) {
     const auto listing =
         std::max(std::pair(known.listing, known.is_dismissed), std::pair(row.listing, row.is_dismissed));
     std::vector<codec::vector_entry> uncovered = join_uncovered(known.uncovered, row.uncovered);
+    const bool is_named = known.is_named || row.is_named;
+    const std::uint32_t exclusion = std::max(known.exclusion, row.exclusion);
     if (row.incarnation > known.incarnation) {
         known = row;
     } else if (row.incarnation == known.incarnation) {
@@ -52,6 +54,8 @@ void join(codec::member& known, const codec::member& row) {
     }
     std::tie(known.listing, known.is_dismissed) = listing;
     known.uncovered = std::move(uncovered);
+    known.is_named = is_named;
+    known.exclusion = exclusion;
 }
 
 template <class Limit>
@@ -84,7 +88,10 @@ bool member_list::merge(const codec::member& row) {
         known.is_dismissed = !is_new && before.is_dismissed;
     }
     const bool has_changed = is_new || known != before;
-    arrivals_ += is_new || known.incarnation != before.incarnation || known.listing != before.listing ? 1 : 0;
+    arrivals_ += is_new || known.incarnation != before.incarnation || known.listing != before.listing ||
+                         known.exclusion != before.exclusion
+                     ? 1
+                     : 0;
     if (has_changed) {
         changes_.note(row.node);
     }
@@ -119,8 +126,19 @@ bool member_list::forget(std::uint64_t node, bool is_for_good) {
     return true;
 }
 
+void member_list::exclude(std::uint64_t node) {
+    const auto found = rows_.find(node);
+    const std::uint32_t before = found != rows_.end() ? found->second.exclusion : 0;
+    merge({.node = node, .exclusion = std::min(before | 1, codec::member::exclusion_max)});
+}
+
 void member_list::restore(std::uint64_t node) {
     const auto found = rows_.find(node);
+    if (found != rows_.end() && found->second.exclusion % 2 != 0) {
+        ++found->second.exclusion;
+        ++arrivals_;
+        changes_.note(node);
+    }
     if (number_ == 0 && found != rows_.end() && is_forgotten(found->second)) {
         ++found->second.listing;
         found->second.is_dismissed = false;
@@ -162,6 +180,53 @@ bool member_list::is_listed(std::uint64_t node) const noexcept {
     return found == rows_.end() || !is_forgotten(found->second);
 }
 
+bool member_list::is_awaited(std::uint64_t node) const {
+    return is_listed(node) && !std::ranges::binary_search(excluded(), node);
+}
+
+bool member_list::is_majority_without(std::vector<std::uint64_t> absent) const {
+    std::ranges::sort(absent);
+    merge_into(absent, excluded());
+    return derived().is_majority_without(absent);
+}
+
+bool member_list::derived_lists::is_majority_without(const std::vector<std::uint64_t>& absent) const {
+    const auto is_present = [&](std::uint64_t node) {
+        return !std::ranges::binary_search(absent, node);
+    };
+    // Each link has a dialled node at one end. So if only two were dialled, no group of linked nodes can lack both.
+    return 2 * std::ranges::count_if(electorate, is_present) > std::ssize(electorate) ||
+           (named.size() == 2 && std::ranges::all_of(named, is_present)) || PHOENIX_PLANTED(minority_goes_on);
+}
+
+const member_list::derived_lists& member_list::derived() const {
+    if (derived_.changes == changes_.count()) {
+        return derived_;
+    }
+    derived_lists lists{changes_.count(), {}, configured_, {}};
+    for (const auto& [node, row] : rows_) {
+        if (!is_listed(node)) {
+            continue;
+        }
+        if (configured_.empty()) {
+            lists.electorate.push_back(node);
+        }
+        if (configured_.empty() && row.is_named) {
+            lists.named.push_back(node);
+        }
+        if (row.exclusion % 2 != 0) {
+            lists.excluded.push_back(node);
+        }
+    }
+    if (lists.named.size() >= 3) {
+        lists.electorate = lists.named;
+    }
+    if (!lists.is_majority_without(lists.excluded)) {
+        lists.excluded.clear();
+    }
+    return derived_ = std::move(lists);
+}
+
 std::uint64_t member_list::find_without(std::uint64_t type) const noexcept {
     for (const auto& [node, row] : rows_) {
         if (!row.types.empty() && is_listed(node) && !std::ranges::binary_search(row.types, type)) {
@@ -172,6 +237,9 @@ std::uint64_t member_list::find_without(std::uint64_t type) const noexcept {
 }
 
 std::uint64_t member_list::find_absent() const noexcept {
+    if (!excluded().empty()) {
+        return excluded().front();
+    }
     const auto found = std::ranges::find_if(
         rows_, [](const auto& each) { return is_forgotten(each.second) && !each.second.is_dismissed; });
     return (configured_.empty() || number_ != 0) && found != rows_.end() ? found->first : 0;

@@ -23,6 +23,7 @@
 #include <cstddef>
 #include <cstdint>
 #include <map>
+#include <optional>
 #include <vector>
 
 namespace phoenix::replication {
@@ -45,6 +46,10 @@ public:
     /// node is the local one, is unknown, or was already removed with the same `is_for_good`.
     bool forget(std::uint64_t node, bool is_for_good = false);
 
+    /// Lets expiry and forgetting go on without a member (forgetting/absence_monitor.hpp).
+    void exclude(std::uint64_t node);
+
+    /// Undoes forget() and exclude().
     void restore(std::uint64_t node);
 
     /// Replaces the members by those of an agreed list, which need not contain the local node.
@@ -58,19 +63,33 @@ public:
 
     [[nodiscard]] bool is_listed(std::uint64_t node) const noexcept;
 
+    /// The ids of the excluded members, ascending. Exclusions count only while the other members are a majority.
+    [[nodiscard]] const std::vector<std::uint64_t>& excluded() const { return derived().excluded; }
+
+    /// True if expiry and forgetting wait for this node: it is listed, and not excluded.
+    [[nodiscard]] bool is_awaited(std::uint64_t node) const;
+
+    /// The ids of the members that count when majorities are computed, ascending. Configured and agreed members all
+    /// count. Otherwise, a node that no other node has dialled may only have passed through. Such nodes count only if
+    /// fewer than three nodes were dialled, since they are then needed to tell a majority from a minority.
+    [[nodiscard]] const std::vector<std::uint64_t>& electorate() const { return derived().electorate; }
+
+    /// True if a majority remains without the excluded members and those in `absent`.
+    [[nodiscard]] bool is_majority_without(std::vector<std::uint64_t> absent) const;
+
     /// The ids of all members if they are configured or agreed, ascending; otherwise empty.
     [[nodiscard]] const std::vector<std::uint64_t>& configured() const noexcept { return configured_; }
 
     /// Returns a listed node that does not know a type; 0 if there is none.
     [[nodiscard]] std::uint64_t find_without(std::uint64_t type) const noexcept;
 
-    /// Returns a node that was removed, but not for good; 0 if there is none.
+    /// Returns a node that is excluded, or that was removed, but not for good; 0 if there is none.
     [[nodiscard]] std::uint64_t find_absent() const noexcept;
 
     /// Returns the replicas, sorted, for which any node has called add_uncovered() with a batch beyond `joined`.
     [[nodiscard]] std::vector<crdt::replica_id> find_uncovered(const crdt::version_vector& joined) const;
 
-    /// The number of times that a node was added, removed or restored, or got a later incarnation.
+    /// The number of times that a node was added, removed, excluded or restored, or got a later incarnation.
     [[nodiscard]] std::uint64_t arrivals() const noexcept { return arrivals_; }
 
     /// Returns `own`, lowered to the limits of all listed nodes.
@@ -88,6 +107,17 @@ public:
     [[nodiscard]] const change_log<std::uint64_t>& changes() const noexcept { return changes_; }
 
 private:
+    /// Lists that follow from the rows, as of change number `changes`.
+    struct derived_lists {
+        std::optional<std::uint64_t> changes;
+        std::vector<std::uint64_t> named;
+        std::vector<std::uint64_t> electorate;
+        std::vector<std::uint64_t> excluded;
+
+        [[nodiscard]] bool is_majority_without(const std::vector<std::uint64_t>& absent) const;
+    };
+
+    [[nodiscard]] const derived_lists& derived() const;
     void check() const noexcept;
 
     std::uint64_t self_;
@@ -97,6 +127,7 @@ private:
     change_log<std::uint64_t> changes_;
     std::uint64_t arrivals_ = 0;
     std::uint64_t number_ = 0;
+    mutable derived_lists derived_;
 };
 
 } // namespace phoenix::replication

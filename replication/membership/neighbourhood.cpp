@@ -32,4 +32,16 @@ bool neighbourhood::is_present(net::monotonic_time now, const known_peer& known)
            });
 }
 
+bool neighbourhood::is_reachable(net::monotonic_time now, std::uint64_t node) const {
+    const auto leads_further = [this](const crdt::replica_id& process) {
+        const known_peer* const peer = peers_.find(process);
+        return peer != nullptr && !std::ranges::all_of(peer->neighbours, [this](std::uint64_t each) {
+                   return each == peers_.self() || is_linked(each);
+               });
+    };
+    const known_peer* const known = peers_.find(node);
+    return is_linked(node) ||
+           (known != nullptr && is_present(now, *known) && std::ranges::any_of(processes_, leads_further));
+}
+
 } // namespace phoenix::replication

@@ -30,6 +30,9 @@ public:
     /// reported anything new about it.
     [[nodiscard]] bool is_present(net::monotonic_time now, const known_peer& known) const;
 
+    /// Like is_present(), but notices an absence at once if the peers have no links beyond this node's own peers.
+    [[nodiscard]] bool is_reachable(net::monotonic_time now, std::uint64_t node) const;
+
 private:
     const peer_table& peers_;
     std::vector<crdt::replica_id> processes_;

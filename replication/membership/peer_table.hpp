@@ -45,6 +45,8 @@ public:
     /// `self` is the id of the local node.
     explicit peer_table(std::uint64_t self) noexcept : self_(self) {}
 
+    [[nodiscard]] std::uint64_t self() const noexcept { return self_; }
+
     /// Returns a node's entry, which is reset if this incarnation is new. Returns null if a later incarnation is known.
     known_peer* meet(const crdt::replica_id& replica);
 

@@ -65,6 +65,8 @@ public:
     /// The number of times that a link came up or went down.
     [[nodiscard]] std::uint64_t link_changes() const noexcept { return around_.revision(); }
 
+    [[nodiscard]] const neighbourhood& neighbours() const noexcept { return around_; }
+
     /// False if a node is absent (neighbourhood::is_present).
     [[nodiscard]] bool is_present(net::monotonic_time now, const known_peer& known) const {
         return around_.is_present(now, known);

@@ -235,6 +235,11 @@ void object_store::set_reloading(bool is_reloading) noexcept {
     update_restriction();
 }
 
+void object_store::set_absence_error(std::string reason) noexcept {
+    absence_error_ = std::move(reason);
+    update_restriction();
+}
+
 void object_store::set_disk_full(bool is_full) noexcept {
     is_disk_full_ = is_full;
     update_restriction();
@@ -242,11 +247,12 @@ void object_store::set_disk_full(bool is_full) noexcept {
 
 bool object_store::can_change(const object_type& type, std::string_view key) const noexcept {
     return !is_frozen() && !is_reloading_ && !(is_disk_full_ && type.kept() != durability::memory) &&
-           versions_.unknown_to(type) == 0 && key.size() <= key_bytes_max_;
+           versions_.unknown_to(type) == 0 && key.size() <= key_bytes_max_ && absence_error_.empty();
 }
 
 void object_store::update_restriction() noexcept {
-    is_restricted_ = is_frozen() || is_reloading_ || is_disk_full_ || versions_.is_any_unknown();
+    is_restricted_ = is_frozen() || is_reloading_ || is_disk_full_ || versions_.is_any_unknown() ||
+                     !absence_error_.empty();
 }
 
 void object_store::check_change(const object_type& type, std::string_view key) const {
@@ -263,6 +269,9 @@ void object_store::check_change(const object_type& type, std::string_view key) c
         throw_error(errc::reloading,
                     "changing an object: " + node +
                         " was away for too long, and hands over its changes before it loads again");
+    }
+    if (!absence_error_.empty()) {
+        throw_error(errc::members_absent, "changing an object: " + absence_error_);
     }
     if (is_disk_full_ && type.kept() != durability::memory) {
         throw_error(errc::storage_full, "changing an object: the disk of " + node +

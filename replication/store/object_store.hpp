@@ -34,6 +34,7 @@
 #include <memory>
 #include <optional>
 #include <span>
+#include <string>
 #include <string_view>
 #include <type_traits>
 #include <utility>
@@ -213,6 +214,9 @@ public:
     /// While this is set, local changes throw errc::reloading.
     void set_reloading(bool is_reloading) noexcept;
 
+    /// Unless `reason` is empty, local changes throw errc::members_absent with this text.
+    void set_absence_error(std::string reason) noexcept;
+
     /// While this is set, changing objects throws errc::storage_full, except for types with durability::memory.
     void set_disk_full(bool is_full) noexcept;
 
@@ -379,6 +383,7 @@ private:
     /// True if check_change() may throw even if the key is short enough.
     bool is_restricted_ = false;
     std::optional<errc> frozen_by_;
+    std::string absence_error_;
     bool is_reloading_ = false;
     bool is_disk_full_ = false;
     bool has_strict_changes_ = false;

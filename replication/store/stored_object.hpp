@@ -116,6 +116,10 @@ public:
     /// The time at which a crdt::expiring state expires; 2^64 - 1 if it has no deadline or is of another type.
     [[nodiscard]] virtual std::uint64_t deadline() const = 0;
 
+    /// True if deadline() has passed at this cluster time, in microseconds. A type that implements expiry by itself can
+    /// have a function of the same name, so that its expired objects count as pinned (forgetting/memory_census.hpp).
+    [[nodiscard]] virtual bool is_expired(std::uint64_t cluster_time) const = 0;
+
     // --- The entry in the store.
 
     /// True if readers see nothing. A removed object stays in the store until the node has forgotten it.

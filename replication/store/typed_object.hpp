@@ -243,6 +243,13 @@ public:
         return std::numeric_limits<std::uint64_t>::max();
     }
 
+    [[nodiscard]] bool is_expired(std::uint64_t cluster_time) const override {
+        if constexpr (requires { state_.is_expired(cluster_time); }) {
+            return state_.is_expired(cluster_time);
+        }
+        return deadline() <= cluster_time;
+    }
+
 private:
     struct pending_state;
 
