@@ -167,6 +167,9 @@ public:
     /// Takes time logarithmic in the number of types. Precondition: `index < size()`.
     [[nodiscard]] entry operator[](std::size_t index) const noexcept;
 
+    /// The end of each run of entries with the same type. No run is empty.
+    [[nodiscard]] std::span<const std::uint32_t> type_ends() const noexcept { return columns_.type_ends; }
+
     /// The iterator is valid until the view is moved or destroyed.
     [[nodiscard]] iterator begin() const noexcept { return {*this, 0}; }
 

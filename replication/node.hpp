@@ -346,7 +346,7 @@ public:
 
     void heal(std::uint64_t node);
 
-    /// True if another process with this node's id started later. Changing an object then throws errc::overtaken. Give
+    /// True while a later process runs with this node's id. Changing an object then throws errc::overtaken. Give
     /// each process an id of its own.
     [[nodiscard]] bool is_overtaken() const noexcept;
 

@@ -3,12 +3,14 @@
 #include <phoenix/config.hpp>
 #include <phoenix/crdt/bytes.hpp>
 #include <phoenix/replication/core/error.hpp>
+#include <phoenix/replication/store/invalid_entry.hpp>
 
 #include <algorithm>
 #include <memory>
 #include <span>
 #include <string>
 #include <string_view>
+#include <system_error>
 #include <utility>
 
 namespace phoenix::replication {
@@ -87,12 +89,12 @@ std::vector<difference> object_fetcher::take(const codec::object_copies& answer,
     if (answer.total == 0) {
         parts_.clear();
         for (const codec::object_copy& each : answer.copies) {
-            joined.push_back(join(each));
+            joined.push_back(join_checked(each));
         }
     } else if (const auto whole = take_part(answer, accepted)) {
         codec::object_copy copy = answer.copies.front();
         copy.state = *whole;
-        joined.push_back(join(copy));
+        joined.push_back(join_checked(copy));
     }
     return joined;
 }
@@ -112,6 +114,19 @@ std::optional<std::vector<std::byte>> object_fetcher::take_part(const codec::obj
                                               " bytes (frames.object_bytes_max), found a larger one");
     }
     return parts_.size() == answer.total ? std::optional(std::exchange(parts_, {})) : std::nullopt;
+}
+
+difference object_fetcher::join_checked(const codec::object_copy& copy) {
+    const std::string_view key = text_of(copy.key);
+    try {
+        if (copy.type != 0 && index_.name_of(copy.type, key) != field_element(wanted_.front().name)) {
+            throw_error(errc::protocol_violation, "expected the object that was requested, found another");
+        }
+        return join(copy);
+    } catch (const std::system_error& e) {
+        throw std::system_error(e.code(), "repairing objects: " +
+                                              describe_invalid(objects_.types(), copy.type, key, e));
+    }
 }
 
 difference object_fetcher::join(const codec::object_copy& copy) {

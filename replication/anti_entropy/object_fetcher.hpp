@@ -82,6 +82,8 @@ private:
                                                                   const codec::limits& accepted);
     /// Handles the peer's copy of the first object in `wanted_`.
     [[nodiscard]] difference join(const codec::object_copy& copy);
+    /// Like join(), but refuses an object that was not requested. Errors name the type and the key.
+    [[nodiscard]] difference join_checked(const codec::object_copy& copy);
 
     object_store& objects_;
     state_index& index_;

@@ -139,9 +139,13 @@ bool state_index::hash_changed(budget& left, std::uint64_t changes) {
 }
 
 field_element state_index::find_name(const stored_object& object) {
+    return name_of(object.type().id(), object.key());
+}
+
+field_element state_index::name_of(std::uint64_t type, std::string_view key) {
     content_.clear();
-    content_.write_fixed64(object.type().id());
-    content_.write_string(object.key());
+    content_.write_fixed64(type);
+    content_.write_string(key);
     return to_element(hash_(content_.bytes()));
 }
 

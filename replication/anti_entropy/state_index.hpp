@@ -30,6 +30,7 @@
 #include <limits>
 #include <optional>
 #include <span>
+#include <string_view>
 #include <utility>
 #include <vector>
 
@@ -115,6 +116,9 @@ public:
     [[nodiscard]] bool is_known(std::size_t place) const noexcept {
         return rows_[place].name != field_element();
     }
+
+    /// Returns the name that an object has, or would have.
+    [[nodiscard]] field_element name_of(std::uint64_t type, std::string_view key);
 
     /// Hashes the present content of an object, without changing the index. Returns 0 if the object has no content.
     [[nodiscard]] field_element hash(const stored_object& object);

@@ -2,6 +2,14 @@
 
 namespace phoenix::replication {
 
+namespace {
+
+[[nodiscard]] char hex_digit_of(std::uint64_t number) noexcept {
+    return "0123456789abcdef"[number % 16];
+}
+
+} // namespace
+
 std::string to_text(const crdt::replica_id& replica) {
     return std::to_string(replica.node) + "/" + std::to_string(replica.incarnation);
 }
@@ -21,6 +29,28 @@ crdt::version_vector from_wire(const std::vector<codec::vector_entry>& entries) 
         has.advance(from_wire(each.origin), each.number);
     }
     return has;
+}
+
+std::string type_to_text(std::uint64_t id) {
+    std::string text = "0x";
+    for (int shift = 60; shift >= 0; shift -= 4) {
+        text += hex_digit_of(id >> shift);
+    }
+    return text;
+}
+
+std::string quote_key(std::string_view key) {
+    constexpr std::size_t shown_max = 64;
+    std::string text = "\"";
+    for (const char each : key.substr(0, shown_max)) {
+        const auto code = static_cast<unsigned char>(each);
+        if (code >= ' ' && code <= '~' && each != '"' && each != '\\') {
+            text += each;
+        } else {
+            text += {'\\', 'x', hex_digit_of(code >> 4U), hex_digit_of(code)};
+        }
+    }
+    return text + (key.size() > shown_max ? "\"..." : "\"");
 }
 
 } // namespace phoenix::replication

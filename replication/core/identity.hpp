@@ -16,6 +16,12 @@ namespace phoenix::replication {
 /// Returns "node/incarnation".
 [[nodiscard]] std::string to_text(const crdt::replica_id& replica);
 
+/// Returns the id of a type in hexadecimal.
+[[nodiscard]] std::string type_to_text(std::uint64_t id);
+
+/// Returns a key for a message: in quotes, cut after 64 bytes, and with escapes for all bytes but printable ASCII.
+[[nodiscard]] std::string quote_key(std::string_view key);
+
 [[nodiscard]] inline codec::identity to_wire(const crdt::replica_id& replica) noexcept {
     return {replica.node, replica.incarnation};
 }

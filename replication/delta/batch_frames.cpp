@@ -3,8 +3,10 @@
 #include <phoenix/codec/messages.hpp>
 #include <phoenix/replication/core/identity.hpp>
 #include <phoenix/replication/delta/part_assembly.hpp>
+#include <phoenix/replication/store/invalid_entry.hpp>
 
 #include <algorithm>
+#include <system_error>
 #include <utility>
 
 namespace phoenix::replication {
@@ -42,59 +44,52 @@ void entry_prefetcher::announce_next() noexcept {
 codec::batch_head head_of(const codec::frame& first, const codec::limits& limits) {
     codec::batch_head head = first.kind() == codec::frame_kind::batch
                                  ? codec::batch_view::read(first.payload(), limits).head()
-                                 : codec::decode<codec::batch_part>(first, limits).head;
+                                 : codec::decode<codec::batch_part>(first.payload(), limits).head;
     head.last = std::max(head.last, head.group_last);
     return head;
 }
 
-void join_entries(object_store& objects, const codec::batch_view& batch, std::vector<std::size_t>& changed) {
-    entry_prefetcher ahead(objects, batch.entries());
+template <class Delta>
+void batch_joiner::join_entry(std::uint64_t type, std::string_view key, const Delta& delta) {
+    try {
+        if (const auto place = objects_.join(type, key, delta)) {
+            changed_.push_back(*place);
+        }
+    } catch (const std::system_error& e) {
+        dropped_ = describe_invalid(objects_.types(), type, key, e);
+        if (!was_unchecked_(type)) {
+            throw std::system_error(e.code(), dropped_);
+        }
+    }
+}
+
+void batch_joiner::join(const codec::batch_view& batch) {
+    changed_.reserve(batch.entries().size());
+    entry_prefetcher ahead(objects_, batch.entries());
     for (const codec::entry& each : batch.entries()) {
         ahead.advance();
-        if (const auto place = objects.join(each.type, key_text(each.key), each.delta)) {
-            changed.push_back(*place);
-        }
+        join_entry(each.type, key_text(each.key), each.delta);
     }
 }
 
-namespace {
-
-/// Joins a batch, or adds a part to `object` and joins the object if that was its last part.
-void join_frame(object_store& objects, const codec::frame& frame, part_assembly& object,
-                const codec::limits& limits, crdt::buffer_allocator& buffers,
-                std::vector<std::size_t>& changed) {
+void batch_joiner::join(const codec::frame& frame) {
     if (frame.kind() == codec::frame_kind::batch) {
-        join_entries(objects, codec::batch_view::read(frame.payload(), limits), changed);
-    } else if (object.take(codec::decode<codec::batch_part>(frame, limits).part, limits.object_bytes_max,
-                           &buffers)) {
-        const part_assembly parts = std::exchange(object, {});
-        if (const auto place = objects.join(parts.type(), parts.key(), parts.whole())) {
-            changed.push_back(*place);
-        }
+        return join(codec::batch_view::read(frame.payload(), limits_));
+    }
+    part_assembly& parts = parts_ ? *parts_ : parts_.emplace();
+    if (parts.take(codec::decode<codec::batch_part>(frame.payload(), limits_).part, limits_.object_bytes_max,
+                   &buffers_)) {
+        join(parts);
+        parts_.reset();
     }
 }
 
-} // namespace
-
-void join_frames(object_store& objects, std::span<const codec::frame> frames, const codec::limits& limits,
-                 crdt::buffer_allocator& buffers, std::vector<std::size_t>& changed) {
-    part_assembly object;
-    for (const codec::frame& each : frames) {
-        join_frame(objects, each, object, limits, buffers, changed);
-    }
+void batch_joiner::join(const large_delta& large) {
+    join_entry(large.type(), large.key(), large.delta());
 }
 
-void join_pieces(object_store& objects, std::span<const batch_piece> pieces, const codec::limits& limits,
-                 crdt::buffer_allocator& buffers, std::vector<std::size_t>& changed) {
-    part_assembly object;
-    for (const batch_piece& each : pieces) {
-        const auto* const large = std::get_if<large_delta>(&each);
-        if (large == nullptr) {
-            join_frame(objects, std::get<codec::frame>(each), object, limits, buffers, changed);
-        } else if (const auto place = objects.join(large->type(), large->key(), large->delta())) {
-            changed.push_back(*place);
-        }
-    }
+void batch_joiner::join(const part_assembly& complete) {
+    join_entry(complete.type(), complete.key(), complete.whole());
 }
 
 } // namespace phoenix::replication

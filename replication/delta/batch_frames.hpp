@@ -1,9 +1,9 @@
 // Reads the frames of a batch, or of a group of batches, and joins their changes into the store.
 //
-//   std::vector<std::size_t> changed;
-//   join_frames(objects, frames, limits, buffers, changed);
+//   batch_joiner joiner(objects, limits, buffers, was_unchecked);
+//   joiner.join(frame);                             // for each frame
 //
-// After an exception, the changes joined so far are kept, and `changed` lists the store indexes of their objects.
+// After an exception, the changes joined so far are kept, and changed() lists the store indexes of their objects.
 #pragma once
 
 #include <phoenix/codec/batch.hpp>
@@ -11,11 +11,18 @@
 #include <phoenix/codec/limits.hpp>
 #include <phoenix/crdt/buffer_builder.hpp>
 #include <phoenix/replication/delta/large_batch.hpp>
+#include <phoenix/replication/delta/part_assembly.hpp>
 #include <phoenix/replication/store/object_prefetcher.hpp>
 #include <phoenix/replication/store/object_store.hpp>
 
 #include <cstddef>
+#include <cstdint>
+#include <functional>
+#include <optional>
 #include <span>
+#include <string>
+#include <string_view>
+#include <utility>
 #include <vector>
 
 namespace phoenix::replication {
@@ -45,16 +52,40 @@ private:
     codec::entries_view::iterator end_;
 };
 
-/// Joins the entries of one `batch` frame into `objects`. Appends the store indexes of the objects to `changed`.
-void join_entries(object_store& objects, const codec::batch_view& batch, std::vector<std::size_t>& changed);
+/// Joins one batch, or one group. Its functions throw std::system_error, with the type and the key of an invalid entry.
+class batch_joiner {
+public:
+    /// Returns true if the batch was accepted earlier, here or by its sender, without knowledge of this type. It is too
+    /// late to refuse such a batch, so its invalid entries of the type are dropped.
+    using type_test = std::function<bool(std::uint64_t)>;
 
-/// Joins all entries in these frames. An object that spans several frames is joined after its last part. Throws
-/// std::system_error if a frame is invalid.
-void join_frames(object_store& objects, std::span<const codec::frame> frames, const codec::limits& limits,
-                 crdt::buffer_allocator& buffers, std::vector<std::size_t>& changed);
+    /// The first three arguments must outlive the joiner.
+    batch_joiner(object_store& objects, const codec::limits& limits, crdt::buffer_allocator& buffers,
+                 type_test was_unchecked) noexcept
+        : objects_(objects), limits_(limits), buffers_(buffers), was_unchecked_(std::move(was_unchecked)) {}
 
-/// Like join_frames(), but some of the batches may be large deltas, whose large strings the objects then share.
-void join_pieces(object_store& objects, std::span<const batch_piece> pieces, const codec::limits& limits,
-                 crdt::buffer_allocator& buffers, std::vector<std::size_t>& changed);
+    void join(const codec::batch_view& batch);
+    /// Joins a `batch` or a `batch_part`. An object that spans several frames is joined after its last part.
+    void join(const codec::frame& frame);
+    void join(const large_delta& large);
+    void join(const part_assembly& complete);
+
+    [[nodiscard]] const std::vector<std::size_t>& changed() const noexcept { return changed_; }
+
+    /// Describes the last entry that was dropped; empty if none. A batch with such an entry must not be passed on.
+    [[nodiscard]] const std::string& dropped() const noexcept { return dropped_; }
+
+private:
+    template <class Delta>
+    void join_entry(std::uint64_t type, std::string_view key, const Delta& delta);
+
+    object_store& objects_;
+    const codec::limits& limits_;
+    crdt::buffer_allocator& buffers_;
+    type_test was_unchecked_;
+    std::optional<part_assembly> parts_;
+    std::vector<std::size_t> changed_;
+    std::string dropped_;
+};
 
 } // namespace phoenix::replication

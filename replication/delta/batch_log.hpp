@@ -31,6 +31,8 @@ struct logged_batch {
     std::shared_ptr<large_batch> large = {};
     /// Number of deltas: one for each object that the batch changes.
     std::uint64_t changes = 1;
+    /// True if the batch's timestamp was too far ahead when it arrived. A restart must not adopt it either.
+    bool is_stamp_refused = false;
     /// The total size of the origin's earlier batches, and the number of their changes, counted from an arbitrary
     /// point. Set by batch_log::append().
     std::uint64_t offset = 0;

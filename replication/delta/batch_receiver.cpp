@@ -8,7 +8,9 @@
 #include <phoenix/replication/delta/batch_frames.hpp>
 
 #include <string>
+#include <system_error>
 #include <utility>
+#include <variant>
 
 namespace phoenix::replication {
 
@@ -18,6 +20,41 @@ namespace {
 constexpr std::size_t part_overhead_bytes = 256;
 
 } // namespace
+
+template <class Feed>
+std::optional<std::size_t> batch_receiver::join(net::monotonic_time now, const codec::batch_head& head,
+                                                Feed feed) {
+    const crdt::replica_id origin = from_wire(head.origin);
+    batch_joiner joiner(with_.objects, with_.options.frames, with_.buffers, [&](std::uint64_t type) {
+        return origin != from_.peer && with_.reports.members().lacks_type(from_.peer.node, type);
+    });
+    const auto describe = [&](const std::string& fault) {
+        return "node " + to_text(from_.peer) + " sent batch " + std::to_string(head.first) + " of node " +
+               to_text(origin) + " with an invalid entry: " + fault;
+    };
+    // Future local writes must get higher timestamps than the entries of this batch. The clock advances before the
+    // join, because an invalid entry throws while the entries before it stay joined.
+    with_.reports.receive_timestamp({head.latest.wall_us, head.latest.logical});
+    try {
+        feed(joiner);
+    } catch (const std::system_error& e) {
+        cover_partly_joined(now, head, joiner.changed());
+        throw std::system_error(e.code(), describe(joiner.dropped().empty() ? e.what() : joiner.dropped()));
+    } catch (...) {
+        cover_partly_joined(now, head, joiner.changed());
+        throw;
+    }
+    if (joiner.dropped().empty()) [[likely]] {
+        return joiner.changed().size();
+    }
+    with_.out.log(net::log_level::warning, "entry_dropped", describe(joiner.dropped()),
+                  {{"peer", from_.peer.node}});
+    with_.joined.skip_log(origin, head.last);
+    // As after a transfer, the disk needs a snapshot.
+    ++with_.counters.transfers_joined;
+    with_.reports.schedule(now);
+    return std::nullopt;
+}
 
 // --- Whole batches.
 
@@ -34,6 +71,7 @@ void batch_receiver::receive_whole(net::monotonic_time now, const codec::frame& 
         throw_error(errc::protocol_violation, "expected the next part of a batch, found another batch");
     }
     const auto batch = codec::batch_view::read(frame.payload(), with_.options.frames);
+    with_.reports.check_types(from_, batch.entries());
     expander_.remember(batch);
     const bool is_wanted = begin_batch(now, batch.head());
     if (group_) {
@@ -43,27 +81,13 @@ void batch_receiver::receive_whole(net::monotonic_time now, const codec::frame& 
         }
         end_member(now, batch.head());
     } else if (is_wanted) {
-        join_batch(now, batch, frame);
+        if (join(now, batch.head(), [&](batch_joiner& joiner) { joiner.join(batch); })) {
+            log(now, batch.head(), batch.entries().size(), {frame});
+        }
     } else if (PHOENIX_PLANTED(echo_loop)) {
         with_.out.send(from_.id, frame);
     }
     check();
-}
-
-void batch_receiver::join_batch(net::monotonic_time now, const codec::batch_view& batch,
-                                const codec::frame& frame) {
-    std::vector<std::size_t> touched;
-    touched.reserve(batch.entries().size());
-    // Future local writes must get higher timestamps than the entries of this batch. The clock advances before the
-    // join, because an invalid entry throws while the entries before it stay joined.
-    with_.reports.receive_timestamp({batch.head().latest.wall_us, batch.head().latest.logical});
-    try {
-        join_entries(with_.objects, batch, touched);
-    } catch (...) {
-        cover_partly_joined(now, batch.head(), touched);
-        throw;
-    }
-    log(now, batch.head(), batch.entries().size(), {frame});
 }
 
 bool batch_receiver::is_new(net::monotonic_time now, const codec::batch_head& head) {
@@ -108,13 +132,19 @@ void batch_receiver::cover_partly_joined(net::monotonic_time now, const codec::b
     whole.advance(from_wire(head.origin), head.last);
     uncovered_.add(touched);
     uncovered_.cover_by(whole, now);
+    if (from_wire(head.origin) == from_.peer) {
+        // No node can have a better copy than the origin.
+        uncovered_.stop_waiting(now);
+    }
 }
 
 void batch_receiver::log(net::monotonic_time now, const codec::batch_head& head, std::size_t changes,
                          std::vector<codec::frame> frames, std::shared_ptr<large_batch> large) {
     const crdt::replica_id origin = from_wire(head.origin);
+    const bool is_stamp_refused =
+        crdt::timestamp{head.latest.wall_us, head.latest.logical} > with_.objects.timestamps().last();
     with_.joined.append(origin, {head.first, head.last, std::move(frames), 0, now, from_.peer.node,
-                                 std::move(large), changes});
+                                 std::move(large), changes, is_stamp_refused});
     ++with_.counters.batches_joined;
     with_.reports.schedule(net::later(now, with_.options.reports.interval));
     if (origin != from_.peer) {
@@ -139,6 +169,7 @@ batch_receiver::incoming_batch& batch_receiver::find_or_begin_parts(net::monoton
                     "expected the first part of a batch, found the part from byte " +
                         std::to_string(message.part.offset));
     }
+    with_.reports.check_type(from_, message.part.type, key_text(message.part.key));
     const bool is_wanted = begin_batch(now, message.head);
     parts_.emplace(incoming_batch{});
     parts_->head = message.head;
@@ -192,14 +223,13 @@ void batch_receiver::end_parts(net::monotonic_time now) {
         end_member(now, whole.head);
     } else if (whole.is_new && is_new(now, whole.head)) {
         // Another peer may have delivered the batch in the meantime, so is_new() is called again.
-        with_.reports.receive_timestamp({whole.head.latest.wall_us, whole.head.latest.logical});
-        const part_assembly& parts = whole.object;
         std::shared_ptr<large_batch> large;
         if (whole.part_bytes > 0) {
             large = std::make_shared<large_batch>(std::vector<batch_piece>{to_large_delta(whole)});
         }
-        with_.objects.join(parts.type(), parts.key(), parts.whole());
-        log(now, whole.head, 1, std::move(whole.frames), std::move(large));
+        if (join(now, whole.head, [&](batch_joiner& joiner) { joiner.join(whole.object); })) {
+            log(now, whole.head, 1, std::move(whole.frames), std::move(large));
+        }
     }
 }
 
@@ -220,6 +250,13 @@ void batch_receiver::acknowledge() {
 // --- Groups.
 
 bool batch_receiver::begin_batch(net::monotonic_time now, const codec::batch_head& head) {
+    if (head.last != head.first) {
+        // This node would skip the true batches with the further numbers.
+        throw_error(errc::protocol_violation,
+                    "node " + to_text(from_.peer) + " sent a batch of node " +
+                        to_text(from_wire(head.origin)) + ": expected one number, found " +
+                        std::to_string(head.first) + " to " + std::to_string(head.last));
+    }
     if (!group_ && head.group_last == 0) {
         return is_new(now, head);
     }
@@ -277,17 +314,17 @@ void batch_receiver::end_member(net::monotonic_time now, const codec::batch_head
 }
 
 void batch_receiver::join_group(net::monotonic_time now, incoming_group whole) {
-    std::vector<std::size_t> touched;
-    with_.reports.receive_timestamp({whole.head.latest.wall_us, whole.head.latest.logical});
-    try {
-        join_pieces(with_.objects, whole.pieces, with_.options.frames, with_.buffers, touched);
-    } catch (...) {
-        cover_partly_joined(now, whole.head, touched);
-        throw;
+    const std::optional<std::size_t> changes = join(now, whole.head, [&](batch_joiner& joiner) {
+        for (const batch_piece& each : whole.pieces) {
+            std::visit([&](const auto& piece) { joiner.join(piece); }, each);
+        }
+    });
+    if (!changes) {
+        return;
     }
     std::vector<codec::frame> frames;
     std::shared_ptr<large_batch> large = to_large_batch(std::move(whole.pieces), frames);
-    log(now, whole.head, touched.size(), std::move(frames), std::move(large));
+    log(now, whole.head, *changes, std::move(frames), std::move(large));
 }
 
 void batch_receiver::check() const noexcept {

@@ -85,7 +85,10 @@ private:
     /// Like is_new(), for a batch that may belong to a group.
     [[nodiscard]] bool begin_batch(net::monotonic_time now, const codec::batch_head& head);
     void receive_whole(net::monotonic_time now, const codec::frame& frame);
-    void join_batch(net::monotonic_time now, const codec::batch_view& batch, const codec::frame& frame);
+    /// Calls `feed(batch_joiner&)`. Returns the number of changes; nothing if the batch must not be logged.
+    template <class Feed>
+    [[nodiscard]] std::optional<std::size_t> join(net::monotonic_time now, const codec::batch_head& head,
+                                                  Feed feed);
     void end_parts(net::monotonic_time now);
     [[nodiscard]] incoming_batch& find_or_begin_parts(net::monotonic_time now,
                                                       const codec::batch_part& message);

@@ -147,7 +147,9 @@ public:
     /// Joins a batch or a group of batches that this node had joined or made before its restart. If an earlier batch of
     /// its origin is missing, the changes are joined, but the batch does not count as joined. They go into a new batch,
     /// unless a peer sends this batch and the missing one. Throws std::system_error if a frame is invalid.
-    void restore_batch(net::monotonic_time now, std::vector<codec::frame> frames);
+    /// For the last two arguments, see logged_batch and batch_joiner.
+    void restore_batch(net::monotonic_time now, std::vector<codec::frame> frames, bool is_stamp_refused,
+                       std::function<bool(std::uint64_t)> was_unchecked);
 
     /// Records that these objects contain changes whose batches are not restored. `has` must cover those batches.
     void restore_leftovers(net::monotonic_time now, const std::vector<std::size_t>& places,

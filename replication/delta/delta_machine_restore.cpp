@@ -16,17 +16,32 @@ void delta_machine::restore_vector(const crdt::version_vector& has) {
     }
 }
 
-void delta_machine::restore_batch(net::monotonic_time now, std::vector<codec::frame> frames) {
+void delta_machine::restore_batch(net::monotonic_time now, std::vector<codec::frame> frames,
+                                  bool is_stamp_refused, std::function<bool(std::uint64_t)> was_unchecked) {
     const codec::batch_head head = head_of(frames.front(), options_.frames);
     const crdt::replica_id origin = from_wire(head.origin);
     const std::uint64_t joined = joined_.vector.at(origin);
     if (head.last <= joined) {
         return;
     }
-    objects_.timestamps().restore({head.latest.wall_us, head.latest.logical});
-    std::vector<std::size_t> changed;
-    join_frames(objects_, frames, options_.frames, context_.buffers, changed);
-    if (head.first <= joined + 1) {
+    // The verdict from the batch's arrival stands, since this machine's clock may be wrong now.
+    if (!is_stamp_refused) {
+        objects_.timestamps().restore({head.latest.wall_us, head.latest.logical});
+    }
+    batch_joiner joiner(objects_, options_.frames, context_.buffers, std::move(was_unchecked));
+    for (const codec::frame& each : frames) {
+        joiner.join(each);
+    }
+    const std::vector<std::size_t>& changed = joiner.changed();
+    if (!joiner.dropped().empty()) {
+        out_.log(net::log_level::warning, "entry_dropped",
+                 "the journal has a batch of node " + to_text(origin) +
+                     " with an invalid entry: " + joiner.dropped(),
+                 {{"peer", origin.node}});
+    }
+    if (head.first <= joined + 1 && !joiner.dropped().empty()) {
+        joined_.skip_log(origin, head.last);
+    } else if (head.first <= joined + 1) {
         joined_.append(origin, {head.first, head.last, std::move(frames), 0, now, objects_.self().node,
                                 nullptr, changed.size()});
     } else {

@@ -2,6 +2,7 @@
 
 #include <phoenix/codec/messages.hpp>
 #include <phoenix/config.hpp>
+#include <phoenix/replication/core/error.hpp>
 #include <phoenix/replication/core/identity.hpp>
 
 #include <algorithm>
@@ -138,6 +139,7 @@ void incoming_transfer::receive_objects(net::monotonic_time now, const peer_link
                                         const codec::received_frame& frame) {
     const auto message = codec::transfer_objects_view::read(frame.payload(), with_.options.frames);
     if (transfer_target* const target = find(from, message.transfer())) {
+        with_.reports.check_types(from, message.entries());
         target->bytes += codec::frame_bytes(frame.payload().size());
         acknowledge(now, from, target->take(message, with_.objects, uncovered_.changed_by(from)));
     }
@@ -149,6 +151,7 @@ void incoming_transfer::receive_part(net::monotonic_time now, const peer_link& f
     const auto message = codec::decode<codec::transfer_part>(frame.payload(), frames);
     if (transfer_target* const target = find(from, message.transfer)) {
         target->bytes += codec::frame_bytes(frame.payload().size());
+        with_.reports.check_type(from, message.part.type, key_text(message.part.key));
         acknowledge(now, from,
                     target->take(message, with_.objects, frames.object_bytes_max, uncovered_.changed_by(from),
                                  &with_.buffers));
@@ -160,6 +163,15 @@ void incoming_transfer::receive_end(net::monotonic_time now, const peer_link& fr
     const auto message = codec::decode<codec::transfer_end>(frame.payload(), with_.options.frames);
     if (transfer_target* const target = find(from, message.transfer)) {
         const crdt::version_vector& has = target->finish(message);
+        if (!has.leq(from.has)) {
+            // This node would skip the true batches with these numbers.
+            throw_error(errc::protocol_violation,
+                        "node " + to_text(from.peer) +
+                            " sent a transfer: expected batches that it has reported, found further ones");
+        }
+        for (const std::uint64_t type : message.left_out) {
+            with_.reports.check_type(from, type, {});
+        }
         if (!with_.marks.accepts_transfer(from.id)) {
             // Old batches from another peer have made this node stale. Data in these batches may have been removed
             // since, and the transfer may lack those removals.

@@ -48,6 +48,12 @@ struct joined_batches {
         log.append(origin, std::move(batch));
     }
 
+    /// Counts a batch as joined without keeping it. Peers that lack it get a state transfer.
+    void skip_log(const crdt::replica_id& origin, std::uint64_t last) {
+        sources.add_origin(origin);
+        vector.advance(origin, last);
+    }
+
     tracked_vector vector;
     state_sources sources;
     batch_log log;

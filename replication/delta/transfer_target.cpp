@@ -3,8 +3,10 @@
 #include <phoenix/replication/core/error.hpp>
 #include <phoenix/replication/core/identity.hpp>
 #include <phoenix/replication/delta/batch_frames.hpp>
+#include <phoenix/replication/store/invalid_entry.hpp>
 
 #include <string>
+#include <system_error>
 #include <utility>
 
 namespace phoenix::replication {
@@ -37,8 +39,13 @@ void transfer_target::expect_next(std::uint64_t sequence) const {
 
 void transfer_target::join(object_store& objects, std::uint64_t type, std::string_view key,
                            const crdt::byte_source& state, std::vector<std::size_t>& changed) {
-    if (const auto place = objects.join_state(type, key, state)) {
-        changed.push_back(*place);
+    try {
+        if (const auto place = objects.join_state(type, key, state)) {
+            changed.push_back(*place);
+        }
+    } catch (const std::system_error& e) {
+        throw std::system_error(e.code(),
+                                "joining a state: " + describe_invalid(objects.types(), type, key, e));
     }
     ++objects_;
 }

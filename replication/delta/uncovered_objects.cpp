@@ -40,6 +40,13 @@ void uncovered_objects::cover_by(const crdt::version_vector& has, net::monotonic
     }
 }
 
+void uncovered_objects::stop_waiting(net::monotonic_time now) noexcept {
+    if (!places_.empty() && waits_until_ <= now) {
+        publish_due_ = now;
+        waits_until_ = net::later(now, 3 * with_.options.stall_max);
+    }
+}
+
 net::monotonic_time uncovered_objects::serve(net::monotonic_time now, bool is_receiving, bool is_under_way) {
     // No further objects are published until the peers have received last_batch(). Otherwise, the log could evict
     // batches that were not sent yet.

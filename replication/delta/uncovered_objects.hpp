@@ -44,6 +44,9 @@ public:
     /// member list, since all nodes must consider them before they forget removals (forgetting/collector.hpp).
     void cover_by(const crdt::version_vector& has, net::monotonic_time now);
 
+    /// Makes serve() publish the objects without waiting for their batches. Has an effect at most once per timeout.
+    void stop_waiting(net::monotonic_time now) noexcept;
+
     /// Batches that contain all changes of the tracked objects.
     [[nodiscard]] const crdt::version_vector& covered_by() const noexcept { return covered_by_; }
 
@@ -96,6 +99,8 @@ private:
     /// Batches that contain all changes of the objects in `places_`.
     crdt::version_vector covered_by_;
     net::monotonic_time publish_due_ = net::no_deadline;
+    /// stop_waiting() does nothing before this time.
+    net::monotonic_time waits_until_{};
     /// Objects with changes that no batch contains. Either object_store::find_unsent() has found these objects, or a
     /// faulty peer has transferred changes that are in none of its reported batches.
     std::vector<std::size_t> unnumbered_;

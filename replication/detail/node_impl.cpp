@@ -7,6 +7,7 @@
 #include <phoenix/net/with_scope.hpp>
 #include <phoenix/replication/core/error.hpp>
 #include <phoenix/replication/core/identity.hpp>
+#include <phoenix/replication/core/number_max.hpp>
 #include <phoenix/replication/detail/memory_shares.hpp>
 #include <phoenix/replication/detail/status_rows.hpp>
 #include <phoenix/replication/membership/membership_client.hpp>
@@ -33,7 +34,7 @@ namespace {
     if (PHOENIX_PLANTED(batch_numbers_reused)) {
         return {how.id, 1};
     }
-    return {how.id, how.incarnation != 0 ? how.incarnation : wall_us(owner)};
+    return {how.id, how.incarnation != 0 ? how.incarnation : incarnation_at(wall_us(owner))};
 }
 
 [[nodiscard]] delta_options delta_options_of(const node_options& how) {
@@ -71,9 +72,9 @@ node_impl::node_impl(net::loop& owner, type_registry types, const node_options& 
       objects_(types_, begin_life(owner, how), how.store),
       delta_(objects_, delta_options_of(how), how.members), domains_(domain_settings_of(how)),
       repair_(objects_, delta_.reports(), how.repair, how.delta.frames, domains_.repair_key),
-      timed_repair_(owner, repair_), durable_(objects_.self(), how.delta.frames), quorum_(delta_.reports()),
-      writes_(owner, delta_, durable_, quorum_), tokens_(owner, delta_, how.cluster),
-      life_(delta_.reports(), how.life, owner.now(), wall_us(owner)),
+      timed_repair_(owner, repair_), durable_(objects_.self(), delta_.reports().guard(), how.delta.frames),
+      quorum_(delta_.reports()), writes_(owner, delta_, durable_, quorum_),
+      tokens_(owner, delta_, how.cluster), life_(delta_.reports(), how.life, owner.now(), wall_us(owner)),
       mesh_(owner, handshake_of(how, types_, objects_.self()), how.session, *this),
       members_(delta_.reports().members(), how.delta.frames, how.delta.reports.nodes_max,
                [this] { members_changed(); }),
@@ -96,6 +97,8 @@ node_impl::node_impl(net::loop& owner, type_registry types, const node_options& 
         [this](const stored_object& object) { return repair_.is_corrupt(object.place()); });
     collectors_.push_back(
         metrics_.add_collector([this](telemetry::metric_writer& out) { write_metrics(out); }));
+    delta_.reports().guard().limit_incarnations([this] { return cluster_time(); });
+    members_.set_guard(delta_.reports().guard());
     add(members_);
     add(delta_.marks());
     add(tracing_.tracer());
@@ -194,6 +197,7 @@ net::task<> node_impl::run() {
 net::task<> node_impl::recover() {
     const net::monotonic_time began = loop_.now();
     co_await disk_->recover(!mesh_.targets().empty());
+    publish_abilities();
     const std::uint64_t highest = highest_incarnation(objects_.self().node);
     if (highest >= objects_.self().incarnation ||
         (PHOENIX_PLANTED(old_incarnation_continued) && highest > 0)) {
@@ -302,9 +306,10 @@ void node_impl::tick() {
                      delta_.next_tick() <= net::later(loop_.now(), delta_.options().batch_interval_min);
     tracing_.notify();
     subscribers_.notify(has_sent);
+    renew_if_due();
     advance_reload();
     advance_life();
-    next_tick_.set(std::min(protocols_.next_tick(), life_.next()));
+    next_tick_.set(std::min({protocols_.next_tick(), life_.next(), renewal_due()}));
     writes_.update();
     reads_.update();
     tokens_.update();

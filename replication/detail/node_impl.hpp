@@ -22,6 +22,7 @@
 #include <phoenix/replication/forgetting/forgetter.hpp>
 #include <phoenix/replication/membership/barriers.hpp>
 #include <phoenix/replication/membership/failure_detector.hpp>
+#include <phoenix/replication/membership/identity_watch.hpp>
 #include <phoenix/replication/membership/life_cycle.hpp>
 #include <phoenix/replication/membership/member_exchange.hpp>
 #include <phoenix/replication/membership/member_source.hpp>
@@ -171,6 +172,12 @@ private:
     void reload();
     void begin_stop();
     void stop_writing(std::uint64_t later);
+    /// Takes a new incarnation if `identity_` asks for it, and undoes stop_writing().
+    void renew_if_due();
+    [[nodiscard]] net::monotonic_time renewal_due() const noexcept;
+    /// Returns a random incarnation above `highest` and the present one.
+    [[nodiscard]] std::uint64_t incarnation_above(std::uint64_t highest);
+    void log_skipped_types(const session& from);
     void trace(const session& from, const codec::received_frame& frame);
     /// Returns the settings for the key groups of placement.
     [[nodiscard]] placement::domain_settings domain_settings_of(const node_options& how);
@@ -198,7 +205,7 @@ private:
     /// Returns true if this node dials an address that is not its own.
     [[nodiscard]] bool expects_peers() const;
 
-    /// Calls overtaken() if a peer reported another process with this node's id and the same or a higher incarnation.
+    /// Reacts to the claims of peers that contradict this node's identity.
     void check_overtaken();
 
     // --- member_host
@@ -293,6 +300,7 @@ private:
     /// The share of each buffer. The `used` fields stay 0: status() fills them in.
     memory_status memory_;
     update_log updates_;
+    identity_watch identity_{delta_.options().reports.repeat_interval};
     std::uint64_t reloads_ = 0;
     /// Null unless the member list is agreed.
     member_source* source_ = nullptr;
@@ -308,6 +316,8 @@ private:
     /// tick of their own.
     bool is_collecting_ = false;
     bool is_overtaken_ = false;
+    /// True between refuse_writes() and accept_writes().
+    bool refuses_writes_ = false;
     bool is_running_ = false;
 };
 

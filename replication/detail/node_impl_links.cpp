@@ -3,6 +3,7 @@
 #include <phoenix/net/error.hpp>
 #include <phoenix/replication/core/error.hpp>
 #include <phoenix/replication/core/identity.hpp>
+#include <phoenix/replication/core/number_max.hpp>
 #include <phoenix/replication/detail/node_impl.hpp>
 
 #include <algorithm>
@@ -44,6 +45,7 @@ void node_impl::received(session& from, const codec::received_frame& frame) {
         throw;
     }
     if (objects_.skipped_types().size() != skipped_types_) {
+        log_skipped_types(from);
         publish_abilities();
     }
     if (is_report(frame.kind())) {
@@ -52,6 +54,22 @@ void node_impl::received(session& from, const codec::received_frame& frame) {
     }
     work_.set();
     check_overtaken();
+}
+
+void node_impl::log_skipped_types(const session& from) {
+    const std::vector<std::uint64_t>& announced = others().members().rows().at(objects_.self().node).skipped;
+    for (const std::uint64_t type : objects_.skipped_types()) {
+        if (!std::ranges::binary_search(announced, type)) {
+            const object_type* const known = types_.find(type);
+            loop_.log(net::log_level::warning, node_component, "type_skipped",
+                      "skipped data from node " + to_text(from.peer().replica) +
+                          (known != nullptr ? " of type " + quote_key(known->name()) +
+                                                  ", which exceeds this node's limits or version"
+                                            : " of the unknown type " + type_to_text(type)) +
+                          ": give this node the types and limits of its peers",
+                      {{"node", objects_.self().node}, {"peer", from.peer().replica.node}, {"type", type}});
+        }
+    }
 }
 
 void node_impl::ping_received(const session& from) noexcept {
@@ -82,7 +100,11 @@ bool node_impl::expects_peers() const {
 }
 
 void node_impl::check_overtaken() {
-    if (const std::uint64_t later = delta_.reports().guard().overtaken_by()) {
+    report_guard& guard = delta_.reports().guard();
+    if (const std::uint64_t peer = guard.take_disputer()) {
+        identity_.dispute(loop_.now(), peer);
+    }
+    if (const std::uint64_t later = guard.overtaken_by()) {
         overtaken(later);
     }
     // The member list may know of a short-lived incarnation that no report has mentioned.
@@ -90,6 +112,12 @@ void node_impl::check_overtaken() {
     const auto own = rows.find(objects_.self().node);
     if (own != rows.end() && own->second.incarnation > objects_.self().incarnation) {
         overtaken(own->second.incarnation);
+    }
+    // A true rival appears in both the member list and the reports.
+    const bool is_listed = own != rows.end() && own->second.incarnation == guard.overtaken_by();
+    if (is_listed && guard.take_sign_of_life()) {
+        identity_.see_rival(loop_.now());
+        stop_writing(identity_.rival());
     }
 }
 
@@ -197,23 +225,59 @@ std::uint64_t node_impl::kept_time() const {
 }
 
 void node_impl::overtaken(std::uint64_t highest) {
+    if (highest <= objects_.self().incarnation || !delta_.reports().guard().is_valid_incarnation(highest)) {
+        return;
+    }
     // Despite its lower incarnation, this process may have started after the other one, if its clock was behind.
     const bool is_latest = life_.shared_clock().was_behind(loop_.now(), wall_us(loop_)) &&
                            life_.shared_clock().began_by(loop_.now(), wall_us(loop_)) > highest;
     if ((delta_.reports().has_opened() && !is_latest) || is_overtaken_) {
-        stop_writing(highest);
-        return;
+        identity_.hear_of(loop_.now(), highest);
+        return work_.set();
     }
     overtake(highest);
 }
 
+net::monotonic_time node_impl::renewal_due() const noexcept {
+    return life_.phase() != codec::node_phase::stopping ? identity_.renewal_due() : net::no_deadline;
+}
+
+void node_impl::renew_if_due() {
+    identity_.set_linked(loop_.now(), !delta_.links().empty());
+    if (renewal_due() > loop_.now()) {
+        return;
+    }
+    const std::string why = identity_.rival() != 0
+                                ? "peers have named incarnation " + std::to_string(identity_.rival()) +
+                                      " of this node, but no such process shows signs of life"
+                                : "peers have reported batches that this process has not made: one of them "
+                                  "is faulty, or this machine was reverted to a snapshot";
+    begin_incarnation(incarnation_above(identity_.rival()));
+    if (std::exchange(is_overtaken_, false)) {
+        quorum_.set_overtaken(false);
+        presence_->set_overtaken(false);
+        if (refuses_writes_) {
+            objects_.freeze(errc::stopping);
+        } else {
+            objects_.thaw();
+        }
+    }
+    work_.set();
+    loop_.log(net::log_level::warning, node_component, "new_incarnation",
+              why + "; the node continues in incarnation " + std::to_string(objects_.self().incarnation),
+              {{"node", objects_.self().node}, {"incarnation", objects_.self().incarnation}});
+}
+
+std::uint64_t node_impl::incarnation_above(std::uint64_t highest) {
+    highest = std::max({highest, objects_.self().incarnation, incarnation_at(wall_us(loop_))});
+    // A random offset makes sure that a second process with the same node id chooses a different incarnation. It is
+    // small where the limit for incarnations leaves little room.
+    const std::uint64_t spread_us = highest <= usual_incarnation_max ? 10'000'000 : 10'000;
+    return highest + 1 + (PHOENIX_PLANTED(life_taken_twice) ? 0 : loop_.random() % spread_us);
+}
+
 void node_impl::overtake(std::uint64_t highest) {
-    // The clock may have been set back, so the new incarnation must also exceed the highest known one. A random offset
-    // makes sure that a second process with the same node id chooses a different incarnation.
-    constexpr std::uint64_t spread_us = 10'000'000;
-    const std::uint64_t luck = PHOENIX_PLANTED(life_taken_twice) ? 0 : loop_.random() % spread_us;
-    const std::uint64_t next = std::max(highest, wall_us(loop_)) + 1 + luck;
-    begin_incarnation(PHOENIX_PLANTED(old_incarnation_continued) ? highest : next);
+    begin_incarnation(PHOENIX_PLANTED(old_incarnation_continued) ? highest : incarnation_above(highest));
     loop_.log(net::log_level::warning, node_component, "new_incarnation",
               "node " + std::to_string(objects_.self().node) + " already ran in incarnation " +
                   std::to_string(highest) +
@@ -225,6 +289,7 @@ void node_impl::overtake(std::uint64_t highest) {
 void node_impl::begin_incarnation(std::uint64_t incarnation) {
     static_cast<void>(writes_.mark());
     delta_.begin_incarnation(loop_.now(), incarnation);
+    identity_.renewed(loop_.now());
     publish_abilities();
     mesh_.set_self(objects_.self());
     if (disk_) {
@@ -238,15 +303,14 @@ void node_impl::stop_writing(std::uint64_t later) {
         return;
     }
     is_overtaken_ = true;
-    quorum_.exclude_self();
-    presence_->set_overtaken();
+    quorum_.set_overtaken(true);
+    presence_->set_overtaken(true);
     objects_.freeze(errc::overtaken);
     loop_.log(net::log_level::error, node_component, "overtaken",
               "another process runs as node " + std::to_string(objects_.self().node) + " in incarnation " +
                   std::to_string(later) +
-                  ": this process accepts no more writes, but its peers still get the earlier ones; give "
-                  "each process an id of its own. If there is no other process, the clock was behind when "
-                  "this process started: restart the process",
+                  ": this process accepts no writes while the other one runs, but its peers still get the "
+                  "earlier ones; give each process an id of its own",
               {{"node", objects_.self().node}, {"incarnation", later}});
 }
 

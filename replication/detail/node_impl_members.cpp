@@ -50,7 +50,9 @@ bool node_impl::is_held_back(std::uint64_t node) const noexcept {
 
 bool node_impl::needs_open_peer() const {
     if (source_ == nullptr) {
-        return refused_by_ != 0;
+        // The refusal of a node that was removed since has no weight.
+        const auto row = others().members().rows().find(refused_by_);
+        return refused_by_ != 0 && (row == others().members().rows().end() || row->second.listing % 2 == 0);
     }
     const member_list& members = others().members();
     if (members.number() != 0 || reloads_ > 0) {
@@ -101,6 +103,7 @@ void node_impl::close_link(link_id link, const std::string& why) {
 }
 
 std::optional<crdt::version_vector> node_impl::refuse_writes() {
+    refuses_writes_ = true;
     if (!objects_.is_frozen()) {
         objects_.freeze(errc::stopping);
     }
@@ -123,6 +126,7 @@ void node_impl::set_leaving(leaving_step step) {
 }
 
 void node_impl::accept_writes() noexcept {
+    refuses_writes_ = false;
     if (!is_overtaken_ && life_.phase() != codec::node_phase::stopping) {
         objects_.thaw();
     }

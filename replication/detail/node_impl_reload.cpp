@@ -1,5 +1,6 @@
 // Reloads a stale node. A node is stale if it has missed removals that its peers have since forgotten. Such a node
 // hands over its changes, drops its state, and loads again (membership/watermarks.hpp).
+#include <phoenix/replication/core/number_max.hpp>
 #include <phoenix/replication/detail/node_impl.hpp>
 
 #include <algorithm>
@@ -46,7 +47,7 @@ void node_impl::begin_handover(std::uint64_t to) {
 void node_impl::reload() {
     // Restart the loading timeouts first, so that the node waits for the peers whose links are about to close.
     life_.load_again(loop_.now());
-    begin_incarnation(std::max(objects_.self().incarnation + 1, wall_us(loop_)));
+    begin_incarnation(std::max(objects_.self().incarnation + 1, incarnation_at(wall_us(loop_))));
     tokens_.remember_state();
     delta_.drop_state();
     is_handing_over_ = false;

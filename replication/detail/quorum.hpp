@@ -21,8 +21,8 @@ public:
     /// `reports` must outlive this object.
     explicit quorum(const report_exchange& reports) noexcept : reports_(reports) {}
 
-    /// Stops counting this process, because a later one has taken over its node id.
-    void exclude_self() noexcept { counts_self_ = false; }
+    /// A process does not count while a later one has taken over its node id.
+    void set_overtaken(bool is_overtaken) noexcept { counts_self_ = !is_overtaken; }
 
     /// Counts this node if `has_self` is true. Counts another member if `has_acknowledged` returns true for the
     /// member's latest incarnation.

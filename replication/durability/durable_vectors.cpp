@@ -41,7 +41,9 @@ void durable_vectors::receive(net::monotonic_time /*now*/, link_id link, const c
     if (frame.kind() == codec::frame_kind::sync_request) {
         found->second.wanted = codec::decode<codec::sync_request>(frame, frames_).last;
     } else {
-        found->second.has.merge(from_wire(codec::decode<codec::durable_batches>(frame, frames_).has));
+        const auto message = codec::decode<codec::durable_batches>(frame, frames_);
+        guard_.check_vector(found->second.peer, message.has, found->second.has);
+        found->second.has.merge(from_wire(message.has));
         found->second.has_disk = true;
         ++changes_;
     }

@@ -1,6 +1,6 @@
 // Exchanges durable vectors between linked nodes. A durable vector lists the batches a node would have after a crash.
 //
-//   durable_vectors durable(replica, limits);
+//   durable_vectors durable(replica, guard, limits);
 //   self.add(durable);
 //   durable.set_own(&disk.durable());               // on a node that keeps its objects on disk
 //   durable.request_sync(number, true);             // a caller waits for this node's batches up to `number`
@@ -14,6 +14,7 @@
 #include <phoenix/crdt/version_vector.hpp>
 #include <phoenix/net/time.hpp>
 #include <phoenix/replication/core/protocol.hpp>
+#include <phoenix/replication/membership/report_guard.hpp>
 #include <phoenix/replication/membership/tracked_vector.hpp>
 
 #include <cstdint>
@@ -25,9 +26,9 @@ namespace phoenix::replication {
 
 class durable_vectors final : public protocol {
 public:
-    /// `self` is this node's current identity, and must outlive the protocol.
-    durable_vectors(const crdt::replica_id& self, const codec::limits& frames) noexcept
-        : self_(self), frames_(frames) {}
+    /// `self` is this node's current identity. It and `guard` must outlive the protocol.
+    durable_vectors(const crdt::replica_id& self, report_guard& guard, const codec::limits& frames) noexcept
+        : self_(self), guard_(guard), frames_(frames) {}
 
     /// `own` must outlive the protocol.
     void set_own(const tracked_vector* own) noexcept { own_ = own; }
@@ -82,6 +83,7 @@ private:
     void send_requests(protocol_output& out);
 
     const crdt::replica_id& self_;
+    report_guard& guard_;
     codec::limits frames_;
     /// The batches of this process that callers want on this node's disk, and on the disks of its peers.
     crdt::version_vector wanted_here_;

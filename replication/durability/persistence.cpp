@@ -128,10 +128,10 @@ void persistence::batch_joined(const crdt::replica_id& origin, const logged_batc
         for (const codec::frame& each : batch.frames) {
             pieces_.push_back(each.bytes());
         }
+        const record_kind kind = batch.is_stamp_refused ? unstamped_batch_record : batch_record;
         const std::uint64_t record =
-            batch.large != nullptr
-                ? journal_->append(batch_record, std::make_unique<batch_payload>(batch.large))
-                : journal_->append(batch_record, pieces_);
+            batch.large != nullptr ? journal_->append(kind, std::make_unique<batch_payload>(batch.large))
+                                   : journal_->append(kind, pieces_);
         const journaled_batch added{record, origin, batch.last};
         present_.add(added, batch.first);
         if (next_) {

@@ -83,10 +83,13 @@ void recovery::restore(const record& found) {
     if (frames.empty()) {
         return;
     }
-    if (found.kind == batch_record) {
+    if (found.kind == batch_record || found.kind == unstamped_batch_record) {
         // The observer is detached, since it would append the batch to the journal a second time.
         batch_observer* const observer = delta_.set_observer(nullptr);
-        delta_.restore_batch(loop_.now(), std::move(frames));
+        delta_.restore_batch(
+            loop_.now(), std::move(frames), found.kind == unstamped_batch_record, [this](std::uint64_t type) {
+                return !former_types_.empty() && !std::ranges::binary_search(former_types_, type);
+            });
         delta_.set_observer(observer);
     } else if (found.kind == members_record) {
         restore_members(codec::decode<codec::members>(frames.front(), any_limits()).rows);
@@ -98,7 +101,15 @@ void recovery::restore_members(std::span<const codec::member> rows) {
         if (each.node == objects_.self().node) {
             former_types_ = each.types;
         }
-        members_.merge(each);
+        try {
+            members_.restore(each);
+        } catch (const std::system_error& e) {
+            loop_.log(net::log_level::warning, "replication.durability", "member_row_dropped",
+                      "the saved details of node " + std::to_string(each.node) + " are dropped: " + e.what(),
+                      {{"directory", directory_}, {"peer", each.node}});
+            members_.merge(
+                {.node = each.node, .listing = each.listing % 2, .is_dismissed = each.is_dismissed});
+        }
     }
 }
 

@@ -27,6 +27,8 @@ namespace phoenix::replication {
 
 /// Record kinds of a node's journal. A record holds the frames of a batch (or group of batches), or a `members` frame.
 inline constexpr auto batch_record = record_kind{1};
+/// Like batch_record, for a batch whose timestamp was refused (logged_batch::is_stamp_refused).
+inline constexpr auto unstamped_batch_record = record_kind{8};
 inline constexpr auto members_record = record_kind{2};
 
 struct recovered_data {

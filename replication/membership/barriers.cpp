@@ -50,6 +50,11 @@ void barriers::receive(net::monotonic_time /*now*/, link_id link, const codec::r
     if (from == links_.end() || node == self_.node || !is_known) {
         return;
     }
+    reports_.guard().check_incarnation(reports_.links().at(link).peer, from_wire(row.about));
+    // An answer repeats a request that a third node may have relayed, so an impossible one does not end the link.
+    std::erase_if(row.answers, [this](const codec::vector_entry& each) {
+        return each.origin == to_wire(self_) && each.number > asked_;
+    });
     codec::barrier& waiting = from->second.waiting[node];
     if (!is_later(waiting, row)) {
         waiting = std::move(row);
@@ -93,13 +98,17 @@ void barriers::accept(net::monotonic_time now, const peer_link& from, codec::bar
         return now - each.second.arrived > intervals_kept * options_.repeat_interval;
     });
     const auto known = others_.find(node);
-    if (!is_current(row.about) || (known != others_.end() && !is_later(row, known->second.row))) {
+    const bool is_relayed = row.about != to_wire(from.peer);
+    // A node's own word replaces that of a relay, whatever their versions.
+    const bool replaces = known == others_.end() || is_later(row, known->second.row) ||
+                          (known->second.is_relayed && !is_relayed);
+    if (!is_current(row.about) || !replaces) {
         return;
     }
     const bool is_same_process = known != others_.end() && known->second.row.about == row.about;
-    needs_seal_ = needs_seal_ || row.asks > (is_same_process ? known->second.row.asks : 0);
+    needs_seal_ = needs_seal_ || row.asks != (is_same_process ? known->second.row.asks : 0);
     folds_heard_ += row.folds > (is_same_process ? known->second.row.folds : 0) ? 1 : 0;
-    others_.insert_or_assign(node, accepted_row{std::move(row), now});
+    others_.insert_or_assign(node, accepted_row{std::move(row), now, is_relayed});
     for (auto& [id, link] : links_) {
         const crdt::replica_id& to = reports_.links().at(id).peer;
         const known_peer* const peer = reports_.peers().find(to);

@@ -94,6 +94,7 @@ private:
     struct accepted_row {
         codec::barrier row;
         net::monotonic_time arrived;
+        bool is_relayed = false;
     };
 
     struct link_state {

@@ -3,6 +3,7 @@
 #include <phoenix/config.hpp>
 #include <phoenix/replication/core/error.hpp>
 #include <phoenix/replication/core/number_max.hpp>
+#include <phoenix/replication/membership/report_guard.hpp>
 
 #include <algorithm>
 #include <string>
@@ -15,6 +16,8 @@ namespace {
 
 /// Maximum size of a frame with several rows, in words of eight bytes.
 constexpr std::size_t page_words = 64;
+/// One row raises a node's `listing` by about this much at most, so that no mistake can exhaust the counter.
+constexpr std::uint64_t listing_step_max = 1U << 16U;
 
 [[nodiscard]] std::size_t size_of(const codec::member& row) noexcept {
     return 8 + row.types.size() + row.skipped.size() + 3 * row.uncovered.size();
@@ -112,8 +115,12 @@ void member_exchange::apply(std::span<const codec::member> rows) {
 }
 
 void member_exchange::link_up(net::monotonic_time /*now*/, link_id link, const link_peer& peer) {
+    if (guard_ != nullptr) {
+        guard_->check_incarnation(peer.replica, peer.replica);
+    }
     check_rows({&peer.abilities, 1});
-    links_[link] = {peer.replica.node, 0, (peer.features & codec::feature::members) != 0};
+    links_[link] = {peer.replica.node, 0, (peer.features & codec::feature::members) != 0,
+                    peer.replica.incarnation};
     merge(peer.abilities);
 }
 
@@ -121,11 +128,51 @@ void member_exchange::link_down(net::monotonic_time /*now*/, link_id link) noexc
     links_.erase(link);
 }
 
-void member_exchange::receive(net::monotonic_time /*now*/, link_id /*link*/,
-                              const codec::received_frame& frame) {
-    const auto message = codec::decode<codec::members>(frame.payload(), frames_);
+void member_exchange::receive(net::monotonic_time /*now*/, link_id link, const codec::received_frame& frame) {
+    auto message = codec::decode<codec::members>(frame.payload(), frames_);
     check_rows(message.rows);
+    link_state& from = links_.at(link);
+    for (codec::member& each : message.rows) {
+        if (guard_ != nullptr) {
+            guard_->check_incarnation({from.node, from.incarnation}, {each.node, each.incarnation});
+        }
+        discount(from, each);
+    }
     apply(message.rows);
+}
+
+void member_exchange::discount(link_state& from, codec::member& row) const {
+    const auto known = members_.rows().find(row.node);
+    const std::uint64_t listing = known != members_.rows().end() ? known->second.listing : 0;
+    if (row.listing > listing + listing_step_max) {
+        row.listing = listing / 2 * 2 + listing_step_max + row.listing % 2;
+    } else if (row.listing >= listing_step_max && row.listing < listing && members_.number() == 0) {
+        // The peer has limited its step, and needs the row again.
+        from.changes_sent = 0;
+    }
+    const auto is_described = [&](const auto& each) {
+        return each.second.node == row.node && each.second.incarnation == row.incarnation;
+    };
+    if (known != members_.rows().end() && known->second.incarnation == row.incarnation &&
+        (row.node == members_.self() || std::ranges::any_of(links_, is_described))) {
+        // The process has announced its types and limits itself.
+        row.types.clear();
+        row.object_bytes_max = row.frame_bytes_max = row.entries_max = row.key_bytes_max = 0;
+        if (row.node != from.node) {
+            row.skipped.clear();
+        }
+    }
+}
+
+void member_exchange::restore(const codec::member& row) {
+    limits_of(row).validate();
+    // The clock may be wrong at a start, so the limit for incarnations is the highest of any time.
+    if (row.incarnation > incarnation_max_at(number_max) || row.listing > number_max / 2) {
+        throw_error(errc::protocol_violation, "expected numbers that a node can reach, found incarnation " +
+                                                  std::to_string(row.incarnation) + " and listing " +
+                                                  std::to_string(row.listing));
+    }
+    merge(row);
 }
 
 void member_exchange::tick(net::monotonic_time /*now*/, protocol_output& out) {

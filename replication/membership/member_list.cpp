@@ -43,12 +43,11 @@ void join(codec::member& known, const codec::member& row) {
     } else if (row.incarnation == known.incarnation) {
         merge_into(known.types, row.types);
         merge_into(known.skipped, row.skipped);
-        if (known.frame_bytes_max == 0 && row.frame_bytes_max != 0) {
-            known.object_bytes_max = row.object_bytes_max;
-            known.frame_bytes_max = row.frame_bytes_max;
-            known.entries_max = row.entries_max;
-            known.key_bytes_max = row.key_bytes_max;
-        }
+        // Known limits of one process differ only by a relay's mistake. One that is too low would stop writes.
+        known.object_bytes_max = std::max(known.object_bytes_max, row.object_bytes_max);
+        known.frame_bytes_max = std::max(known.frame_bytes_max, row.frame_bytes_max);
+        known.entries_max = std::max(known.entries_max, row.entries_max);
+        known.key_bytes_max = std::max(known.key_bytes_max, row.key_bytes_max);
     }
     std::tie(known.listing, known.is_dismissed) = listing;
     known.uncovered = std::move(uncovered);
@@ -202,6 +201,21 @@ codec::limits member_list::lowest_limits(const codec::limits& own) const noexcep
 codec::limits member_list::limits_for(std::uint64_t node, const codec::limits& own) const noexcept {
     const auto found = rows_.find(node);
     return found != rows_.end() ? lowered(own, found->second) : own;
+}
+
+bool member_list::may_send(const crdt::replica_id& sender, std::uint64_t type) const noexcept {
+    const auto own = rows_.find(sender.node);
+    return own == rows_.end() || own->second.types.empty() || own->second.incarnation > sender.incarnation ||
+           std::ranges::any_of(rows_, [type](const auto& each) {
+               return std::ranges::binary_search(each.second.types, type) ||
+                      std::ranges::binary_search(each.second.skipped, type);
+           });
+}
+
+bool member_list::lacks_type(std::uint64_t node, std::uint64_t type) const noexcept {
+    const auto found = rows_.find(node);
+    return found != rows_.end() && !found->second.types.empty() &&
+           !std::ranges::binary_search(found->second.types, type);
 }
 
 bool member_list::has_all_for(std::uint64_t from, std::uint64_t to) const noexcept {

@@ -79,6 +79,12 @@ public:
     /// Returns `own`, lowered to the limits of one node, for frames that go only to that node.
     [[nodiscard]] codec::limits limits_for(std::uint64_t node, const codec::limits& own) const noexcept;
 
+    /// False if the types of `sender` are known, and no node has announced or skipped this type.
+    [[nodiscard]] bool may_send(const crdt::replica_id& sender, std::uint64_t type) const noexcept;
+
+    /// True if the types of a node are known, and do not include this one.
+    [[nodiscard]] bool lacks_type(std::uint64_t node, std::uint64_t type) const noexcept;
+
     /// False if `from` has skipped objects or changes of a type that `to` knows. A state transfer between them would
     /// then be incomplete.
     [[nodiscard]] bool has_all_for(std::uint64_t from, std::uint64_t to) const noexcept;

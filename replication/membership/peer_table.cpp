@@ -88,8 +88,8 @@ void peer_table::set_relayed(const crdt::replica_id& replica, net::monotonic_tim
 
 void peer_table::meet_on_link(const crdt::replica_id& replica) {
     if (known_peer* const known = meet(replica); known != nullptr && known->relayed) {
-        // As in set_relayed(), peers may have retired the node.
-        known->has.assign(known->has.entries());
+        // The node now reports its vector itself, which corrects any mistake of a relay.
+        keep_local_entries(*known);
     }
 }
 
@@ -100,20 +100,24 @@ void peer_table::set_present(std::uint64_t node) {
     }
 }
 
-void peer_table::retire(std::uint64_t node) {
-    const auto found = peers_.find(node);
-    if (found == peers_.end()) {
-        return;
-    }
-    known_peer& known = found->second;
+void peer_table::keep_local_entries(known_peer& known) const {
     crdt::version_vector kept;
     for (const auto& [origin, number] : known.has.entries()) {
         if (origin.node == self_) {
             kept.advance(origin, number);
         }
     }
-    // assign() clears the vector's log of changes, so that the whole vector is relayed if the node returns.
+    // assign() clears the vector's log of changes, so that the whole vector is relayed again.
     known.has.assign(std::move(kept));
+}
+
+void peer_table::retire(std::uint64_t node) {
+    const auto found = peers_.find(node);
+    if (found == peers_.end()) {
+        return;
+    }
+    known_peer& known = found->second;
+    keep_local_entries(known);
     known.neighbours = {};
     known.relayed.reset();
     known.is_retired = true;

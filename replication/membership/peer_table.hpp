@@ -48,7 +48,7 @@ public:
     /// Returns a node's entry, which is reset if this incarnation is new. Returns null if a later incarnation is known.
     known_peer* meet(const crdt::replica_id& replica);
 
-    /// Like meet(), for a new link. If the node's vector was relayed before, the whole vector is relayed again.
+    /// Like meet(), for a new link. Forgets most of a vector that was relayed, since the node now reports it.
     void meet_on_link(const crdt::replica_id& replica);
 
     [[nodiscard]] const known_peer* find(std::uint64_t node) const noexcept;
@@ -78,6 +78,8 @@ public:
     [[nodiscard]] const change_log<crdt::replica_id>& changes() const noexcept { return changes_; }
 
 private:
+    /// Reduces a vector to the entries for the local node's batches.
+    void keep_local_entries(known_peer& known) const;
     bool raise(known_peer& known, const crdt::replica_id& origin, std::uint64_t number);
 
     std::uint64_t self_;

@@ -1,6 +1,7 @@
 #include <phoenix/replication/membership/report_exchange.hpp>
 
 #include <phoenix/config.hpp>
+#include <phoenix/replication/core/error.hpp>
 #include <phoenix/replication/core/identity.hpp>
 #include <phoenix/replication/membership/report_writer.hpp>
 
@@ -179,6 +180,9 @@ void report_exchange::send(net::monotonic_time now, peer_link& to) {
     }
     std::vector<codec::peer_report> rows;
     to.others.add_rows(now, to.questions, rows);
+    if (own.tells_neighbours) {
+        add_rival(to, rows);
+    }
     const bool tells_all = to.others.has_sent_all();
     if (own.has.empty() && !own.tells_neighbours && !has_time && rows.empty() && !to.questions.has_unsent() &&
         tells_all == to.has_told_all) {
@@ -201,13 +205,28 @@ void report_exchange::send(net::monotonic_time now, peer_link& to) {
     writer.finish(!tells_all);
 }
 
+void report_exchange::add_rival(const peer_link& to, std::vector<codec::peer_report>& rows) const {
+    const crdt::replica_id& latest = peers_.find(to.peer.node)->replica;
+    if (latest != to.peer &&
+        std::ranges::any_of(links_, [&](const auto& each) { return each.second.peer == latest; })) {
+        std::erase_if(rows, [&](const codec::peer_report& each) { return each.about.node == latest.node; });
+        rows.push_back({.about = to_wire(latest), .joined_us = objects_.wall_time()});
+    }
+}
+
 // --- Incoming reports.
 
 void report_exchange::check_report(const peer_link& from, const codec::report& message) {
     static const crdt::version_vector nothing;
     for (const codec::peer_report& each : message.peers) {
         const known_peer* const known = peers_.find(from_wire(each.about));
-        guard_.check_vector(from.peer, each.has, known != nullptr ? known->has.entries() : nothing);
+        const crdt::version_vector& before = known != nullptr ? known->has.entries() : nothing;
+        if (from_wire(each.about) == from.peer) {
+            guard_.check_vector(from.peer, each.has, before);
+        } else {
+            guard_.check_incarnation(from.peer, from_wire(each.about));
+            guard_.check_relayed(from.peer, each.has, before);
+        }
         report_guard::check_time(from.peer, each.joined_us);
         report_guard::check_time(from.peer, each.settled_us);
     }
@@ -234,7 +253,7 @@ bool report_exchange::receive(net::monotonic_time now, peer_link& from, const co
     for (const codec::peer_report& each : message.peers) {
         const crdt::replica_id about = from_wire(each.about);
         if (about.node == objects_.self().node) {
-            guard_.check_origin(from.peer, about, 0);
+            guard_.record_own_node(about.incarnation, each.joined_us);
         } else if (about != from.peer) {
             receive_relayed_row(now, from, each);
         }
@@ -309,7 +328,12 @@ void report_exchange::receive_relayed_row(net::monotonic_time now, peer_link& fr
     const bool is_new = before == nullptr || before->replica != about;
     const known_peer& known = *peers_.meet(about);
     const bool was_up_to_date = from.others.is_up_to_date(known) || is_new;
-    const bool has_news = peers_.raise_vector(about, from_wire(row.has));
+    bool has_news = false;
+    for (const codec::vector_entry& each : row.has) {
+        if (const crdt::replica_id origin = from_wire(each.origin); !guard_.is_unmade(origin, each.number)) {
+            has_news = peers_.raise_vector(about, origin, each.number) || has_news;
+        }
+    }
     const bool is_settled_further = peers_.raise_times(about, 0, row.settled_us);
     from.others.received(known, row, was_up_to_date);
     if (has_news || is_settled_further || row.joined_us > known.joined_us) {
@@ -338,6 +362,21 @@ void report_exchange::receive_batch(net::monotonic_time now, peer_link& from, co
         std::min(from.report_due, from.requests_reports ? net::later(now, options_.interval) : now);
     if (peers_.raise_vector(from.peer, origin, number)) {
         schedule(net::later(now, options_.interval));
+    }
+}
+
+void report_exchange::check_type(const peer_link& from, std::uint64_t type, std::string_view key) const {
+    if (objects_.types().find(type) == nullptr && !members_.may_send(from.peer, type)) {
+        throw_error(errc::protocol_violation,
+                    "node " + to_text(from.peer) + " sent key " + quote_key(key) + " with the unknown type " +
+                        type_to_text(type) + ": expected a type that a node has announced in its welcome");
+    }
+}
+
+void report_exchange::check_types(const peer_link& from, const codec::entries_view& entries) const {
+    for (const std::uint32_t end : entries.type_ends()) {
+        const codec::entry last = entries[end - 1];
+        check_type(from, last.type, key_text(last.key));
     }
 }
 

@@ -16,6 +16,7 @@
 // Peers are trusted: report_guard.hpp only rejects impossible values and limits the number of entries. Not thread-safe.
 #pragma once
 
+#include <phoenix/codec/batch.hpp>
 #include <phoenix/codec/delta_messages.hpp>
 #include <phoenix/codec/limits.hpp>
 #include <phoenix/crdt/hybrid_clock.hpp>
@@ -39,6 +40,7 @@
 #include <functional>
 #include <map>
 #include <optional>
+#include <string_view>
 #include <utility>
 #include <vector>
 
@@ -80,6 +82,10 @@ public:
     /// also has all earlier batches of the same origin, since nodes join batches in order.
     void receive_batch(net::monotonic_time now, peer_link& from, const crdt::replica_id& origin,
                        std::uint64_t number);
+
+    /// Throws errc::protocol_violation if the peer cannot have data of this type (member_list::may_send).
+    void check_type(const peer_link& from, std::uint64_t type, std::string_view key) const;
+    void check_types(const peer_link& from, const codec::entries_view& entries) const;
 
     /// Advances the local timestamp clock to a peer's timestamp, unless that timestamp is too far ahead.
     void receive_timestamp(const crdt::timestamp& latest);
@@ -192,6 +198,8 @@ private:
     /// Returns a report without rows and questions.
     [[nodiscard]] codec::report empty_report() const;
     void acknowledge(peer_link& to);
+    /// If a later process of the peer's node is linked here, adds a row with the current time as its sign of life.
+    void add_rival(const peer_link& to, std::vector<codec::peer_report>& rows) const;
     void update_neighbourhood();
     void retire_absent(net::monotonic_time now);
     void check_report(const peer_link& from, const codec::report& message);

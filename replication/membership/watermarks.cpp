@@ -65,6 +65,9 @@ void watermarks::receive(net::monotonic_time /*now*/, link_id link, const codec:
     reports_.guard().check_vector(reports_.links().at(link).peer, message.has, from.partial);
     from.partial.merge(from_wire(message.has));
     if (!message.has_more) {
+        if (!from.partial.leq(reports_.links().at(link).has)) {
+            from.question = reports_.ask(link);
+        }
         add_to(from.theirs, std::exchange(from.partial, {}));
     }
     from.is_peer_stale = from.is_peer_stale || message.is_stale;
@@ -102,6 +105,13 @@ void watermarks::tick(net::monotonic_time /*now*/, protocol_output& out) {
 }
 
 bool watermarks::serve(peer_link& peer, link_state& link, protocol_output& out) {
+    if (!link.is_backed_by(peer) && peer.questions.is_answered(link.question)) {
+        out.fail(peer.id,
+                 "node " + to_text(peer.peer) +
+                     " sent a watermark: expected batches that it has reported, found further ones",
+                 true);
+        return false;
+    }
     peer.has_further_watermark = !link.theirs.empty();
     peer.lacks_watermark = false;
     for (const crdt::version_vector& mark : own_) {
@@ -137,6 +147,10 @@ bool watermarks::serve(peer_link& peer, link_state& link, protocol_output& out) 
         }
     }
     return peer.lacks_watermark || peer.has_further_watermark;
+}
+
+bool watermarks::link_state::is_backed_by(const peer_link& peer) const {
+    return std::ranges::all_of(theirs, [&](const auto& mark) { return mark.leq(peer.has); });
 }
 
 bool watermarks::covers(const crdt::replica_id& origin, std::uint64_t number) const noexcept {
@@ -200,7 +214,8 @@ const peer_link* watermarks::find_source() const {
     }
     for (const auto& [id, link] : links_) {
         const peer_link& peer = reports_.links().at(id);
-        if (!accepts_transfer(id) && peer.phase == codec::node_phase::open && reports_.is_complete(peer) &&
+        if (!accepts_transfer(id) && link.is_backed_by(peer) && peer.phase == codec::node_phase::open &&
+            reports_.is_complete(peer) &&
             !std::ranges::all_of(link.theirs, [this](const auto& mark) { return can_catch_up_with(mark); })) {
             return &peer;
         }

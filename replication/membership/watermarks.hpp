@@ -90,6 +90,11 @@ private:
         crdt::version_vector partial = {};
         bool is_peer_stale = false;
         bool has_told_stale = false;
+        /// A watermark can precede the report of its batches, but not the answer to this question (question_log.hpp).
+        std::uint64_t question = 0;
+
+        /// True if the peer has reported all batches in `theirs`.
+        [[nodiscard]] bool is_backed_by(const peer_link& peer) const;
     };
 
     [[nodiscard]] bool is_stale_for(const link_state& link) const;

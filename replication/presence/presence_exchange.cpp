@@ -100,6 +100,9 @@ void presence_service::receive_row(net::monotonic_time now, link_id link, const 
         return;
     }
     owner_state* const owner = is_current(id) && age < options_.timeout ? find_or_add(id) : nullptr;
+    if (owner != nullptr && !has_left) {
+        reset_if_refuted(now, row, *owner);
+    }
     if (owner == nullptr || owner->has_left) {
         return;
     }
@@ -124,6 +127,21 @@ void presence_service::receive_row(net::monotonic_time now, link_id link, const 
             owner->version_to_show = std::max<std::uint64_t>(owner->version, 1);
         }
         spread(id, link);
+    }
+}
+
+void presence_service::reset_if_refuted(net::monotonic_time now, const codec::presence_owner& row,
+                                        owner_state& owner) {
+    if (!owner.has_left && row.heartbeat >= owner.heartbeat &&
+        row.version >= std::max(owner.version, owner.entries.next_fetch().target - 1)) {
+        owner.doubted_since = net::no_deadline;
+        return;
+    }
+    const bool continues = std::exchange(owner.doubted_last, now) > now - options_.timeout / 2;
+    owner.doubted_since = continues ? std::min(owner.doubted_since, now) : now;
+    if (now - owner.doubted_since > options_.timeout) {
+        drop_entries(from_wire(row.owner), owner);
+        owner = {};
     }
 }
 

@@ -46,8 +46,8 @@ public:
     /// Removes the entries of this node, here and on all other nodes. join() and update() then throw errc::stopping.
     void stop();
 
-    /// Makes join() and update() throw errc::overtaken. Call it when a later process has taken over the node's id.
-    void set_overtaken() noexcept { is_overtaken_ = true; }
+    /// Makes join() and update() throw errc::overtaken while a later process has taken over the node's id.
+    void set_overtaken(bool is_overtaken) noexcept { is_overtaken_ = is_overtaken; }
 
     /// Hides all entries, without telling subscribers. Call it when no further tick() follows.
     void close() noexcept;
@@ -84,6 +84,9 @@ private:
         std::uint64_t fetch_number = 0;
         /// The size that the copy will have once it is complete.
         std::uint64_t reserved_bytes = 0;
+        /// The first and the last arrival of an unbroken series of rows that are behind this state.
+        net::monotonic_time doubted_since = net::no_deadline;
+        net::monotonic_time doubted_last = net::monotonic_time::min();
         /// Invariant: a shown owner is alive, and an owner that has left is not.
         bool is_alive = false;
         bool is_shown = false;
@@ -149,6 +152,8 @@ private:
 
     // --- Messages: presence_exchange.cpp
     void receive_row(net::monotonic_time now, link_id link, const codec::presence_owner& row);
+    /// Forgets the state of an owner whose rows have stayed behind it for a whole timeout. A relay has made it up.
+    void reset_if_refuted(net::monotonic_time now, const codec::presence_owner& row, owner_state& owner);
     void receive_page(link_id link, codec::presence_page page);
     /// Returns null if there are too many owners.
     [[nodiscard]] owner_state* find_or_add(const crdt::replica_id& id);

@@ -14,10 +14,11 @@ namespace phoenix::replication {
 
 namespace {
 
-/// True if a session has ended because its data was altered, or because a certificate is no longer accepted.
+/// True if a session has ended because its data was altered or invalid, or because a certificate is no longer accepted.
 [[nodiscard]] bool is_alarming(const std::exception_ptr& end) {
     if (const auto closed = failure_as<session_closed>(end)) {
-        return closed->reason() == close_reason::altered || closed->reason() == close_reason::tls_failed;
+        return closed->reason() == close_reason::altered || closed->reason() == close_reason::tls_failed ||
+               closed->reason() == close_reason::protocol_violation;
     }
     const auto error = failure_as<std::system_error>(end);
     return error && error->code().category() == net::tls_category() &&

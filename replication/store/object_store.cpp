@@ -3,6 +3,7 @@
 #include <phoenix/config.hpp>
 #include <phoenix/crdt/core/sorted_keys.hpp>
 #include <phoenix/replication/core/error.hpp>
+#include <phoenix/replication/core/identity.hpp>
 
 #include <algorithm>
 #include <string>
@@ -14,15 +15,6 @@ namespace {
 /// Maximum number of skipped types. The list is sent to other nodes, so it must not exceed the default of
 /// codec::limits::types_max.
 constexpr std::size_t skipped_types_max = 4096;
-
-std::string type_text(std::uint64_t id) {
-    static constexpr char digits[] = "0123456789abcdef";
-    std::string text = "0x";
-    for (int shift = 60; shift >= 0; shift -= 4) {
-        text += digits[id >> shift & 0xf];
-    }
-    return text;
-}
 
 /// A delta or state in the latest version of its type, converted if it arrived in the previous version.
 struct latest_version {
@@ -70,7 +62,7 @@ void object_store::skip_type(std::uint64_t id) {
         return;
     }
     if (skipped_types_.size() >= skipped_types_max) {
-        throw_error(errc::limit_exceeded, "skipping type " + type_text(id) + ": expected at most " +
+        throw_error(errc::limit_exceeded, "skipping type " + type_to_text(id) + ": expected at most " +
                                               std::to_string(skipped_types_max) + " skipped types");
     }
     skipped_types_.insert(place, id);
@@ -157,7 +149,7 @@ std::size_t object_store::restore(std::uint64_t id, std::string_view key, std::s
     const object_type* const type = types_.find(id);
     if (type == nullptr) {
         throw_error(errc::unknown_type,
-                    "restoring an object: no type with id " + type_text(id) + " is registered here");
+                    "restoring an object: no type with id " + type_to_text(id) + " is registered here");
     }
     const latest_version latest(*type, id, state);
     return *notify_elsewhere(change_from_bytes(*type, key, [&](stored_object& object) {

@@ -1,5 +1,6 @@
 // The functions of object_store that remove objects, forget removed data, and merge the shares of counters (folding).
 #include <phoenix/config.hpp>
+#include <phoenix/replication/core/number_max.hpp>
 #include <phoenix/replication/store/object_store.hpp>
 
 #include <algorithm>
@@ -64,7 +65,10 @@ bool object_store::forget(std::size_t place, const crdt::byte_source& stable) {
         return false;
     }
     if (!PHOENIX_PLANTED(numbers_start_at_1)) {
-        used_.raise(object.start());
+        crdt::used_numbers used = object.start();
+        // Only a faulty peer can have made up such a dot. Starting above it could exhaust the dots of all objects.
+        used.dots = used.dots <= number_max ? used.dots : 0;
+        used_.raise(used);
     }
     for (erasure_observer* const each : erasure_observers_) {
         each->erasing(object);

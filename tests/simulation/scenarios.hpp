@@ -8,6 +8,7 @@ namespace phoenix::simulation {
 [[nodiscard]] net::sim::outcome run_transfer(const net::sim::run_options& how);
 [[nodiscard]] net::sim::outcome run_relay(const net::sim::run_options& how);
 [[nodiscard]] net::sim::outcome run_relay_tls(const net::sim::run_options& how);
+[[nodiscard]] net::sim::outcome run_buggy_member(const net::sim::run_options& options);
 [[nodiscard]] net::sim::outcome run_stop(const net::sim::run_options& how);
 [[nodiscard]] net::sim::outcome run_rolling(const net::sim::run_options& how);
 [[nodiscard]] net::sim::outcome run_overtaken(const net::sim::run_options& how);

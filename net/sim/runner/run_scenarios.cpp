@@ -13,6 +13,7 @@
 #include <filesystem>
 #include <iomanip>
 #include <iostream>
+#include <map>
 #include <sstream>
 #include <string>
 #include <string_view>
@@ -134,6 +135,9 @@ public:
         operations_ += one.found.operations;
         faults_ += one.found.faults();
         simulated_ += one.found.simulated;
+        for (const auto& [name, count] : one.found.tallies) {
+            tallies_[name] += count;
+        }
         if (one.failure.empty() && one.found.healing > longest_healing_) {
             longest_healing_ = one.found.healing;
             slowest_to_heal_ = one.seed;
@@ -146,6 +150,15 @@ public:
     [[nodiscard]] std::string progress(std::uint64_t count) const {
         return std::to_string(green_ + red_) + " of " + std::to_string(count) + " seeds, " +
                std::to_string(red_) + " red; " + pace();
+    }
+
+    /// Returns a line with the sums of outcome::tallies; an empty string if there are none.
+    [[nodiscard]] std::string tallies() const {
+        std::string line;
+        for (const auto& [name, count] : tallies_) {
+            line += (line.empty() ? "counted: " : ", ") + name + " " + std::to_string(count);
+        }
+        return line.empty() ? line : line + '\n';
     }
 
     [[nodiscard]] std::string last_line() const {
@@ -186,6 +199,7 @@ private:
     std::uint64_t red_ = 0;
     std::uint64_t operations_ = 0;
     std::uint64_t faults_ = 0;
+    std::map<std::string, std::uint64_t> tallies_;
     nanoseconds simulated_{0};
     nanoseconds longest_healing_{0};
     std::uint64_t slowest_to_heal_ = 0;
@@ -289,7 +303,7 @@ int run(const scenario& what, const command& asked) {
     for (const std::string& each : journals.finish()) {
         std::cout << each << '\n';
     }
-    std::cout << what.name << ": " << all.last_line() << '\n';
+    std::cout << all.tallies() << what.name << ": " << all.last_line() << '\n';
     const std::string emptiness = all.emptiness(asked);
     if (!emptiness.empty()) {
         std::cout << emptiness << '\n';

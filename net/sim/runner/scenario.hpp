@@ -28,6 +28,7 @@
 
 #include <cstdint>
 #include <functional>
+#include <map>
 #include <string>
 #include <vector>
 
@@ -49,6 +50,9 @@ struct outcome {
     nanoseconds healing{0};
     statistics counted;
     disk_statistics disks;
+    /// The scenario's own counters, whose sums are printed after the last seed. The names contain no spaces. Together
+    /// with their numbers, they may take 2,000 characters.
+    std::map<std::string, std::uint64_t> tallies = {};
 
     [[nodiscard]] std::uint64_t faults() const noexcept { return counted.faults() + disks.faults(); }
 };

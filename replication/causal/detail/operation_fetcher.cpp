@@ -31,7 +31,11 @@ void operation_fetcher::receive(net::monotonic_time now, link_id from, codec::ca
                                                       " to push only its own operations, found one of " +
                                                       to_text(from_wire(each.origin)));
         }
-        order_.receive(from, {from_wire(each.origin), checked_vector(each.past), std::move(each.payload)});
+        operation received{from_wire(each.origin), checked_vector(each.past), std::move(each.payload)};
+        // An operation that this process has never published is dropped. Its sender may only have relayed it.
+        if (received.origin != shared_.self || contains(order_.delivered(), received.id())) {
+            order_.receive(from, std::move(received));
+        }
     }
     if (message.is_reply && shared_.counters.delivered == before) {
         // Without a pause, a peer that keeps giving useless answers would be asked in a tight loop.
@@ -76,6 +80,9 @@ void operation_fetcher::receive(net::monotonic_time now, link_id from, const cod
 }
 
 void operation_fetcher::merge(net::monotonic_time now, const incoming_state& complete) {
+    if (complete.covered.at(shared_.self) > order_.delivered().at(shared_.self)) {
+        return fail(now, complete.from, "it covers operations that this process has never published");
+    }
     try {
         order_.merge_state(complete.bytes, complete.covered);
         failure_.clear();

@@ -25,6 +25,7 @@ void progress_exchange::receive(link_id from, const codec::causal_report& messag
         throw_error(errc::protocol_violation,
                     "expected a report that contains all operations of the previous one, found fewer");
     }
+    report.is_relayed = !is_direct;
     stability_.record(report);
     ++changes_;
     if (!is_direct) {

@@ -30,6 +30,7 @@ struct progress {
     bool is_open = false;
     crdt::version_vector delivered;
     std::vector<std::uint64_t> neighbours;
+    bool is_relayed = false;
 };
 
 struct causal_link {

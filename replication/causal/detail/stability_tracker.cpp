@@ -85,7 +85,11 @@ void stability_tracker::record(const progress& report) {
         return;
     }
     std::optional<progress>& latest = found->second.latest;
-    if (!latest || std::pair(latest->replica, latest->serial) < std::pair(report.replica, report.serial)) {
+    // A member's own word replaces that of a relay, whatever their serial numbers.
+    const bool corrects = latest && latest->is_relayed && !report.is_relayed &&
+                          report.replica.incarnation == found->second.incarnation;
+    if (!latest || corrects ||
+        std::pair(latest->replica, latest->serial) < std::pair(report.replica, report.serial)) {
         latest = report;
     }
 }

@@ -97,6 +97,7 @@ net::monotonic_time key_group::tick(net::monotonic_time now, bool is_in_use, ann
     }
     net::monotonic_time due = net::no_deadline;
     if (domain_ != nullptr) {
+        renew_if_disputed(now);
         update_channels(now);
         is_dispensable_ = !is_holder_ && is_handed_over(now) && !is_in_use;
         if (is_holder_) {
@@ -128,6 +129,23 @@ void key_group::create_copy(net::monotonic_time now) {
         space_.shared, crdt::replica_id{self.node, self.incarnation * copies_max + copies_});
     ++copies_;
     begin_loading(now, copy_stage::empty);
+}
+
+void key_group::renew_if_disputed(net::monotonic_time now) {
+    if (const std::uint64_t peer = domain_->delta().reports().guard().take_disputer()) {
+        identity_.dispute(now, peer);
+    }
+    if (identity_.renewal_due() > now || copies_ >= copies_max) {
+        return;
+    }
+    for (auto& [link, peer] : peers_) {
+        peer.offer = 0;
+        update_channel(now, space_, *domain_, peers_, link);
+    }
+    domain_->delta().begin_incarnation(now, space_.shared.self.incarnation * copies_max + copies_++);
+    identity_.renewed(now);
+    log(net::log_level::warning, "new_incarnation",
+        "peers have reported batches that this copy has not made, so it takes a new incarnation");
 }
 
 void key_group::drop_copy() {

@@ -9,6 +9,7 @@
 // gave up the group. So two nodes never both drop a group, each relying on the other's copy. Not thread-safe.
 #pragma once
 
+#include <phoenix/replication/membership/identity_watch.hpp>
 #include <phoenix/replication/placement/detail/group_channels.hpp>
 #include <phoenix/replication/placement/detail/group_domain.hpp>
 #include <phoenix/replication/placement/detail/service_state.hpp>
@@ -92,6 +93,7 @@ private:
     }
 
     void create_copy(net::monotonic_time now);
+    void renew_if_disputed(net::monotonic_time now);
     void drop_copy();
     void begin_loading(net::monotonic_time now, codec::copy_stage first);
     /// True once all members have announced the same view as this node, or the load timeout has passed.
@@ -119,6 +121,7 @@ private:
     codec::copy_stage stage_ = codec::copy_stage::absent;
     /// The number of copies that this process has had.
     std::uint64_t copies_ = 0;
+    identity_watch identity_{report_options().repeat_interval};
     /// The peer that fills an empty copy.
     std::optional<link_id> source_;
     net::monotonic_time load_deadline_ = net::no_deadline;

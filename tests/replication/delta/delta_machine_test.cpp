@@ -269,13 +269,13 @@ BOOST_AUTO_TEST_CASE(trap_node_id_reuse) {
     heard.peers.push_back({.about = {1, 1000}, .has = {{{1, 1000}, 5}}});
     bench.receive(1, 0, codec::encode(heard));
     BOOST_TEST(bench.machine(0).reports().guard().overtaken_by() != 0U);
-    // Node 1 reports five batches that node 0 never made. So another process must have node 0's id and incarnation.
+    // Node 1 reports five batches that node 0 never made. That alone proves no other process.
     lab other(2);
     other.connect(0, 1);
     codec::report impossible;
     impossible.peers.push_back({.about = {2, 2}, .has = {{{1, 1}, 5}}});
-    BOOST_TEST((other.refusal(1, 0, codec::encode(impossible)) == errc::overtaken));
-    BOOST_TEST(other.machine(0).reports().guard().overtaken_by() != 0U);
+    BOOST_TEST((other.refusal(1, 0, codec::encode(impossible)) == errc::protocol_violation));
+    BOOST_TEST(other.machine(0).reports().guard().overtaken_by() == 0U);
 }
 
 BOOST_AUTO_TEST_CASE(a_restarted_peer_does_not_count_as_a_holder_of_earlier_batches) {

@@ -426,7 +426,10 @@ BOOST_AUTO_TEST_CASE(the_end_of_a_transfer_is_refused_if_its_counts_are_wrong) {
     (void)to.object(0, "key");
     BOOST_TEST((to.end(2, 1) == errc::protocol_violation));
     BOOST_TEST((to.end(1, 2) == errc::protocol_violation));
+    // The counts are right, but the sender has not reported these batches.
+    BOOST_TEST((to.end(1, 1) == errc::protocol_violation));
     BOOST_TEST(to.bench.machine(1).joined().at({9, 9}) == 0U);
+    to.bench.receive(0, 1, codec::encode(codec::report{{{.about = {1, 1}, .has = {{{9, 9}, 4}}}}}));
     BOOST_TEST((to.end(1, 1) == std::error_code()));
     BOOST_TEST(to.bench.machine(1).joined().at({9, 9}) == 4U);
     BOOST_TEST(!to.bench.machine(1).is_receiving_transfer());
@@ -653,8 +656,8 @@ BOOST_AUTO_TEST_CASE(messages_about_batches_that_the_receiver_never_made_are_ref
     const auto is_refused = [](auto&& send) {
         open_transfer to;
         const crdt::replica_id self = to.bench.replica(1);
-        return send(to, codec::identity{self.node, self.incarnation}) == errc::overtaken &&
-               to.bench.machine(1).reports().guard().overtaken_by() == self.incarnation;
+        return send(to, codec::identity{self.node, self.incarnation}) == errc::protocol_violation &&
+               to.bench.machine(1).reports().guard().take_disputer() == 1;
     };
     BOOST_TEST(
         is_refused([](open_transfer& to, const codec::identity& self) { return to.begin({{self, 5}}); }));

@@ -8,6 +8,7 @@
 #include <cstring>
 #include <iostream>
 #include <optional>
+#include <sstream>
 #include <system_error>
 #include <vector>
 
@@ -34,6 +35,7 @@ struct report {
     disk_statistics disks;
     std::array<char, 400> failure;
     std::array<char, 600> about;
+    std::array<char, 2048> tallies;
 };
 
 static_assert(sizeof(report) < PIPE_BUF, "a pipe takes each report in one piece");
@@ -73,6 +75,11 @@ void send(int pipe, const report& said) {
         said.disks = found.disks;
         copy_text(said.failure, found.failure);
         copy_text(said.about, found.about);
+        std::ostringstream tallies;
+        for (const auto& [name, count] : found.tallies) {
+            tallies << name << ' ' << count << ' ';
+        }
+        copy_text(said.tallies, tallies.str());
         // Flushes the scenario's output, since _exit() does not.
         std::cout.flush();
         std::fflush(nullptr);
@@ -109,6 +116,10 @@ seed_result result_of(const report& said) {
     result.found.operations = said.operations;
     result.found.counted = said.counted;
     result.found.disks = said.disks;
+    std::istringstream tallies(said.tallies.data());
+    for (std::string name; tallies >> name;) {
+        tallies >> result.found.tallies[name];
+    }
     return result;
 }
 

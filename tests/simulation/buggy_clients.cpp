@@ -1,0 +1,254 @@
+#include "buggy_clients.hpp"
+
+#include <phoenix/net/error.hpp>
+#include <phoenix/net/loop.hpp>
+#include <phoenix/net/sleep.hpp>
+#include <phoenix/replication/level.hpp>
+#include <phoenix/replication/node_status.hpp>
+#include <phoenix/replication/presence.hpp>
+#include <phoenix/replication/telemetry/trace_context.hpp>
+
+#include "frame_bugs.hpp"
+
+#include <algorithm>
+#include <chrono>
+#include <system_error>
+
+namespace phoenix::simulation {
+
+using namespace std::chrono_literals;
+
+struct buggy_agent {
+    replication::state::field<std::uint64_t> setting{replication::state::policy::consensus};
+    replication::state::field<std::uint64_t> page{replication::state::policy::cache};
+};
+
+namespace {
+
+constexpr net::nanoseconds client_timeout = 1s;
+
+[[nodiscard]] replication::state::schema buggy_schema() {
+    replication::type_registry types;
+    types.add<crdt::or_set<std::string>>("set");
+    replication::state::schema kinds(types);
+    kinds.add<buggy_agent>("agent");
+    return kinds;
+}
+
+} // namespace
+
+buggy_process::buggy_process(net::loop& loop, const replication::node_options& options,
+                             const replication::state_options& more, buggy_ledger& ledger)
+    : loop_(loop), id_(options.id), ledger_(ledger),
+      own_(ledger.sound.contains(id_) ? ledger.sound.at(id_) : unchecked_),
+      space_(placement_.add_space({.name = "placed", .groups = 2})),
+      add_(placement_.define<text_set, std::string>(
+          "add", [](auto set, const std::string& element) { set.add(element); })),
+      node_(loop, buggy_schema(), options, more) {
+    node_.base().add(operations_.service());
+    node_.base().add(placement_);
+}
+
+void buggy_process::start(net::scope& children) {
+    const bool is_buggy = &own_ == &unchecked_;
+    children.spawn(node_.run());
+    children.spawn(repeat("objects", &buggy_process::use_objects, is_buggy ? 100ms : 300ms));
+    children.spawn(repeat("consensus", &buggy_process::use_consensus, 700ms));
+    children.spawn(repeat("the cache", &buggy_process::use_cache, 700ms));
+    children.spawn(repeat("placement", &buggy_process::use_placement, 700ms));
+    children.spawn(repeat("causal delivery", &buggy_process::use_causal_delivery, 700ms));
+    children.spawn(repeat("presence", &buggy_process::use_presence, 1s));
+    if (is_buggy) {
+        children.spawn(repeat("repairs", &buggy_process::cause_repair, 1500ms));
+    }
+}
+
+net::task<> buggy_process::repeat(std::string name, step next, net::nanoseconds pause) {
+    client& self = clients_[name];
+    for (;;) {
+        const net::nanoseconds drawn = pause * static_cast<std::int64_t>(loop_.random() % 100) / 50;
+        co_await net::sleep_for(drawn);
+        const std::uint64_t round = ledger_.round;
+        if (node_.base().is_loading() || (!ledger_.is_busy && self.round == round)) {
+            continue;
+        }
+        try {
+            net::task<std::string> call = (this->*next)();
+            self.failure = co_await std::move(call);
+        } catch (const std::system_error& e) {
+            if (net::is_canceled(e.code())) {
+                throw;
+            }
+            self.failure = e.what();
+        }
+        self.round = self.failure.empty() ? round : self.round;
+    }
+}
+
+std::string buggy_process::key_of(std::uint64_t writer, std::uint64_t number) const {
+    return std::string(ledger_.sound.contains(writer) ? sound_mark : "buggy") + std::to_string(writer) + "-" +
+           std::to_string(number);
+}
+
+void buggy_process::change_object() {
+    const std::string key = key_of(id_, loop_.random() % 6);
+    auto object = node_.base().open<text_set>(key);
+    if (loop_.random() % 4 == 0) {
+        // A removal covers only the elements that this node has.
+        const text_set seen = node_.base().objects().read<text_set>(key);
+        object.remove();
+        std::erase_if(own_.objects[key], [&](const std::string& each) { return seen.contains(each); });
+        return;
+    }
+    std::string element = std::to_string(++ledger_.last_value);
+    element.append(loop_.random() % 4 == 0 ? loop_.random() % 2500 : 0, '.');
+    object.edit([&](auto set) { set.add(element); });
+    own_.objects[key].insert(element);
+}
+
+net::task<std::string> buggy_process::use_objects() {
+    replication::node& base = node_.base();
+    if (loop_.random() % 4 == 0) {
+        const auto context = replication::trace_context::parse(
+            "00-4bf92f3577b34da6a3ce929d0e0e4736-00f067aa0ba902b7-01", "a=b");
+        base.change_together([&] {
+            base.traced(context.value(), [this] { change_object(); });
+            change_object();
+        });
+    } else {
+        change_object();
+    }
+    const replication::level wanted =
+        ledger_.is_busy ? replication::level::nodes(2) : replication::level::all;
+    const replication::level durable = wanted.durable();
+    const net::nanoseconds timeout = ledger_.is_busy ? 20ms : client_timeout;
+    replication::acknowledgements found = co_await base.write_barrier(durable, timeout);
+    if (found && !ledger_.is_busy) {
+        found = co_await base.read_barrier(wanted, timeout);
+    }
+    co_return found ? "" : to_text(found);
+}
+
+net::task<std::string> buggy_process::use_consensus() {
+    // The check comes first, since a write would hide the loss of the previous one.
+    auto agent = node_.open<buggy_agent>(key_of(id_));
+    const std::uint64_t found = co_await agent.setting.read(client_timeout);
+    if (found < own_.agreed) {
+        co_return "the acknowledged value " + std::to_string(own_.agreed) + " is lost";
+    }
+    const std::uint64_t value = ++ledger_.last_value;
+    const replication::level wanted = replication::level::nodes(2);
+    const auto done = co_await agent.setting.set(value, wanted, client_timeout);
+    own_.agreed = done ? value : own_.agreed;
+    co_return done ? "" : to_text(done);
+}
+
+net::task<std::string> buggy_process::use_cache() {
+    // Shared keys cause revocations.
+    auto agent = node_.open<buggy_agent>(ledger_.is_busy ? std::to_string(loop_.random() % 3) : key_of(id_));
+    const std::uint64_t value = ++ledger_.last_value;
+    const auto done = co_await agent.page.set(value, client_timeout);
+    const std::uint64_t found = co_await agent.page.read(client_timeout);
+    co_return done&& found == value ? "" : "read " + std::to_string(found) + " after " + to_text(done);
+}
+
+net::task<std::string> buggy_process::use_placement() {
+    const std::string key = key_of(id_, loop_.random() % 4);
+    const std::string element = std::to_string(++ledger_.last_value);
+    const auto done = co_await space_.write(add_, key, element, replication::level::majority, client_timeout);
+    // The reply of another holder may be a false acknowledgement.
+    if (const auto* const here = space_.find_here<text_set>(key);
+        done && here != nullptr && here->contains(element)) {
+        own_.placed[key].insert(element);
+    }
+    co_return done.reason;
+}
+
+net::task<std::string> buggy_process::use_causal_delivery() {
+    if (operations_.service().is_loading()) {
+        co_return "loading";
+    }
+    operations_.open<crdt::pure_counter>(key_of(id_)).publish(crdt::counter_operations::increment{1});
+    ++own_.published;
+    co_return "";
+}
+
+net::task<std::string> buggy_process::use_presence() {
+    const std::uint64_t value = ++ledger_.last_value;
+    if (presence_entry_ == 0) {
+        presence_entry_ = node_.base().rooms()->join("room", crdt::encode(value));
+    } else {
+        node_.base().rooms()->update(presence_entry_, crdt::encode(value));
+    }
+    own_.presence = value;
+    co_return "";
+}
+
+net::task<std::string> buggy_process::cause_repair() {
+    replication::object_store& objects = node_.base().objects();
+    text_set state;
+    state.add(objects.self(), "unsent");
+    objects.join_state(objects.types().at<text_set>().id(), key_of(id_, 10 + ++ledger_.last_value),
+                       crdt::encode(state));
+    node_.base().repair_now();
+    co_return "";
+}
+
+std::string buggy_process::find_missing(std::uint64_t writer, const buggy_ledger::writes& written) {
+    const auto has_all = [](const text_set* found, const std::set<std::string>& wanted) {
+        return std::ranges::all_of(
+            wanted, [&](const std::string& each) { return found != nullptr && found->contains(each); });
+    };
+    for (const auto& [key, wanted] : written.objects) {
+        const text_set& found = node_.base().objects().read<text_set>(key);
+        if (!has_all(&found, wanted) || found.size() != wanted.size()) {
+            return (has_all(&found, wanted) ? "has removed elements in " : "lacks elements of ") + key;
+        }
+    }
+    for (const auto& [key, wanted] : written.placed) {
+        if (!has_all(space_.find_here<text_set>(key), wanted)) {
+            return "lacks elements of the placed object " + key;
+        }
+    }
+    if (operations_.open<crdt::pure_counter>(key_of(writer)).value() != written.published) {
+        return "has not delivered each operation of node " + std::to_string(writer) + " once";
+    }
+    const auto entries = node_.base().open_presence<std::uint64_t>("room").entries();
+    const bool is_present = std::ranges::any_of(entries, [&](const auto& each) {
+        return each.owner.node == writer && each.value == written.presence;
+    });
+    return is_present ? "" : "lacks the presence entry of node " + std::to_string(writer);
+}
+
+std::string buggy_process::find_fault() {
+    if (node_.base().is_loading()) {
+        return "is loading";
+    }
+    for (const auto& [name, each] : clients_) {
+        if (each.round != ledger_.round) {
+            return "cannot use " + name + ": " + each.failure;
+        }
+    }
+    for (const auto& [writer, written] : ledger_.sound) {
+        if (std::string missing = find_missing(writer, written); !missing.empty()) {
+            return missing;
+        }
+    }
+    if (operations_.service().stable() != operations_.service().delivered()) {
+        return "has operations that do not become stable";
+    }
+    const replication::node_status status = node_.base().brief_status();
+    if (status.is_overtaken || status.links.size() + 1 != ledger_.sound.size()) {
+        return "is overtaken, or lacks a link";
+    }
+    if (status.forgetting.removed_objects > 0) {
+        return "forgets no removals, because of node " + std::to_string(status.forgetting.blocked_by);
+    }
+    const auto now_us = static_cast<std::uint64_t>(loop_.wall_now().time_since_epoch() / 1us);
+    constexpr std::uint64_t tolerance_us = 120'000'000;
+    const bool is_on_time =
+        node_.base().stamp().wall_us < now_us + tolerance_us && now_us < status.cluster_time + tolerance_us;
+    return is_on_time ? "" : "has a wrong time";
+}
+
+} // namespace phoenix::simulation

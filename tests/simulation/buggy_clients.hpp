@@ -1,0 +1,93 @@
+// A process of the scenario `buggy_member`: a node with every service, and the clients that use and check them.
+//
+// Each node writes only objects of its own. The ledger has the acknowledged writes of the sound nodes.
+#pragma once
+
+#include <phoenix/crdt/or_set.hpp>
+#include <phoenix/crdt/pure_types.hpp>
+#include <phoenix/net/scope.hpp>
+#include <phoenix/replication/causal/pure_store.hpp>
+#include <phoenix/replication/placement/placement_service.hpp>
+#include <phoenix/replication/state_node.hpp>
+
+#include <cstdint>
+#include <map>
+#include <set>
+#include <string>
+
+namespace phoenix::simulation {
+
+struct buggy_ledger {
+    using elements = std::map<std::string, std::set<std::string>>;
+
+    /// The acknowledged writes of one node.
+    struct writes {
+        /// The exact content of each ordinary set.
+        elements objects;
+        std::uint64_t agreed = 0;
+        /// These are only in memory.
+        elements placed;
+        std::int64_t published = 0;
+        std::uint64_t presence = 0;
+    };
+
+    std::map<std::uint64_t, writes> sound;
+    std::uint64_t last_value = 0;
+    /// While this is set, all clients write. Otherwise, each writes until it has succeeded once in this `round`.
+    bool is_busy = false;
+    std::uint64_t round = 0;
+};
+
+class buggy_process {
+public:
+    /// The node is the buggy one unless `ledger.sound` has its id.
+    buggy_process(net::loop& loop, const replication::node_options& options,
+                  const replication::state_options& more, buggy_ledger& ledger);
+
+    /// Starts the node and its clients.
+    void start(net::scope& children);
+
+    [[nodiscard]] replication::state_node& node() noexcept { return node_; }
+
+    /// Names a service that has not succeeded in this round, or an acknowledged write that is missing; else empty.
+    [[nodiscard]] std::string find_fault();
+
+private:
+    using text_set = crdt::or_set<std::string>;
+    /// Returns the reason for a failure; an empty text after a success.
+    using step = net::task<std::string> (buggy_process::*)();
+
+    struct client {
+        /// The round in which the last successful step began.
+        std::uint64_t round = 0;
+        std::string failure = "no answer";
+    };
+
+    [[nodiscard]] net::task<> repeat(std::string name, step next, net::nanoseconds pause);
+    [[nodiscard]] net::task<std::string> use_objects();
+    [[nodiscard]] net::task<std::string> use_consensus();
+    [[nodiscard]] net::task<std::string> use_cache();
+    [[nodiscard]] net::task<std::string> use_placement();
+    [[nodiscard]] net::task<std::string> use_causal_delivery();
+    [[nodiscard]] net::task<std::string> use_presence();
+    /// Gives the buggy node an object that only a repair can spread.
+    [[nodiscard]] net::task<std::string> cause_repair();
+    void change_object();
+    [[nodiscard]] std::string find_missing(std::uint64_t writer, const buggy_ledger::writes& written);
+    [[nodiscard]] std::string key_of(std::uint64_t writer, std::uint64_t number = 0) const;
+
+    net::loop& loop_;
+    const std::uint64_t id_;
+    buggy_ledger& ledger_;
+    buggy_ledger::writes unchecked_;
+    buggy_ledger::writes& own_;
+    replication::causal::pure_store<crdt::pure_counter> operations_;
+    replication::placement::placement_service placement_;
+    replication::placement::key_space& space_;
+    replication::placement::operation<text_set, std::string> add_;
+    replication::state_node node_;
+    std::uint64_t presence_entry_ = 0;
+    std::map<std::string, client> clients_;
+};
+
+} // namespace phoenix::simulation

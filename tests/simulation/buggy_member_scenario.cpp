@@ -1,0 +1,335 @@
+// One of four members alters single fields of its frames (frame_bugs.hpp), while all nodes use every service.
+//
+// One sound node starts late, and links come and go, so that the buggy member also relays and serves transfers. Then
+// that member is removed. The others must serve, have all of their acknowledged writes, and do so again after a restart.
+#include <phoenix/net/error.hpp>
+#include <phoenix/net/file_system.hpp>
+#include <phoenix/net/sim/world.hpp>
+#include <phoenix/net/sleep.hpp>
+#include <phoenix/net/with_scope.hpp>
+#include <phoenix/replication/conflict_client.hpp>
+#include <phoenix/replication/core/scope_exit.hpp>
+#include <phoenix/replication/level.hpp>
+#include <phoenix/replication/raft/group/group.hpp>
+
+#include "buggy_clients.hpp"
+#include "buggy_proxy.hpp"
+#include "scenarios.hpp"
+
+#include <array>
+#include <chrono>
+#include <functional>
+#include <string>
+#include <system_error>
+
+namespace phoenix::simulation {
+
+namespace {
+
+using namespace std::chrono_literals;
+
+class buggy_run {
+public:
+    explicit buggy_run(const net::sim::run_options& options)
+        : random_(options.seed, "buggy member"), has_faults_(!options.without_faults),
+          bugs_(options.seed, [this](const std::string& text) { machine(buggy_).note(text); }),
+          world_(options.seed, options.adjusted({}), options.journal) {
+        for (std::uint64_t id = 1; id <= nodes; ++id) {
+            if (id != buggy_) {
+                ledger_.sound[id] = {};
+            }
+        }
+    }
+
+    [[nodiscard]] net::sim::outcome run() {
+        const std::string about =
+            "node " + std::to_string(buggy_) + " is buggy, the list is " + (is_agreed_ ? "agreed" : "open");
+        world_.note(about);
+        for (std::uint64_t id = 1; id < nodes; ++id) {
+            add_machine(id);
+        }
+        await("the start", [this] { return has_voters() ? "" : "the groups lack voters"; });
+        disturb();
+        world_.kill(machine(buggy_));
+        world_.calm();
+        await_service("the removal of the buggy member");
+        restart_all();
+        await_service("a restart");
+        net::sim::outcome found = net::sim::conclude(world_, failure_);
+        found.about = about;
+        found.tallies = bugs_.counts();
+        return found;
+    }
+
+private:
+    /// The last node starts late.
+    static constexpr std::uint64_t nodes = 4;
+    static constexpr int steps = 8;
+    /// Covers the timeout for missing batches, and the repairs after it.
+    static constexpr net::nanoseconds recovery_max = 100s;
+    static constexpr const char* secret = "a secret of some length";
+
+    [[nodiscard]] net::sim::node& machine(std::uint64_t id) { return *world_.nodes().at(id - 1); }
+
+    [[nodiscard]] static std::string address_of(std::uint64_t id) {
+        return "10.0.0." + std::to_string(id) + ":7000";
+    }
+
+    /// The buggy node listens at the port of its own id, and reaches the others through their ports on its machine.
+    [[nodiscard]] static net::endpoint inner_address_of(std::uint64_t id) {
+        return net::endpoint::parse("127.0.0.1:" + std::to_string(7000 + id));
+    }
+
+    // --- Processes.
+
+    [[nodiscard]] replication::node_options options_of(std::uint64_t id) const {
+        replication::node_options options{.id = id, .cluster = "bugs", .secret = secret, .directory = "/"};
+        options.security.frames = replication::frame_authentication::off;
+        options.listen = id == buggy_ ? inner_address_of(id) : net::endpoint::any_v4(7000);
+        for (std::uint64_t other = 1; other < nodes; ++other) {
+            if (other != id && (other != buggy_ || !world_.is_calm())) {
+                options.peers.push_back(id == buggy_ ? inner_address_of(other).to_string()
+                                                     : address_of(other));
+            }
+        }
+        // Short pauses and small buffers let a few seconds contain every kind of frame.
+        options.session.longest_pause = 500ms;
+        options.life.loading.links_max_beside_open = 500ms;
+        options.repair.interval = 5s;
+        options.delta.filled_frame_bytes = 2048;
+        options.store.key_bytes_max = options.delta.frames.key_bytes_max = 512;
+        options.delta.buffer_batches_max = batches_kept_;
+        options.durability.journal.segment_bytes = options.durability.snapshot_after_bytes = 64UL * 1024;
+        return options;
+    }
+
+    [[nodiscard]] replication::state_options state_options() const {
+        replication::state_options options;
+        options.cache.lease = 500ms;
+        options.raft.log.journal.segment_bytes = 64UL * 1024;
+        options.raft.snapshot_after_entries = 10;
+        options.raft.group.trailing_entries = 2;
+        if (is_agreed_) {
+            options.members.emplace().founding_delay = 100ms;
+        }
+        return options;
+    }
+
+    void add_machine(std::uint64_t id) {
+        world_.add_node([this, id](net::sim::node& on) { return run_process(&on, id); });
+    }
+
+    net::task<> run_process(net::sim::node* on, std::uint64_t id) {
+        buggy_process process(on->here(), options_of(id), state_options(), ledger_);
+        running_[id] = &process;
+        const replication::scope_exit at_end([this, id] { running_[id] = nullptr; });
+        apply_cuts();
+        co_await net::with_scope(&buggy_run::serve, this, id);
+    }
+
+    static net::task<> serve(net::scope& children, buggy_run* all, std::uint64_t id) {
+        all->running_[id]->start(children);
+        if (id == all->buggy_) {
+            all->start_proxies(children);
+        }
+        for (;;) {
+            co_await net::sleep_for(500ms);
+            try {
+                co_await all->operate(id);
+            } catch (const std::system_error& e) {
+                if (net::is_canceled(e.code())) {
+                    throw;
+                }
+            }
+        }
+    }
+
+    void start_proxies(net::scope& children) {
+        for (std::uint64_t id = 1; id <= nodes; ++id) {
+            const net::endpoint inner = inner_address_of(id);
+            children.spawn(run_buggy_proxy(
+                id == buggy_ ? proxy_route{7000, inner, false, secret}
+                             : proxy_route{inner.port(), net::endpoint::parse(address_of(id)), true, secret},
+                &bugs_));
+        }
+    }
+
+    // --- The operator.
+
+    net::task<> operate(std::uint64_t id) {
+        replication::state_node& node = running_[id]->node();
+        if (world_.is_calm()) {
+            co_await remove_others(&node);
+        } else if (ledger_.is_busy) {
+            if (id == buggy_ && random_.below(4) == 0) {
+                co_await visit();
+            }
+        } else if (!node.base().is_loading()) {
+            if (id == 1 && is_agreed_ && node.members()->status().number == 0) {
+                const auto outcome = co_await node.members()->found();
+                world_.note("founding the list: " + outcome.reason);
+            }
+            if (id == first_leader_) {
+                co_await node.found();
+            }
+        }
+    }
+
+    /// Removes the buggy member, and the nodes that it has made up.
+    net::task<> remove_others(replication::state_node* node) {
+        const replication::write_mark unreachable{node->base().self(), ~std::uint64_t{0}};
+        const replication::acknowledgements members =
+            node->base().acknowledged(unreachable, replication::level::all);
+        for (const std::uint64_t id : members.missing) {
+            if (!ledger_.sound.contains(id) && is_agreed_) {
+                const auto outcome =
+                    co_await node->members()->remove(id, replication::departure::for_good, 1s);
+                world_.note("removing node " + std::to_string(id) + ": " + outcome.reason);
+            } else if (!ledger_.sound.contains(id)) {
+                node->base().forget(id, replication::departure::for_good);
+            }
+        }
+    }
+
+    /// Asks for conflicts through the proxy: either the visitor's frames are altered, or those of the buggy node.
+    net::task<> visit() {
+        replication::visitor_options options{.cluster = "bugs", .secret = secret, .deadline = 1s};
+        options.security.frames = replication::frame_authentication::off;
+        replication::conflict_client client(machine(buggy_).here(), options);
+        const net::endpoint address = random_.below(2) == 0 ? net::endpoint::parse(address_of(buggy_))
+                                                            : inner_address_of(buggy_ % nodes + 1);
+        co_await client.connect(address);
+        co_await client.list();
+    }
+
+    // --- Events.
+
+    void disturb() {
+        ledger_.is_busy = true;
+        const std::uint64_t late_start = random_.between(1, 4);
+        const std::uint64_t first_bug = random_.below(late_start + 1);
+        for (std::uint64_t step = 0; step < steps; ++step) {
+            bugs_.set_active(has_faults_ && step >= first_bug);
+            if (step == late_start) {
+                add_machine(nodes);
+                // The buggy member is often the only source of the new node.
+                cut_off_ = buggy_ != nodes && random_.below(3) != 0 ? nodes : 0;
+            } else if (has_faults_) {
+                inject_fault();
+            }
+            apply_cuts();
+            world_.run_for(700ms);
+        }
+        cut_off_ = 0;
+        apply_cuts();
+        ledger_.is_busy = false;
+    }
+
+    void inject_fault() {
+        const std::uint64_t id = random_.between(1, world_.nodes().size());
+        const std::uint64_t choice = random_.below(6);
+        if (choice < 2) {
+            cut_off_ = choice == 0 ? id : 0;
+        } else if (choice < 4 && id == buggy_) {
+            world_.kill(machine(id));
+            world_.after(300ms, [this, id] { world_.start(machine(id)); });
+        } else if (choice < 4 && running_[buggy_] != nullptr) {
+            world_.reset_connection(machine(id), machine(buggy_));
+        }
+    }
+
+    /// Leaves a sound node `cut_off_` only its link to the buggy one. The buggy node loses one link instead.
+    void apply_cuts() {
+        for (std::uint64_t id = 1; id <= nodes; ++id) {
+            for (std::uint64_t other = 1; other <= nodes && running_[id] != nullptr; ++other) {
+                const auto separates = [this](std::uint64_t one, std::uint64_t two) {
+                    return one == cut_off_ && one != two &&
+                           (one == buggy_ ? two == one % nodes + 1 : two != buggy_);
+                };
+                replication::node& node = running_[id]->node().base();
+                if (separates(id, other) || separates(other, id)) {
+                    node.cut(other);
+                } else {
+                    node.heal(other);
+                }
+            }
+        }
+    }
+
+    void restart_all() {
+        if (!failure_.empty()) {
+            return;
+        }
+        // The last write of each node was confirmed as durable, together with all earlier ones.
+        for (auto& [id, written] : ledger_.sound) {
+            world_.lose_power(machine(id));
+            written.placed.clear();
+            written.published = 0;
+        }
+        world_.run_for(100ms);
+        for (const auto& [id, written] : ledger_.sound) {
+            world_.start(machine(id));
+        }
+    }
+
+    // --- Checks.
+
+    [[nodiscard]] bool has_voters() {
+        if (running_[1] == nullptr) {
+            return false;
+        }
+        replication::state_node& node = running_[1]->node();
+        const replication::raft::configuration group = node.group().status().members;
+        return group.voters.size() == nodes - 1 && !group.is_joint() &&
+               (!is_agreed_ || node.members()->status().voters.size() == nodes - 1);
+    }
+
+    void await_service(const std::string& event) {
+        ++ledger_.round;
+        await(event, [this] {
+            for (const auto& [id, written] : ledger_.sound) {
+                const std::string fault =
+                    running_[id] != nullptr ? running_[id]->find_fault() : "does not run";
+                if (!fault.empty()) {
+                    return "node " + std::to_string(id) + " " + fault;
+                }
+            }
+            return std::string();
+        });
+    }
+
+    /// Runs until `find_fault` returns an empty text. That text becomes the failure if this takes too long.
+    void await(const std::string& event, const std::function<std::string()>& find_fault) {
+        world_.note("waiting for the nodes after " + event);
+        const net::nanoseconds deadline = world_.elapsed() + recovery_max;
+        while (failure_.empty() && !find_fault().empty()) {
+            if (world_.elapsed() >= deadline) {
+                failure_ = find_fault() + ", " + std::to_string(recovery_max / 1s) + " s after " + event;
+            }
+            world_.run_for(250ms);
+        }
+    }
+
+    net::sim::random_source random_;
+    const bool has_faults_;
+    const std::uint64_t buggy_ = random_.between(1, nodes);
+    const std::uint64_t first_leader_ = buggy_ != nodes && random_.below(2) == 0 ? buggy_ : 1;
+    const bool is_agreed_ = random_.below(3) == 0;
+    const std::size_t batches_kept_ = random_.below(2) == 0 ? 4 : 1000;
+    frame_bugs bugs_;
+    buggy_ledger ledger_;
+    /// By id; null unless the process runs.
+    std::array<buggy_process*, nodes + 1> running_{};
+    std::uint64_t cut_off_ = 0;
+    std::string failure_;
+    // Destroyed first, since its tasks use the other members.
+    net::sim::world world_;
+};
+
+} // namespace
+
+net::sim::outcome run_buggy_member(const net::sim::run_options& options) {
+    return buggy_run(options).run();
+}
+
+} // namespace phoenix::simulation

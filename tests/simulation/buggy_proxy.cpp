@@ -1,0 +1,192 @@
+#include "buggy_proxy.hpp"
+
+#include <phoenix/codec/compact_report.hpp>
+#include <phoenix/codec/frame_reader.hpp>
+#include <phoenix/codec/packing.hpp>
+#include <phoenix/codec/placement_messages.hpp>
+#include <phoenix/codec/session_messages.hpp>
+#include <phoenix/net/connect.hpp>
+#include <phoenix/net/listener.hpp>
+#include <phoenix/net/loop.hpp>
+#include <phoenix/net/serve.hpp>
+#include <phoenix/net/sleep.hpp>
+#include <phoenix/net/when_any.hpp>
+#include <phoenix/replication/session/mac.hpp>
+#include <phoenix/replication/session/session_options.hpp>
+
+#include <array>
+#include <cstring>
+#include <map>
+#include <memory>
+#include <utility>
+#include <vector>
+
+namespace phoenix::simulation {
+
+namespace {
+
+class buggy_connection {
+public:
+    buggy_connection(const proxy_route& route, frame_bugs& bugs)
+        : route_(route), bugs_(bugs), expands_reports_(bugs.random(4) != 0) {}
+
+    [[nodiscard]] static net::task<> run(net::stream dialer, const proxy_route* route, frame_bugs* bugs) {
+        net::stream acceptor = co_await net::connect(route->target);
+        buggy_connection self(*route, *bugs);
+        const bool is_incoming = !route->is_outgoing;
+        co_await net::when_any(self.forward(&dialer, &acceptor, route->is_outgoing),
+                               self.forward(&acceptor, &dialer, is_incoming));
+    }
+
+private:
+    using kind = codec::frame_kind;
+
+    [[nodiscard]] net::task<> forward(net::stream* from, net::stream* to, bool is_buggy) {
+        codec::frame_reader reader(codec::limits{});
+        for (;;) {
+            const std::span<const std::byte> arrived = co_await from->read_some();
+            if (arrived.empty()) {
+                co_return;
+            }
+            const std::vector<std::byte> out = convert(reader, arrived, is_buggy);
+            co_await to->write(out);
+        }
+    }
+
+    [[nodiscard]] std::vector<std::byte> convert(codec::frame_reader& reader, std::span<const std::byte> data,
+                                                 bool is_buggy) {
+        std::vector<std::byte> out;
+        const auto append = [&](const codec::frame& each) {
+            out.insert(out.end(), each.bytes().begin(), each.bytes().end());
+        };
+        reader.feed(data, [&](const codec::received_frame& each) {
+            if (!is_buggy) {
+                append(incoming(each.share()));
+            } else if (each.kind() != kind::packed) {
+                append(outgoing(each.share()));
+            } else {
+                unpacker_.unpack(each);
+                while (const auto inner = unpacker_.next()) {
+                    append(outgoing(inner->share()));
+                }
+            }
+        });
+        return out;
+    }
+
+    [[nodiscard]] codec::frame incoming(const codec::frame& frame) {
+        if (frame.kind() == kind::hello) {
+            peer_hello_ = frame;
+        }
+        return frame.kind() == kind::proof ? proof(!route_.is_outgoing, true_hello_) : frame;
+    }
+
+    [[nodiscard]] codec::frame outgoing(const codec::frame& frame) {
+        switch (frame.kind()) {
+        case kind::hello:
+            true_hello_ = frame;
+            return sent_hello_ = maybe_alter(frame);
+        case kind::proof:
+            return maybe_alter(proof(route_.is_outgoing, sent_hello_));
+        case kind::placement_frames:
+            return alter_envelope(frame);
+        case kind::batch:
+        case kind::transfer_objects:
+            return maybe_pack(frame);
+        default:
+            return maybe_alter(expanded(frame, {}));
+        }
+    }
+
+    [[nodiscard]] codec::frame maybe_alter(const codec::frame& frame) {
+        return bugs_.strikes(frame.kind()) ? bugs_.alter(frame) : frame;
+    }
+
+    /// Nodes send almost all reports in their compact form, whose fields no schema describes.
+    [[nodiscard]] codec::frame expanded(const codec::frame& frame, const codec::channel_address& channel) {
+        if (frame.kind() != kind::compact_report || !expands_reports_) {
+            return frame;
+        }
+        return codec::encode(
+            expanders_[{channel.sender_offer, channel.receiver_offer}].expand(frame.payload(), {}));
+    }
+
+    [[nodiscard]] codec::frame alter_envelope(const codec::frame& frame) {
+        const codec::placement_envelope envelope = codec::read_envelope(frame.payload());
+        codec::channel_address address = envelope.address;
+        std::vector<codec::frame> inner;
+        codec::frame_reader(codec::limits{}).feed(envelope.frames, [&](const codec::received_frame& each) {
+            inner.push_back(expanded(each.share(), address));
+        });
+        // Most envelopes pass unchanged, so that they do not use up the bugs of the frames inside.
+        if (bugs_.random(4) == 0) {
+            codec::frame& chosen = inner[bugs_.random(inner.size())];
+            chosen = maybe_alter(chosen);
+        } else if (bugs_.strikes(frame.kind())) {
+            const std::array fields{&address.space, &address.group, &address.sender_offer,
+                                    &address.receiver_offer};
+            std::uint64_t& chosen = *fields[bugs_.random(fields.size())];
+            chosen = bugs_.alter(frame.kind(), "address", chosen, sizeof chosen);
+        }
+        return codec::encode_envelope(address, inner);
+    }
+
+    [[nodiscard]] codec::frame maybe_pack(const codec::frame& frame) {
+        const codec::frame inner = codec::compressible(frame);
+        if (inner.kind() != frame.kind() && bugs_.strikes(inner.kind())) {
+            return pack(bugs_.alter(inner));
+        }
+        if (!bugs_.strikes(kind::packed)) {
+            return maybe_alter(frame);
+        }
+        const codec::frame packed = pack(inner);
+        const codec::frame_header header = packed.header();
+        const std::shared_ptr<std::uint64_t[]> words(new std::uint64_t[packed.bytes().size() / 8]);
+        std::memcpy(words.get(), packed.bytes().data(), packed.bytes().size());
+        const std::uint64_t raw_length =
+            bugs_.alter(kind::packed, "raw_length", header.raw_length, sizeof header.raw_length);
+        return codec::frame::seal_packed(words, header.compression, header.length,
+                                         static_cast<std::uint32_t>(raw_length));
+    }
+
+    [[nodiscard]] codec::frame pack(const codec::frame& frame) {
+        if (compressor_ == nullptr) {
+            compressor_ = codec::make_compressor(codec::compression::zlib, codec::packing_window_min);
+        }
+        return codec::pack(*compressor_, codec::compression::zlib, frame.bytes());
+    }
+
+    /// Returns a proof for the side that takes `own_hello` for the hello of the buggy node.
+    [[nodiscard]] codec::frame proof(bool is_of_dialer, const codec::frame& own_hello) const {
+        using namespace std::string_view_literals;
+        const replication::digest256 hellos =
+            replication::sha256({(route_.is_outgoing ? own_hello : peer_hello_).payload(),
+                                 (route_.is_outgoing ? peer_hello_ : own_hello).payload()});
+        return codec::encode(codec::proof{replication::hmac_sha256(
+            route_.secret, is_of_dialer ? "phoenix dialer\0"sv : "phoenix acceptor\0"sv, hellos)});
+    }
+
+    const proxy_route& route_;
+    frame_bugs& bugs_;
+    const bool expands_reports_;
+    codec::frame true_hello_;
+    codec::frame sent_hello_;
+    codec::frame peer_hello_;
+    /// One for the link, and one for each channel of placement, by its offers.
+    std::map<std::pair<std::uint64_t, std::uint64_t>, codec::report_expander> expanders_;
+    codec::unpacker unpacker_{{}, replication::session_options().packing_window_bytes};
+    std::unique_ptr<codec::compressor> compressor_;
+};
+
+} // namespace
+
+net::task<> run_buggy_proxy(proxy_route route, frame_bugs* bugs) {
+    net::loop& here = co_await net::this_loop();
+    net::listener door(here, net::endpoint::any_v4(route.port));
+    const auto handler = [&route, bugs](net::stream dialer) {
+        return buggy_connection::run(std::move(dialer), &route, bugs);
+    };
+    co_await net::serve(door, handler);
+}
+
+} // namespace phoenix::simulation

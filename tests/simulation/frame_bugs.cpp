@@ -1,0 +1,130 @@
+#include "frame_bugs.hpp"
+
+#include <phoenix/replication/core/identity.hpp>
+
+#include "frame_fields.hpp"
+
+#include <algorithm>
+#include <array>
+#include <initializer_list>
+#include <iterator>
+#include <utility>
+
+namespace phoenix::simulation {
+
+namespace {
+
+constexpr std::uint64_t mistake_count = 12;
+
+[[nodiscard]] std::uint64_t mistaken(std::uint64_t value, std::size_t width, std::uint64_t mistake) noexcept {
+    const std::uint64_t highest = ~std::uint64_t{0} >> (64 - 8 * width);
+    const std::array<std::uint64_t, mistake_count> wrong{value + 1, value + 1,       value + 1,    value - 1,
+                                                         value - 1, value * 1000,    value / 1000, 0,
+                                                         1,         highest / 4 + 1, highest / 2,  highest};
+    return wrong[mistake] & highest;
+}
+
+struct frame_lie {
+    const codec::frame& frame;
+    const frame_fields& fields;
+    const std::string& field;
+    std::size_t row;
+    std::uint64_t right;
+    std::uint64_t wrong;
+
+    [[nodiscard]] bool is_in(std::initializer_list<std::string_view> prefixes) const {
+        return std::ranges::any_of(prefixes,
+                                   [this](std::string_view each) { return field.starts_with(each); });
+    }
+
+    /// True if the member passes on the data of others with different content.
+    [[nodiscard]] bool forges_content() const {
+        const auto is_column = [this](std::string_view name) {
+            return field.ends_with(name);
+        };
+        if (is_in({"batch.", "batch_part.", "packed_", "transfer_", "object_copies."})) {
+            return std::ranges::any_of(
+                       std::array{".key", ".keys", ".key_ends", ".deltas", ".bytes", ".states"}, is_column) &&
+                   replication::key_text(frame.payload()).find(sound_mark) != std::string_view::npos;
+        }
+        if (is_in({"causal_operations."})) {
+            return fields.get("causal_operations.is_reply") != 0 && field != "causal_operations.is_reply";
+        }
+        return is_in({"causal_state.covered", "causal_state.data"});
+    }
+
+    [[nodiscard]] bool misleads_raft() const {
+        return is_in({"raft_", "agreed_list", "list_", "field_", "commit_"});
+    }
+};
+
+} // namespace
+
+frame_bugs::frame_bugs(std::uint64_t seed, std::function<void(const std::string&)> note)
+    : random_(seed, "frame bugs"), note_(std::move(note)) {
+    // With bugs in many kinds, links end early. Only with few do they last long enough for the rare frames.
+    const std::uint64_t rarity = random_.between(2, 10);
+    for (std::uint8_t number = 0; codec::frame_kind{number} < codec::first_application_kind; ++number) {
+        const bug drawn{.exists = random_.below(rarity) == 0, .repeats = random_.below(2) == 0};
+        if (!codec::to_text(codec::frame_kind{number}).empty()) {
+            bugs_[codec::frame_kind{number}] = drawn;
+        }
+    }
+}
+
+bool frame_bugs::strikes(codec::frame_kind kind) {
+    bug& found = bugs_.at(kind);
+    // The chance falls with each frame, so that the frequent kinds do not crowd out the others.
+    return is_active_ && found.exists && random_.below(2 + found.seen++ / 4) == 0;
+}
+
+codec::frame frame_bugs::alter(const codec::frame& original) {
+    constexpr int attempts_max = 8;
+    bug& found = bugs_.at(original.kind());
+    frame_fields fields(original);
+    for (int attempt = 0; attempt < attempts_max; ++attempt) {
+        if (!found.repeats || found.field.empty() || attempt > 0) {
+            found.field =
+                std::next(fields.all().begin(), static_cast<std::ptrdiff_t>(random(fields.all().size())))
+                    ->first;
+            found.mistake = random(mistake_count);
+        }
+        const std::vector<frame_fields::number>& rows = fields.all().at(found.field);
+        const frame_fields::number& chosen = rows[random(rows.size())];
+        const std::uint64_t right = fields.get(chosen);
+        const frame_lie lie{original,   fields, found.field,
+                            chosen.row, right,  mistaken(right, chosen.width, found.mistake)};
+        if (lie.wrong != right && !lie.forges_content() && !lie.misleads_raft()) {
+            record(original.kind(), found.field + "[" + std::to_string(chosen.row) + "]", right, lie.wrong);
+            fields.set(chosen, lie.wrong);
+            return fields.encode();
+        }
+    }
+    return original;
+}
+
+std::uint64_t frame_bugs::alter(codec::frame_kind kind, const std::string& field, std::uint64_t value,
+                                std::size_t width) {
+    std::uint64_t wrong = value;
+    while (wrong == value) {
+        wrong = mistaken(value, width, random(mistake_count));
+    }
+    record(kind, std::string(codec::to_text(kind)) + "." + field, value, wrong);
+    return wrong;
+}
+
+void frame_bugs::record(codec::frame_kind kind, const std::string& field, std::uint64_t right,
+                        std::uint64_t wrong) {
+    ++bugs_.at(kind).altered;
+    note_("alters " + field + " from " + std::to_string(right) + " to " + std::to_string(wrong));
+}
+
+std::map<std::string, std::uint64_t> frame_bugs::counts() const {
+    std::map<std::string, std::uint64_t> all;
+    for (const auto& [kind, each] : bugs_) {
+        all.emplace(codec::to_text(kind), each.altered);
+    }
+    return all;
+}
+
+} // namespace phoenix::simulation
