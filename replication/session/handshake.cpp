@@ -221,6 +221,7 @@ std::vector<codec::frame> handshake::take_welcome(const codec::frame& frame) {
     }
     if (is_previous_release()) {
         check_types(theirs.types);
+        theirs.type_ids.clear(); // version 1 has no such field
         for (const codec::type_entry& each : theirs.types) {
             theirs.type_ids.push_back(type_id_of(each.name, each.fingerprint));
         }

@@ -96,6 +96,7 @@ private:
         options.session.longest_pause = 500ms;
         options.life.loading.links_max_beside_open = 500ms;
         options.repair.interval = 5s;
+        options.delta.stall_max = id == buggy_ ? 300ms : options.delta.stall_max;
         options.delta.filled_frame_bytes = 2048;
         options.store.key_bytes_max = options.delta.frames.key_bytes_max = 512;
         options.delta.buffer_batches_max = batches_kept_;
@@ -230,10 +231,10 @@ private:
         const std::uint64_t choice = random_.below(6);
         if (choice < 2) {
             cut_off_ = choice == 0 ? id : 0;
-        } else if (choice < 4 && id == buggy_) {
-            world_.kill(machine(id));
-            world_.after(300ms, [this, id] { world_.start(machine(id)); });
-        } else if (choice < 4 && running_[buggy_] != nullptr) {
+        } else if (choice == 2 && buggy_ <= world_.nodes().size()) {
+            world_.kill(machine(buggy_));
+            world_.after(400ms, [this] { world_.start(machine(buggy_)); });
+        } else if (choice == 3 && id != buggy_ && running_[buggy_] != nullptr) {
             world_.reset_connection(machine(id), machine(buggy_));
         }
     }
@@ -288,8 +289,12 @@ private:
         ++ledger_.round;
         await(event, [this] {
             for (const auto& [id, written] : ledger_.sound) {
-                const std::string fault =
-                    running_[id] != nullptr ? running_[id]->find_fault() : "does not run";
+                if (running_[id] == nullptr) {
+                    return "node " + std::to_string(id) + " does not run";
+                }
+            }
+            for (const auto& [id, written] : ledger_.sound) {
+                const std::string fault = running_[id]->find_fault();
                 if (!fault.empty()) {
                     return "node " + std::to_string(id) + " " + fault;
                 }

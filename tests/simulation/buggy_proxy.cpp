@@ -60,6 +60,9 @@ private:
             out.insert(out.end(), each.bytes().begin(), each.bytes().end());
         };
         reader.feed(data, [&](const codec::received_frame& each) {
+            if (!is_buggy && each.kind() == kind::transfer_end && bugs_.random(2) == 0) {
+                return; // the node then cancels the transfer
+            }
             if (!is_buggy) {
                 append(incoming(each.share()));
             } else if (each.kind() != kind::packed) {
