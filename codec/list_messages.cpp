@@ -1,7 +1,9 @@
 #include <phoenix/codec/list_messages.hpp>
 
+#include <phoenix/codec/crc32c.hpp>
 #include <phoenix/codec/detail/flat.hpp>
 
+#include <array>
 #include <cstddef>
 #include <span>
 #include <string_view>
@@ -53,6 +55,17 @@ void check_list_rows(std::string_view place, std::span<const list_row> all, cons
 
 } // namespace
 
+std::uint32_t checksum_of(const agreed_list& list) noexcept {
+    const std::array head{list.founding, list.group, list.number};
+    std::uint32_t sum = crc32c(std::as_bytes(std::span(head)));
+    for (const list_row& each : list.rows) {
+        const flat_list_row row = flatten(each);
+        sum = crc32c(std::as_bytes(std::span(&row, 1)), sum);
+        sum = crc32c(std::as_bytes(std::span(each.address)), sum);
+    }
+    return sum;
+}
+
 frame encode(const agreed_list& message, const limits& bounds) {
     detail::require_at_most("agreed_list.rows", bounds.peers_max, message.rows.size());
     check_list_rows("agreed_list.rows", message.rows, bounds);
@@ -70,7 +83,7 @@ frame encode(const agreed_list& message, const limits& bounds) {
     const auto flat_ends = out.column(std::span<const std::uint32_t>(ends));
     const auto flat_addresses = out.text(addresses);
     return out.finish(wire::CreateAgreedList(out.flat(), message.founding, message.group, message.number,
-                                             flat_rows, flat_ends, flat_addresses));
+                                             flat_rows, flat_ends, flat_addresses, message.checksum));
 }
 
 template <>
@@ -82,7 +95,7 @@ agreed_list decode<agreed_list>(std::span<const std::byte> payload, const limits
     detail::require_at_most("agreed_list.rows", bounds.peers_max, found.size());
     detail::require_rows("agreed_list.address_ends", found.size(), ends.size());
     detail::require_ends("agreed_list.address_ends", ends, addresses.size());
-    agreed_list message{flat.founding(), flat.group(), flat.number()};
+    agreed_list message{flat.founding(), flat.group(), flat.number(), {}, flat.checksum()};
     for (std::size_t row = 0; row < found.size(); ++row) {
         const std::size_t from = row == 0 ? 0 : ends[row - 1];
         message.rows.push_back(expand(found[row], addresses.substr(from, ends[row] - from)));

@@ -47,6 +47,8 @@ struct agreed_list {
     std::uint64_t number = 0;
     /// Sorted by node, without duplicates.
     std::vector<list_row> rows = {};
+    /// The checksum_of() the list, as computed by its author. Nodes that relay the list leave it unchanged.
+    std::uint32_t checksum = 0;
 
     friend bool operator==(const agreed_list&, const agreed_list&) = default;
 };
@@ -76,6 +78,9 @@ struct list_request {
 
     friend bool operator==(const list_request&, const list_request&) = default;
 };
+
+/// Returns a hash of all fields except `checksum`.
+[[nodiscard]] std::uint32_t checksum_of(const agreed_list& list) noexcept;
 
 [[nodiscard]] frame encode(const agreed_list& message, const limits& bounds = {});
 [[nodiscard]] frame encode(const list_status& message, const limits& bounds = {});

@@ -63,7 +63,8 @@ struct raft_step {
     std::uint32_t entries = 0;
     raft_kind kind = raft_kind::append_request;
     std::uint8_t flags = 0;
-    std::uint16_t reserved = 0;
+    /// In an append request, a digest of the entry at `index`; 0 if there is none.
+    std::uint16_t fingerprint = 0;
 
     friend bool operator==(const raft_step&, const raft_step&) = default;
 };

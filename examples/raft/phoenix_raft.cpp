@@ -25,7 +25,8 @@ constexpr const char* usage =
 
   phoenix-raft status HOST:PORT...     Show the role and the log of each peer
   phoenix-raft recover HOST:PORT...    Let the best survivor continue alone if a majority is lost for good.
-                                       Pass all peers. Writes that only the lost peers had are gone
+                                       Pass all peers. Writes that only the lost peers had are gone.
+                                       If no peer can apply an entry, their leader continues without it
   phoenix-raft backup NAME HOST:PORT   Save the keys as NAME.raft in the peer's --data directory
   phoenix-raft restore NAME HOST:PORT  Start a new group from NAME.raft in the peer's --data directory
   phoenix-raft --help | --version
@@ -78,8 +79,8 @@ std::string nodes_of(const std::vector<member>& all) {
 struct peer {
     peer(std::string its_address, const reply& status)
         : address(std::move(its_address)), id{status["node"].text, status["disk"].text},
-          role(status["role"].text), failure(status["failure"].text), leader(status["leader"].text),
-          term(status["term"].text), founding(status["founding"].text),
+          role(status["role"].text), failure(status["failure"].text), alarm(status["alarm"].text),
+          leader(status["leader"].text), term(status["term"].text), founding(status["founding"].text),
           last(std::stoull(status["last_term"].text), std::stoull(status["last_entry"].text)),
           voters(members_of(status["voters"])), old_voters(members_of(status["old_voters"])),
           learners(members_of(status["learners"])) {}
@@ -98,6 +99,7 @@ struct peer {
     member id;
     std::string role;
     std::string failure;
+    std::string alarm;
     std::string leader;
     std::string term;
     /// The id of the group. A recovery (`phoenix-raft recover`) changes it.
@@ -170,6 +172,9 @@ exit_code show_status(const survey& found) {
     std::vector<std::string> problems = found.lost;
     problems.insert(problems.end(), found.unclear.begin(), found.unclear.end());
     for (const peer& each : found.peers) {
+        if (!each.alarm.empty()) {
+            problems.push_back(each.name() + " raises an alarm: " + each.alarm);
+        }
         if (!each.failure.empty()) {
             problems.push_back(each.name() + " has failed: " + each.failure);
         } else if (each.role == "starting") {
@@ -204,7 +209,12 @@ const peer& choose_survivor(const survey& found) {
         throw refusal(
             "no peer that answers has data for the group. If there is a backup, use `phoenix-raft restore`");
     }
-    if (found.has_majority(best->voters) && found.has_majority(best->old_voters)) {
+    // A leader that cannot apply an entry hands over if it can. It refuses the recovery unless the others have failed.
+    const auto stuck = std::ranges::find_if(
+        found.peers, [](const peer& each) { return each.role == "leader" && !each.failure.empty(); });
+    if (stuck != found.peers.end() && stuck->last == best->last) {
+        best = &*stuck;
+    } else if (found.has_majority(best->voters) && found.has_majority(best->old_voters)) {
         throw refusal(
             "a majority of the voters answers (nodes " + nodes_of(found.answering(best->voters)) + " of " +
             nodes_of(best->voters) +

@@ -6,6 +6,7 @@
 #include "protocol.hpp"
 
 #include <algorithm>
+#include <tuple>
 
 namespace resp {
 
@@ -32,6 +33,10 @@ void run_request(agreed_keys& keys, const agreed_request& wanted, reply_writer& 
 }
 
 } // namespace
+
+void agreed_keys::validate(std::span<const std::byte> data) const {
+    std::ignore = agreed_request::decode(data);
+}
 
 std::vector<std::byte> agreed_keys::apply(const raft::command& next) {
     index_ = next.index.value;

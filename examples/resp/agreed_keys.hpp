@@ -78,6 +78,7 @@ public:
 
     /// Returns the reply to the client. Throws only std::bad_alloc.
     [[nodiscard]] std::vector<std::byte> apply(const raft::command& next) override;
+    void validate(std::span<const std::byte> data) const override;
     void pass_time(std::chrono::microseconds now) override;
 
     [[nodiscard]] std::optional<std::chrono::microseconds> next_deadline() const override;

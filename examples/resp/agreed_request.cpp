@@ -29,6 +29,9 @@ agreed_request agreed_request::decode(std::span<const std::byte> from) {
     phoenix::crdt::byte_reader in(from);
     agreed_request made;
     made.protocol = in.read_byte();
+    if (made.protocol != 2 && made.protocol != 3) {
+        in.fail("version 2 or 3 of RESP, found " + std::to_string(made.protocol));
+    }
     made.is_block = in.read_byte() != 0;
     made.since_1970 =
         static_cast<std::int64_t>(in.read_varint(std::numeric_limits<std::int64_t>::max(), "time"));
@@ -44,6 +47,7 @@ agreed_request agreed_request::decode(std::span<const std::byte> from) {
             argument = in.read_string();
         }
     }
+    in.expect_end();
     return made;
 }
 

@@ -283,6 +283,7 @@ void agreement::reply_status(reply_writer& reply) const {
     };
     field("role").bulk(role_of(now));
     field("failure").bulk(now.failure);
+    field("alarm").bulk(now.alarm);
     field("leader_reason").bulk(leader_reason(now));
     // These ids are unsigned 64-bit numbers, which do not fit into RESP's signed integers.
     field("disk").bulk(std::to_string(now.self.disk));
@@ -318,6 +319,7 @@ std::string agreement::describe() const {
     numbers.emplace_back("voters", now.members.voters.size());
     numbers.emplace_back("learners", now.members.learners.size());
     numbers.emplace_back("failed", now.failure.empty() ? 0 : 1);
+    numbers.emplace_back("contradicted", now.alarm.empty() ? 0 : 1);
     std::string text = "raft_role:" + std::string(role_of(now)) + "\r\n";
     for (const auto& [name, value] : numbers) {
         text += "raft_" + std::string(name) + ":" + std::to_string(value) + "\r\n";

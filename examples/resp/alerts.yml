@@ -35,6 +35,10 @@ groups:
         expr: (phoenix_forgetting_waiting_seconds > 3600) * on (instance, job) group_left (peer) phoenix_forgetting_blocked{step="collect"}
         annotations:
           summary: "{{ $labels.instance }} cannot free deleted keys because of node {{ $labels.peer }}"
+      - alert: PhoenixRaftEntriesLost
+        expr: phoenix_raft_contradicted == 1
+        annotations:
+          summary: "A Raft leader lacks writes that {{ $labels.instance }} had committed: see phoenix-raft status"
       - alert: PhoenixRaftUnavailable
         expr: phoenix_raft_groups{state=~"leaderless|failed"} > 0
         for: 30s

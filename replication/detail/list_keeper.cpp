@@ -1,6 +1,7 @@
 #include <phoenix/replication/detail/list_keeper.hpp>
 
 #include <phoenix/net/error.hpp>
+#include <phoenix/replication/core/error.hpp>
 #include <phoenix/replication/core/scope_exit.hpp>
 #include <phoenix/replication/detail/protocol_host.hpp>
 #include <phoenix/replication/membership/list_rules.hpp>
@@ -9,6 +10,7 @@
 #include <chrono>
 #include <set>
 #include <system_error>
+#include <tuple>
 #include <utility>
 
 namespace phoenix::replication::detail {
@@ -30,7 +32,13 @@ constexpr std::uint64_t numbers_skipped = 1'000'000;
 
 codec::agreed_list read_list(std::span<const std::byte> payload) {
     const codec::frame aligned = codec::frame::of(codec::agreed_list::kind, codec::lane::control, payload);
-    return codec::decode<codec::agreed_list>(aligned.payload(), {});
+    try {
+        auto list = codec::decode<codec::agreed_list>(aligned.payload(), {});
+        check_list(list);
+        return list;
+    } catch (const std::system_error& e) {
+        throw_error(errc::unreadable_data, e.what());
+    }
 }
 
 list_keeper::list_keeper(net::loop& owner, raft::raft_service& service, list_exchange& exchange,
@@ -40,9 +48,18 @@ list_keeper::list_keeper(net::loop& owner, raft::raft_service& service, list_exc
 
 // --- The state.
 
+void list_keeper::validate(std::span<const std::byte> data) const {
+    std::ignore = read_list(data);
+}
+
 std::vector<std::byte> list_keeper::apply(const raft::command& next) {
-    const codec::agreed_list list = read_list(next.data);
-    if (list.number <= number_) {
+    codec::agreed_list list;
+    try {
+        list = read_list(next.data);
+    } catch (const std::system_error&) {
+        return {}; // a faulty leader has declared it committed; later lists must still take effect
+    }
+    if (list.number <= number_ || list.number > number_ + list_lead_max) {
         return {};
     }
     number_ = list.number;
@@ -67,6 +84,7 @@ void list_keeper::restore(crdt::byte_reader& in) {
 }
 
 net::task<list_outcome> list_keeper::commit(codec::agreed_list next, net::nanoseconds timeout) {
+    next.checksum = codec::checksum_of(next);
     const codec::frame encoded = codec::encode(next);
     std::vector<std::byte> command(encoded.payload().begin(), encoded.payload().end());
     const raft::outcome found = co_await group_.propose_if_leading(std::move(command), timeout);

@@ -20,7 +20,7 @@
 
 namespace phoenix::replication::detail {
 
-/// Decodes the payload of an `agreed_list` frame, which need not be aligned. Throws the errors of codec.
+/// Decodes and checks the payload of an `agreed_list` frame, which need not be aligned. Throws errc::unreadable_data.
 [[nodiscard]] codec::agreed_list read_list(std::span<const std::byte> payload);
 
 class list_keeper final : private raft::state_machine {
@@ -42,6 +42,7 @@ public:
 
 private:
     [[nodiscard]] std::vector<std::byte> apply(const raft::command& next) override;
+    void validate(std::span<const std::byte> data) const override;
     void snapshot(crdt::byte_writer& out) const override;
     void restore(crdt::byte_reader& in) override;
 

@@ -18,18 +18,6 @@ namespace phoenix::replication {
 
 namespace {
 
-void check_list(const codec::agreed_list& list) {
-    std::ranges::for_each(list.rows, check_row);
-    if (list.founding == 0 || list.number > number_max || count_members(list) == 0 ||
-        count_members(list) > list_members_max) {
-        throw_error(errc::protocol_violation,
-                    "reading a member list: expected a founding id, a number of at most " +
-                        std::to_string(number_max) + " and 1 to " + std::to_string(list_members_max) +
-                        " members, found " + std::to_string(list.founding) + ", " +
-                        std::to_string(list.number) + " and " + std::to_string(count_members(list)));
-    }
-}
-
 [[nodiscard]] std::string describe_exclusion(const codec::agreed_list& list, std::uint64_t self,
                                              std::uint64_t peer) {
     return "member list " + std::to_string(list.number) + " of node " + std::to_string(self) +
@@ -223,13 +211,25 @@ void list_exchange::receive(net::monotonic_time /*now*/, link_id link, const cod
     } else {
         const auto list = codec::decode<codec::agreed_list>(frame, bounds);
         check_list(list);
+        check_number(link, list.founding, list.number);
         offer(list);
     }
     check();
 }
 
+void list_exchange::check_number(link_id link, std::uint64_t founding, std::uint64_t number) const {
+    if ((founding == 0) != (number == 0) || number > latest_.number + list_lead_max) {
+        throw_error(errc::protocol_violation,
+                    "expected node " + std::to_string(links_.at(link).node) +
+                        " to name no member list, or one with a founding id and a number from 1 to " +
+                        std::to_string(latest_.number + list_lead_max) + ", found " +
+                        std::to_string(founding) + " and " + std::to_string(number));
+    }
+}
+
 void list_exchange::receive_status(link_id link, const codec::list_status& message) {
     link_state& from = links_.at(link);
+    check_number(link, message.founding, message.number);
     from.theirs = message;
     is_unsettled_ = true;
     // Frames of other protocols may follow directly, so the link cannot wait for the next tick.

@@ -142,6 +142,8 @@ private:
     void set_node(member_host& node) override;
     void write_metrics(telemetry::metric_writer& out) const override;
 
+    /// Throws errc::protocol_violation if a peer names a list that cannot exist.
+    void check_number(link_id link, std::uint64_t founding, std::uint64_t number) const;
     void receive_status(link_id link, const codec::list_status& message);
     void receive_request(link_id link, const codec::list_request& message);
     /// Keeps a request for take_requests().

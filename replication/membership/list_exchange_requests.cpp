@@ -1,4 +1,5 @@
 // The part of list_exchange that requests changes of the list, and relays the requests of other nodes.
+#include <phoenix/replication/core/error.hpp>
 #include <phoenix/replication/membership/holders.hpp>
 #include <phoenix/replication/membership/list_exchange.hpp>
 #include <phoenix/replication/membership/list_rules.hpp>
@@ -43,6 +44,14 @@ void list_exchange::request(const codec::list_row& wanted) {
 void list_exchange::receive_request(link_id link, const codec::list_request& message) {
     const codec::list_row& wanted = message.row;
     check_row(wanted);
+    if (const std::uint64_t sender = links_.at(link).node;
+        wanted.is_member() && (wanted.is_dismissed || (!message.is_relayed && wanted.node != sender))) {
+        throw_error(errc::protocol_violation,
+                    "expected node " + std::to_string(sender) +
+                        " to request a removal or its own membership, found " +
+                        (wanted.is_dismissed ? "a dismissed member, node " : "the membership of node ") +
+                        std::to_string(wanted.node));
+    }
     if (current_.number == 0 || message.founding != current_.founding) {
         return;
     }

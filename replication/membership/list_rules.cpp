@@ -127,4 +127,21 @@ void check_row(const codec::list_row& row) {
     }
 }
 
+void check_list(const codec::agreed_list& list) {
+    std::ranges::for_each(list.rows, check_row);
+    if (list.founding == 0 || list.number > number_max || count_members(list) == 0 ||
+        count_members(list) > list_members_max) {
+        throw_error(errc::protocol_violation,
+                    "reading a member list: expected a founding id, a number of at most " +
+                        std::to_string(number_max) + " and 1 to " + std::to_string(list_members_max) +
+                        " members, found " + std::to_string(list.founding) + ", " +
+                        std::to_string(list.number) + " and " + std::to_string(count_members(list)));
+    }
+    if (const std::uint32_t expected = codec::checksum_of(list); list.checksum != expected) {
+        throw_error(errc::protocol_violation, "reading member list " + std::to_string(list.number) +
+                                                  ": expected the checksum " + std::to_string(expected) +
+                                                  ", found " + std::to_string(list.checksum));
+    }
+}
+
 } // namespace phoenix::replication

@@ -24,6 +24,9 @@ inline constexpr std::size_t list_members_max = 256;
 /// Maximum number of members and former members together.
 inline constexpr std::size_t list_rows_max = codec::limits().peers_max;
 
+/// No list is ahead of another by more numbers than this, which a thousand recoveries would not use up.
+inline constexpr std::uint64_t list_lead_max = std::uint64_t{1} << 50;
+
 /// Returns null if the node has never been a member.
 [[nodiscard]] const codec::list_row* find_row(const codec::agreed_list& in, std::uint64_t node) noexcept;
 
@@ -62,5 +65,8 @@ void put_row(codec::agreed_list& into, codec::list_row row);
 
 /// Checks a row from a peer. Throws errc::protocol_violation.
 void check_row(const codec::list_row& row);
+
+/// Checks a list from a peer, the Raft log or the disk. Throws errc::protocol_violation.
+void check_list(const codec::agreed_list& list);
 
 } // namespace phoenix::replication

@@ -181,6 +181,28 @@ def lose_all(peers, operator):
     expect(ask(peers[1], "PHOENIX.RAFT", "REVISION", "raft:last") > fence, "expected revisions to go on increasing")
 
 
+def roll_back(peers, operator):
+    witness, victim, behind = peers
+    present, earlier = victim.data / "raft", victim.data / "earlier"
+    kill([victim, behind])
+    subprocess.run(["cp", "-a", present, earlier], check=True)
+    start([victim])
+    # Each write records the commit of the previous one.
+    for _ in range(2):
+        until_served(witness, "INCR", "raft:lost")
+    kill([witness, victim])
+    # The file with the disk id keeps its inode, as in the snapshot of a volume.
+    (present / "disk").replace(earlier / "disk")
+    shutil.rmtree(present)
+    earlier.rename(present)
+    start([victim, behind])
+    until_served(victim, "SET", "raft:lost", "gone")
+    start([witness])
+    within(30, lambda: "contradicted-*" in status_of(witness)["alarm"], "the peer to keep a copy of its log")
+    expect(until_served(witness, "GET", "raft:lost") == "gone", "expected all peers to agree again")
+    operator.expect(1, "raises an alarm", "status")
+
+
 def judge_recovery(given, _):
     with Cluster(given.program) as cluster:
         peers = start_group(cluster)
@@ -195,6 +217,8 @@ def judge_recovery(given, _):
         say("the group was recovered after all directories were copied")
         lose_all(peers, operator)
         say("the group was restored from a backup")
+        roll_back(peers, operator)
+        say("the loss of writes on a volume that was rolled back raised an alarm")
 
 
 if __name__ == "__main__":

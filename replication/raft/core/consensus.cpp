@@ -1,9 +1,12 @@
 #include <phoenix/replication/raft/core/consensus.hpp>
 
 #include <phoenix/config.hpp>
+#include <phoenix/replication/core/error.hpp>
+#include <phoenix/replication/raft/core/input_checks.hpp>
 
 #include <algorithm>
 #include <iterator>
+#include <string>
 #include <system_error>
 #include <utility>
 #include <variant>
@@ -12,8 +15,8 @@ namespace phoenix::replication::raft {
 
 consensus::consensus(const member_id& self, saved_state before, const raft_options& how, std::uint64_t seed,
                      net::monotonic_time now)
-    : options_(how), log_(std::move(before.snapshot), std::move(before.entries)), out_(self, before.vote),
-      timer_(options_.election_timeout, seed, now) {
+    : options_(how), log_(std::move(before.snapshot), std::move(before.entries), before.committed),
+      out_(self, before.vote), timer_(options_.election_timeout, seed, now) {
     options_.validate();
     adopt_snapshot_term(now);
     restart_timer(now);
@@ -24,7 +27,16 @@ consensus::consensus(const member_id& self, saved_state before, const raft_optio
 void consensus::step(net::monotonic_time now, const message& received) {
     PHOENIX_ASSERT(received.to == self(), "a message is for this member", received.to.node, self().node);
     const term present = vote().term;
-    if (const auto* const asked = std::get_if<vote_request>(&received.body)) {
+    check_message(received, present);
+    if (leading_ && received.term == present) {
+        check_as_leader(received);
+    }
+    if (is_stray(received)) {
+        // This member's view may be outdated. In that case, it notices the loss of its leader or its quorum.
+        leading_ ? leading_->wake(now) : wake(now);
+    } else if (received.term.value > present.value + term_step_max) {
+        follow(now, term(present.value + term_step_max), {});
+    } else if (const auto* const asked = std::get_if<vote_request>(&received.body)) {
         receive(now, received, *asked);
     } else if (const auto* const voted = std::get_if<vote_reply>(&received.body)) {
         receive(now, received, *voted);
@@ -43,6 +55,46 @@ void consensus::step(net::monotonic_time now, const message& received) {
         std::visit([&](const auto& body) { receive(now, received, body); }, received.body);
     }
     check();
+}
+
+void consensus::check_as_leader(const message& received) const {
+    if (std::holds_alternative<append_request>(received.body)) {
+        throw_error(errc::protocol_violation, "expected no append request in term " +
+                                                  std::to_string(received.term.value) + ", which node " +
+                                                  std::to_string(self().node) + " leads");
+    }
+    if (const auto* const reply = std::get_if<append_reply>(&received.body)) {
+        expect_between("a reply to a round", 0, leading_->round(), reply->round);
+        // A refusal may answer a request from an earlier term, in which the log was longer.
+        if (!reply->is_refused) {
+            expect_between("an acknowledged index", 0, log_.last().value, reply->index.value);
+        }
+    } else if (const auto* const request = std::get_if<change_request>(&received.body)) {
+        expect_between("a commit index", 0, log_.last().value, request->base.value);
+    }
+}
+
+bool consensus::is_stray(const message& received) const noexcept {
+    if (received.from == self()) {
+        return true;
+    }
+    if (received.from == leader_ || received.term < vote().term) {
+        return false;
+    }
+    const bool is_member = log_.members().has(received.from);
+    const bool is_later = received.term > vote().term;
+    if (std::holds_alternative<append_request>(received.body)) {
+        // A member that lags behind may not know the new leader, so it accepts a stranger once it has no other.
+        return leader_ && (!is_later || (!is_member && log_.members().has(self())));
+    }
+    if (std::holds_alternative<vote_request>(received.body)) {
+        return !is_member && leader_ && received.term.value > vote().term.value + term_step_max;
+    }
+    if (std::holds_alternative<campaign_request>(received.body) ||
+        std::holds_alternative<read_reply>(received.body)) {
+        return true;
+    }
+    return !is_member && (is_later || std::holds_alternative<transfer_request>(received.body));
 }
 
 void consensus::receive(net::monotonic_time now, const message& from, const append_reply& reply) {
@@ -114,8 +166,55 @@ void consensus::refuse(const message& from, const append_request& request) {
     out_.send(from.from, reply);
 }
 
+std::optional<log_index> consensus::find_contradiction(const append_request& request) const noexcept {
+    // A leader has all committed entries, and all entries up to one of its own term.
+    const log_index certain = log_.last_term() == vote().term ? log_.last() : log_.ever_committed();
+    log_index index = request.previous;
+    const std::uint16_t own = log_.term_at(index) == request.previous_term ? log_.fingerprint(index) : 0;
+    if (log_.rules_out(index, request.previous_term, certain) ||
+        (own != 0 && request.fingerprint != 0 && own != request.fingerprint)) {
+        return index;
+    }
+    for (const entry& each : request.entries) {
+        index = index.next();
+        if (index > log_.last()) {
+            break;
+        }
+        if (log_.rules_out(index, each.term, certain) ||
+            (log_.term_at(index) == each.term && log_.time_at(index).value_or(each.time) != each.time)) {
+            return index;
+        }
+    }
+    return std::nullopt;
+}
+
+bool consensus::disputes(net::monotonic_time now, const message& from, const append_request& request) {
+    const std::optional<log_index> index = find_contradiction(request);
+    const bool is_known =
+        contradicted_ && contradicted_->leader == from.from && contradicted_->term == from.term;
+    if (!index && request.names_entry()) {
+        contradicted_.reset();
+        return false;
+    }
+    if (is_known) {
+        // Without a quorum, the leader would have stepped down after one election timeout.
+        contradicted_->is_confirmed = now - contradicted_->since >= 4 * options_.election_timeout;
+    } else if (index) {
+        contradicted_ = contradiction{from.from, from.term, *index, now};
+    }
+    return is_known || index;
+}
+
 void consensus::receive(net::monotonic_time now, const message& from, const append_request& request) {
-    PHOENIX_ASSERT(!leading_, "a term has one leader", from.from.node, from.term.value);
+    if (disputes(now, from, request)) {
+        follow(now, from.term, {});
+        return;
+    }
+    if (!request.entries.empty() && log_.term_at(request.previous) == request.previous_term) {
+        check_entry(request.entries.front(), request.previous_term, log_.time_at(request.previous),
+                    from.term);
+    }
+    last_leader_ = from.from;
     if (role_ != raft::role::follower || leader_ != from.from) {
         follow(now, from.term, from.from);
     }
@@ -125,10 +224,11 @@ void consensus::receive(net::monotonic_time now, const message& from, const appe
     // All logs are equal up to the commit index.
     const bool is_common = request.previous <= log_.committed();
     if (!is_common && log_.term_at(request.previous) != request.previous_term) {
-        is_quiet_ = false;
+        is_quiet_ = matches_leader_ = false;
         refuse(from, request);
         return;
     }
+    matches_leader_ = matches_leader_ || request.names_entry();
     append_missing(request);
     const log_index end(request.previous.value + request.entries.size());
     log_.commit(std::max(log_.committed(), std::min(request.committed, end)));

@@ -37,6 +37,22 @@ struct saved_state {
     snapshot_point snapshot;
     /// The entries after the snapshot.
     std::vector<entry> entries;
+    /// The last entry that was recorded as committed. It may lag behind.
+    log_index committed = {};
+};
+
+/// A leader's claim that contradicts entries which it must have. Either the leader has a bug, or it was elected by a
+/// voter whose disk was rolled back.
+///
+/// The member keeps its log, and does not answer. A leader that needs the member for its quorum therefore steps down.
+struct contradiction {
+    member_id leader;
+    raft::term term;
+    /// The logs differ at this entry, or before it.
+    log_index index;
+    net::monotonic_time since;
+    /// True once the leader has stayed in office without this member. A majority then follows the other log.
+    bool is_confirmed = false;
 };
 
 class consensus {
@@ -50,7 +66,8 @@ public:
 
     // --- Input.
 
-    /// Handles a message. Messages may be lost, repeated and reordered.
+    /// Handles a message. Messages may be lost, repeated and reordered. If no correct member can have sent the
+    /// message, throws like check_message(), and stores none of its entries.
     void step(net::monotonic_time now, const message& received);
 
     /// Proposes an entry. Only a refusal is reported, in output::refused.
@@ -73,7 +90,8 @@ public:
     /// Makes this member the only one, and commits its whole log. That log may lack entries that other members had
     /// committed, so call this only if the majority is lost for good. `founding` is the group's new
     /// configuration::founding; changing that id keeps former members from disturbing the group.
-    void recover(net::monotonic_time now, std::uint64_t founding);
+    void recover(net::monotonic_time now, std::uint64_t founding,
+                 election_cause cause = election_cause::recovery);
 
     /// Starts an election now.
     void campaign(net::monotonic_time now);
@@ -122,6 +140,15 @@ public:
     /// The leader of the current term, if this member knows it.
     [[nodiscard]] const member_id& leader() const noexcept { return leader_; }
 
+    /// The last other member that this process has followed.
+    [[nodiscard]] const member_id& last_leader() const noexcept { return last_leader_; }
+
+    /// True if this process's log had the last entry that a leader has asked about.
+    [[nodiscard]] bool matches_leader() const noexcept { return matches_leader_; }
+
+    /// Set from a contradictory request until a leader's request agrees with the log.
+    [[nodiscard]] const std::optional<contradiction>& contradicted() const noexcept { return contradicted_; }
+
     [[nodiscard]] const entry_log& log() const noexcept { return log_; }
 
     /// Null unless this member is the leader.
@@ -144,6 +171,14 @@ private:
     void receive(net::monotonic_time now, const message& from, const read_reply& reply);
     void receive(net::monotonic_time now, const message& from, const transfer_request& request);
     void receive(net::monotonic_time now, const message& from, const change_request& request);
+    /// Throws if a message of this leader's term refers to something that the leader has never sent.
+    void check_as_leader(const message& received) const;
+    /// True if the sender lacks the standing for this message, as far as this member knows.
+    [[nodiscard]] bool is_stray(const message& received) const noexcept;
+    /// Returns the first index at which a request of the current term contradicts entries that its sender must have.
+    [[nodiscard]] std::optional<log_index> find_contradiction(const append_request& request) const noexcept;
+    /// Updates `contradicted_`. Returns true if the request must be ignored.
+    [[nodiscard]] bool disputes(net::monotonic_time now, const message& from, const append_request& request);
     void append_missing(const append_request& request);
     void refuse(const message& from, const append_request& request);
 
@@ -180,6 +215,9 @@ private:
 
     raft::role role_ = raft::role::follower;
     member_id leader_;
+    member_id last_leader_;
+    bool matches_leader_ = false;
+    std::optional<contradiction> contradicted_;
     /// Set if and only if `role_` is `leader`.
     std::optional<leadership> leading_;
     std::vector<received_vote> votes_;

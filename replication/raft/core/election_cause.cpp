@@ -24,6 +24,8 @@ std::string_view to_text(election_cause cause) noexcept {
         return "the previous leader was removed from the voters";
     case election_cause::recovery:
         return "an operator recovered the group";
+    case election_cause::entry_skipped:
+        return "an operator recovered the group from an entry that could not be applied";
     case election_cause::leader_unfit:
         return "the previous leader could no longer apply commands";
     }

@@ -18,7 +18,8 @@ enum class election_cause : std::uint8_t {
     priority = 7,
     leader_removed = 8,
     recovery = 9,
-    leader_unfit = 10, ///< the previous leader could no longer apply entries
+    leader_unfit = 10,  ///< the previous leader could no longer apply entries
+    entry_skipped = 11, ///< a recovery that skips the earlier entries which cannot be applied
 };
 
 /// Returns a clause such as "the previous leader stopped answering".

@@ -32,7 +32,7 @@ void consensus::receive(net::monotonic_time now, const message& from, const vote
         set_leader({}); // the leader is campaigning, so it has stepped down
         timer_.hurry(now);
     }
-    const bool is_refused = !request.is_transfer && is_bound(now);
+    const bool is_refused = !(request.is_transfer && is_member) && is_bound(now);
     if (is_refused && !request.is_pre_vote) {
         return; // without adopting the term, which would depose the leader
     }
@@ -66,7 +66,7 @@ void consensus::receive(net::monotonic_time now, const message& from, const vote
         return;
     }
     const raft::role asked_as = reply.is_pre_vote ? raft::role::pre_candidate : raft::role::candidate;
-    if (from.term != expected || role_ != asked_as) {
+    if (from.term != expected || role_ != asked_as || !log_.members().has(from.from)) {
         return;
     }
     if (std::ranges::find(votes_, from.from, &received_vote::from) == votes_.end()) {
@@ -124,13 +124,13 @@ void consensus::campaign(net::monotonic_time now) {
     check();
 }
 
-void consensus::recover(net::monotonic_time now, std::uint64_t founding) {
+void consensus::recover(net::monotonic_time now, std::uint64_t founding, election_cause cause) {
     follow(now, vote().term.next(), {});
     configuration alone;
     alone.founding = founding;
     alone.voters = {member{self()}};
     log_.append({vote().term, log_.last_time(), entry_kind::configuration, alone.encoded()});
-    cause_ = election_cause::recovery;
+    cause_ = cause;
     start_election(now, false);
     check();
 }
@@ -174,6 +174,7 @@ void consensus::ask_for_votes(net::monotonic_time now, term wanted, bool is_tran
 
 void consensus::lead(net::monotonic_time now) {
     role_ = raft::role::leader;
+    contradicted_.reset();
     set_leader(self());
     leading_.emplace(log_, options_, out_, cause_, now);
 }

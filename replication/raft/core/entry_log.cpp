@@ -7,7 +7,7 @@
 
 namespace phoenix::replication::raft {
 
-entry_log::entry_log(snapshot_point snapshot, std::vector<entry> entries)
+entry_log::entry_log(snapshot_point snapshot, std::vector<entry> entries, log_index once_committed)
     : base_(snapshot.index), base_term_(snapshot.term), snapshot_(std::move(snapshot)) {
     configurations_.push_back({snapshot_.index, snapshot_.members});
     written_ = durable_ = committed_ = applied_ = base_;
@@ -15,6 +15,7 @@ entry_log::entry_log(snapshot_point snapshot, std::vector<entry> entries)
         append(std::move(each));
     }
     written_ = durable_ = last();
+    once_committed_ = std::min(once_committed, last());
 }
 
 std::optional<term> entry_log::term_at(log_index index) const noexcept {
@@ -25,6 +26,28 @@ std::optional<term> entry_log::term_at(log_index index) const noexcept {
         return term();
     }
     return base_ < index && index <= last() ? std::optional(at(index).term) : std::nullopt;
+}
+
+std::optional<std::chrono::microseconds> entry_log::time_at(log_index index) const noexcept {
+    if (index == snapshot_.index) {
+        return snapshot_.time;
+    }
+    return base_ < index && index <= last() ? std::optional(at(index).time) : std::nullopt;
+}
+
+std::uint16_t entry_log::fingerprint(log_index index) const noexcept {
+    const std::optional<std::chrono::microseconds> time = time_at(index);
+    if (!time) {
+        return 0;
+    }
+    return static_cast<std::uint16_t>(1 + (index.value + static_cast<std::uint64_t>(time->count())) % 0xFFFF);
+}
+
+bool entry_log::rules_out(log_index index, term its_term, log_index certain) const noexcept {
+    if (index < base_) {
+        return its_term > base_term_;
+    }
+    return index <= certain ? its_term != term_at(index) : its_term < term_at(certain);
 }
 
 log_index entry_log::last_within(log_index from, term limit) const noexcept {
@@ -164,6 +187,7 @@ void entry_log::install(snapshot_point point) {
     configurations_.insert(configurations_.begin(), {point.index, point.members});
     if (!continues) {
         limit_written(point.index);
+        once_committed_ = {};
     }
     base_ = committed_ = applied_ = point.index;
     base_term_ = point.term;

@@ -14,6 +14,7 @@
 #include <phoenix/replication/raft/core/entry.hpp>
 #include <phoenix/replication/raft/core/ids.hpp>
 
+#include <algorithm>
 #include <cstddef>
 #include <cstdint>
 #include <deque>
@@ -43,8 +44,9 @@ struct index_range {
 
 class entry_log {
 public:
-    /// `entries` follow the snapshot without a gap, and are durable.
-    entry_log(snapshot_point snapshot, std::vector<entry> entries);
+    /// `entries` follow the snapshot without a gap, and are durable. An earlier process knew that those up to
+    /// `once_committed` were committed.
+    entry_log(snapshot_point snapshot, std::vector<entry> entries, log_index once_committed = {});
 
     /// The index before the first entry in memory. Its entry is gone, but its term is known.
     [[nodiscard]] log_index base() const noexcept { return base_; }
@@ -80,6 +82,17 @@ public:
     /// Returns the term of the entry at `index`; nullopt if the log does not know it.
     [[nodiscard]] std::optional<term> term_at(log_index index) const noexcept;
 
+    /// Returns the time of the entry at `index`; nullopt if the log does not know it.
+    [[nodiscard]] std::optional<std::chrono::microseconds> time_at(log_index index) const noexcept;
+
+    /// Returns a digest of an entry's index and time; 0 if the log does not know the time. Index and term alone do not
+    /// identify an entry if a voter's disk was rolled back, since a term can then have a second leader.
+    [[nodiscard]] std::uint16_t fingerprint(log_index index) const noexcept;
+
+    /// True if a log with an entry of `its_term` at `index` cannot contain this log's entries up to `certain`.
+    /// Precondition: `base() <= certain <= last()`.
+    [[nodiscard]] bool rules_out(log_index index, term its_term, log_index certain) const noexcept;
+
     /// Returns the last index at or before `from` whose term is at most `limit`. The result may be before base().
     [[nodiscard]] log_index last_within(log_index from, term limit) const noexcept;
 
@@ -99,6 +112,9 @@ public:
     [[nodiscard]] log_index durable() const noexcept { return durable_; }
 
     [[nodiscard]] log_index committed() const noexcept { return committed_; }
+
+    /// Like committed(), but includes the commits that earlier processes have recorded.
+    [[nodiscard]] log_index ever_committed() const noexcept { return std::max(committed_, once_committed_); }
 
     /// The last entry that take_applicable() has returned, or that was part of an installed snapshot.
     [[nodiscard]] log_index applied() const noexcept { return applied_; }
@@ -191,6 +207,8 @@ private:
     log_index durable_;
     log_index committed_;
     log_index applied_;
+    /// At most last().
+    log_index once_committed_;
     std::deque<pending_write> writes_;
     std::size_t uncommitted_bytes_ = 0;
 };

@@ -45,7 +45,9 @@ void leadership::refuse(const member_id& to, std::uint64_t id, refusal why) {
 
 void leadership::propose(net::monotonic_time now, const member_id& from, const proposal& offered) {
     wake(now);
-    if (transfer_) {
+    if (from != out_.self() && !log_.members().has(from)) {
+        refuse(from, offered.id, refusal::no_leader);
+    } else if (transfer_) {
         refuse(from, offered.id, refusal::transferring);
     } else if (log_.uncommitted_bytes() >= options_.uncommitted_bytes_max) {
         refuse(from, offered.id, refusal::too_much);
@@ -297,6 +299,7 @@ append_request leadership::request_after(const replica_progress& to, log_index p
     made.round = round;
     made.previous = previous;
     made.previous_term = *log_.term_at(previous);
+    made.fingerprint = log_.fingerprint(previous);
     made.committed = log_.committed();
     return made;
 }

@@ -68,6 +68,14 @@ void leadership::change(net::monotonic_time now, const member_id& from, const ch
         refuse(from, request.id, *why);
         return;
     }
+    // Voters that do not exist would stop the group for good, so other members can only promote learners.
+    const auto is_known = [&](const member& each) {
+        return present.has(each.id);
+    };
+    if (from != out_.self() && (!present.has(from) || !std::ranges::all_of(wanted.voters, is_known))) {
+        refuse(from, request.id, refusal::invalid_members);
+        return;
+    }
     const bool has_same_voters =
         std::ranges::equal(wanted.voters, present.voters, {}, &member::id, &member::id);
     wanted.founding = present.founding;

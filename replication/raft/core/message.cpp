@@ -16,6 +16,8 @@ std::string_view to_text(refusal why) noexcept {
         return "another change of members is pending";
     case refusal::invalid_members:
         return "invalid members";
+    case refusal::invalid_command:
+        return "the leader considers the command invalid: see its log";
     case refusal::no_new_quorum:
         return "a majority of the remaining voters does not answer";
     }

@@ -47,6 +47,11 @@ struct append_request {
     /// True if no heartbeats follow until the group has work again. Until then, only a lost connection shows that a
     /// node has failed.
     bool is_last = false;
+    /// entry_log::fingerprint() of `previous`; 0 if it is unknown.
+    std::uint16_t fingerprint = 0;
+
+    /// False for a heartbeat that says nothing about the leader's log.
+    [[nodiscard]] bool names_entry() const noexcept { return previous != log_index() || !entries.empty(); }
 };
 
 /// Answers an `append_request`. A follower also sends it unasked, with round 0, to restart an idle leader's heartbeats.
@@ -100,6 +105,7 @@ enum class refusal : std::uint8_t {
     change_pending,  ///< another membership change is in progress, or the leader is too new for one
     invalid_members, ///< the requested configuration is invalid
     no_new_quorum,   ///< too few of the new voters answer, so the change would stop the group
+    invalid_command, ///< the leader's state_machine::validate() has refused the command
 };
 
 [[nodiscard]] std::string_view to_text(refusal why) noexcept;

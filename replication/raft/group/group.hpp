@@ -47,7 +47,8 @@ public:
     // --- Writing.
 
     /// Proposes a command, and waits until this node has applied it. The command is applied at most once, even if the
-    /// leader fails meanwhile. A cancelled command may still be applied.
+    /// leader fails meanwhile. A cancelled command may still be applied. A command that fails
+    /// state_machine::validate() is rejected.
     [[nodiscard]] net::task<outcome> propose(std::vector<std::byte> command,
                                              net::nanoseconds timeout = default_timeout);
 
@@ -104,12 +105,18 @@ public:
 
     /// Replaces the file `to` with a backup of all commands that were committed before the call. Also throws the
     /// errors of net::file. A call that fails or is cancelled leaves no unfinished file.
+    ///
+    /// If this node cannot apply an entry (group_status::failure), the backup holds the state before that entry, and a
+    /// warning is logged. Prefer a member that has not failed.
     [[nodiscard]] net::task<> backup(std::string to);
 
     /// Lets this node continue alone after a majority of the voters has been lost for good. Any command that is missing
     /// from this node's log is discarded, so do this on the survivor with the highest `group_status::last_term`; break
     /// ties by the highest `last`. Refused while this node can reach a majority. Add other nodes afterwards; former
     /// members first need discard(), or empty directories.
+    ///
+    /// Also recovers a group whose members cannot apply an entry; call it on the leader in that case. The node skips
+    /// and logs each entry of its present log that fails, and applies the others.
     void recover();
 
     /// Deletes this node's data of the group, so that the node can found or join another group of the same name. The

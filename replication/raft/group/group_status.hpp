@@ -78,6 +78,10 @@ struct group_status {
 
     /// The reason why this node applies no further entries; empty if all is well.
     std::string failure;
+    /// Empty unless a leader contradicts entries that this node has committed, or has done so in any of the node's
+    /// groups. The alarm lasts until the operator removes the copy of these entries that the text names. Without a
+    /// directory, it lasts until the process ends.
+    std::string alarm;
     /// The latest events that this process has applied, oldest first.
     std::vector<group_event> events;
     group_counters counters;

@@ -100,9 +100,12 @@ void lease_table::restore(crdt::byte_reader& in) {
     *this = {};
     last_id_ = in.read_varint();
     for (std::size_t left = in.read_count(4, "leases"); left > 0; --left) {
-        const lease_id id{in.read_varint()};
+        const lease_id id{in.read_varint(last_id_, "the id of a lease")};
+        if (leases_.contains(id)) {
+            in.fail("each lease once");
+        }
         lease& made = leases_[id];
-        made.length = microseconds(in.read_varint());
+        made.length = microseconds(in.read_varint(microseconds::max().count() / 2, "the length of a lease"));
         made.end = microseconds(in.read_varint());
         ends_.emplace(made.end, id);
         for (std::size_t keys = in.read_count(2, "keys"); keys > 0; --keys) {

@@ -25,8 +25,9 @@ namespace {
 }
 
 /// Reads the directory, and sets the id of this member. Sets the data aside and takes a new id if the data is damaged,
-/// or if `doubt` (a reason to distrust the data) is not empty.
-[[nodiscard]] net::task<directory_content> open_directory(service_context* with, std::string doubt) {
+/// or if `doubt` (a reason to distrust the data) is not empty. The old files then get the prefix `aside`.
+[[nodiscard]] net::task<directory_content> open_directory(service_context* with, std::string doubt,
+                                                          std::string_view aside) {
     const std::string& folder = with->options.directory;
     std::optional<std::uint64_t> disk = co_await read_disk_id(folder);
     directory_content content;
@@ -50,11 +51,13 @@ namespace {
         with->loop.log(net::log_level::error, raft_component, "raft_data_damaged",
                        "the Raft data of this node cannot be trusted, so the groups get their data from the "
                        "other members. The files in " +
-                           folder + " are renamed to damaged-*. The reason: " + doubt,
+                           folder + " are renamed to " + std::string(aside) + "*. The reason: " + doubt,
                        {{"reason", doubt}});
-        co_await set_aside(folder, *disk % 1'000'000);
+        co_await set_aside(folder, aside, *disk % 1'000'000);
         content = co_await read_directory(folder);
     }
+    const bool has_copy = co_await has_contradicted_files(folder);
+    with->was_contradicted = has_copy;
     with->self.disk = *disk;
     with->has_damaged_files = content.has_damaged_files;
     co_return content;
@@ -117,6 +120,10 @@ net::task<> raft_service::run() {
 }
 
 net::task<std::string> raft_service::run_as_member(std::string doubt) {
+    const bool is_overruled = !doubt.empty() && std::ranges::any_of(groups_, [](const auto& each) {
+        return each.second->is_overruled;
+    });
+    context_->was_contradicted = context_->was_contradicted || is_overruled;
     std::optional<directory_content> content;
     if (!context_->options.directory.empty()) {
         for (const auto& [id, each] : groups_) {
@@ -124,7 +131,8 @@ net::task<std::string> raft_service::run_as_member(std::string doubt) {
                 co_await mark_discarded(context_->options.directory, id);
             }
         }
-        content = co_await open_directory(context_.get(), doubt);
+        const std::string_view aside = is_overruled ? contradicted_prefix : damaged_prefix;
+        content = co_await open_directory(context_.get(), doubt, aside);
     } else {
         context_->self.disk = new_disk_id(context_->loop);
         if (!doubt.empty()) {
@@ -134,6 +142,10 @@ net::task<std::string> raft_service::run_as_member(std::string doubt) {
                                    doubt,
                                {{"reason", doubt}});
         }
+    }
+    if (context_->was_contradicted) {
+        context_->loop.log(net::log_level::error, raft_component, "raft_entries_lost",
+                           context_->describe_loss(), {{"node", context_->self.node}});
     }
     group_runner runner(*context_, groups_, std::move(content));
     runner_ = &runner;

@@ -45,8 +45,14 @@ public:
     virtual ~state_machine() = default;
 
     /// Applies a committed command, and returns its result for the caller of propose(). If this throws, the node
-    /// applies no further commands of the group, so report an invalid command in the result instead.
+    /// applies no further commands of the group, so report an invalid command in the result instead. Changes made
+    /// before the exception remain in the state that group::backup() and group::recover() use.
     [[nodiscard]] virtual std::vector<std::byte> apply(const command& next) = 0;
+
+    /// Throws a std::exception if `data` is not a well-formed command. The proposal is then rejected, and never enters
+    /// the log. The proposer, the leader and the followers call this, so the verdict must not depend on the state. A
+    /// command that a majority has accepted reaches apply() even if this node would have refused it.
+    virtual void validate(std::span<const std::byte> /*data*/) const {}
 
     /// Writes the state, except for the data of stream_parts(). Equal states must write equal bytes.
     virtual void snapshot(crdt::byte_writer& out) const = 0;

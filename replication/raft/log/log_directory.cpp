@@ -17,7 +17,6 @@ namespace phoenix::replication::raft {
 namespace {
 
 constexpr std::string_view checkpoint_name = "checkpoint";
-constexpr std::string_view damaged_prefix = "damaged-";
 
 [[nodiscard]] std::string checkpoint_path(const std::string& folder) {
     return folder + "/" + std::string(checkpoint_name);
@@ -131,8 +130,8 @@ net::task<> mark_discarded(std::string folder, std::uint64_t group) {
     co_await file.commit(path);
 }
 
-net::task<> set_aside(std::string folder, std::uint64_t number) {
-    const std::string prefix = folder + "/" + std::string(damaged_prefix) + std::to_string(number) + "-";
+net::task<> set_aside(std::string folder, std::string_view reason, std::uint64_t number) {
+    const std::string prefix = folder + "/" + std::string(reason) + std::to_string(number) + "-";
     const std::vector<std::string> names = co_await net::list_directory(folder);
     for (const std::string& name : names) {
         if (is_segment_name(name) || group_file::parse(name) || name == checkpoint_name) {
@@ -140,6 +139,12 @@ net::task<> set_aside(std::string folder, std::uint64_t number) {
         }
     }
     co_await net::sync_directory(std::move(folder));
+}
+
+net::task<bool> has_contradicted_files(std::string folder) {
+    const std::vector<std::string> names = co_await net::list_directory(std::move(folder));
+    co_return std::ranges::any_of(
+        names, [](const std::string& name) { return name.starts_with(contradicted_prefix); });
 }
 
 } // namespace phoenix::replication::raft

@@ -6,6 +6,7 @@
 //   checkpoint       the number of the first record in that log that is still needed
 //   snapshot-GROUP, entries-GROUP-INDEX, incoming-GROUP-INDEX      the files of each group (group_file.hpp)
 //   discarded-GROUP  exists while the data of a group is being removed
+//   damaged-*, contradicted-*      the files of earlier members, kept for the operator (set_aside())
 #pragma once
 
 #include <phoenix/net/task.hpp>
@@ -16,6 +17,7 @@
 #include <cstdint>
 #include <map>
 #include <string>
+#include <string_view>
 #include <system_error>
 #include <vector>
 
@@ -23,6 +25,10 @@ namespace phoenix::replication::raft {
 
 /// The kind of every record that holds a log_record, in the write-ahead log and in the entries-* files.
 inline constexpr record_kind log_record_kind{1};
+
+/// The prefixes of files that were set aside: because of damage, or because the group has lost entries that they hold.
+inline constexpr std::string_view damaged_prefix = "damaged-";
+inline constexpr std::string_view contradicted_prefix = "contradicted-";
 
 struct directory_content {
     std::map<std::uint64_t, saved_state> groups;
@@ -32,7 +38,7 @@ struct directory_content {
     /// The size of the records from the last checkpoint on.
     std::uint64_t journal_bytes = 0;
     bool has_checkpoint = false;
-    /// True if the directory has files that set_aside() has renamed.
+    /// True if the directory has files with `damaged_prefix`.
     bool has_damaged_files = false;
 };
 
@@ -50,7 +56,11 @@ struct directory_content {
 /// removal. Do not call this while a shared_log uses the directory.
 [[nodiscard]] net::task<> mark_discarded(std::string folder, std::uint64_t group);
 
-/// Renames all data files to "damaged-NUMBER-NAME", so that a new member can use the directory.
-[[nodiscard]] net::task<> set_aside(std::string folder, std::uint64_t number);
+/// Renames all data files to "REASON-NUMBER-NAME", so that a new member can use the directory. `reason` is one of the
+/// prefixes above.
+[[nodiscard]] net::task<> set_aside(std::string folder, std::string_view reason, std::uint64_t number);
+
+/// Returns true if the directory has files with `contradicted_prefix`. Throws the errors of net::list_directory().
+[[nodiscard]] net::task<bool> has_contradicted_files(std::string folder);
 
 } // namespace phoenix::replication::raft

@@ -1,9 +1,13 @@
 #include <phoenix/replication/raft/log/log_record.hpp>
 
 #include <phoenix/replication/core/error.hpp>
+#include <phoenix/replication/core/number_max.hpp>
+#include <phoenix/replication/raft/core/input_checks.hpp>
 
+#include <algorithm>
 #include <chrono>
 #include <string>
+#include <system_error>
 
 namespace phoenix::replication::raft {
 
@@ -12,6 +16,7 @@ namespace {
 // The bits of the byte that follows the group id in a record.
 constexpr std::uint8_t has_vote = 1;
 constexpr std::uint8_t has_snapshot = 2;
+constexpr std::uint8_t has_commit = 4;
 
 [[nodiscard]] log_record read_head(crdt::byte_reader& in) {
     log_record head{in.read_fixed64()};
@@ -24,6 +29,9 @@ constexpr std::uint8_t has_snapshot = 2;
     }
     if ((flags & has_snapshot) != 0) {
         head.snapshot = read_point(in);
+    }
+    if ((flags & has_commit) != 0) {
+        head.committed = log_index(in.read_varint());
     }
     head.previous = log_index(in.read_varint());
     head.previous_term = term(in.read_varint());
@@ -60,12 +68,24 @@ void take_checkpoint(saved_state& log, const log_record& head) {
     }
 }
 
+void check_saved(const saved_state& log) {
+    expect_between("a term", 0, number_max, log.vote.term.value);
+    term previous_term = log.snapshot.term;
+    std::chrono::microseconds previous_time = log.snapshot.time;
+    for (const entry& each : log.entries) {
+        check_entry(each, previous_term, previous_time, std::max(log.vote.term, log.snapshot.term));
+        previous_term = each.term;
+        previous_time = each.time;
+    }
+}
+
 } // namespace
 
 crdt::byte_writer log_record::begin() const {
     crdt::byte_writer out;
     out.write_fixed64(group);
-    out.write_byte(static_cast<std::uint8_t>((vote ? has_vote : 0) | (snapshot ? has_snapshot : 0)));
+    out.write_byte(static_cast<std::uint8_t>((vote ? has_vote : 0) | (snapshot ? has_snapshot : 0) |
+                                             (committed != log_index() ? has_commit : 0)));
     if (vote) {
         out.write_varint(vote->term.value);
         out.write_varint(vote->voted_for.node);
@@ -74,6 +94,9 @@ crdt::byte_writer log_record::begin() const {
     if (snapshot) {
         write_point(out, *snapshot);
     }
+    if (committed != log_index()) {
+        out.write_varint(committed.value);
+    }
     out.write_varint(previous.value);
     out.write_varint(previous_term.value);
     return out;
@@ -81,7 +104,8 @@ crdt::byte_writer log_record::begin() const {
 
 std::vector<std::byte> log_record::encode(const entry_log& log, index_range entries) const {
     const log_index before = entries.first.previous();
-    crdt::byte_writer out = log_record{group, vote, snapshot, before, *log.term_at(before)}.begin();
+    crdt::byte_writer out =
+        log_record{group, vote, snapshot, before, *log.term_at(before), committed}.begin();
     for (log_index at = entries.first; at <= entries.last; at = at.next()) {
         write_entry(out, log.at(at));
     }
@@ -109,6 +133,11 @@ snapshot_point read_point(crdt::byte_reader& in) {
     made.term = term(in.read_varint());
     made.time = std::chrono::microseconds(in.read_varint());
     made.members = configuration::read(in);
+    try {
+        check_point(made);
+    } catch (const std::system_error& e) {
+        throw_error(errc::unreadable_data, std::string("reading a snapshot of a Raft group: ") + e.what());
+    }
     return made;
 }
 
@@ -120,6 +149,7 @@ void log_replay::take(std::span<const std::byte> payload) {
         return;
     }
     log.vote = head.vote.value_or(log.vote);
+    log.committed = std::max(log.committed, head.committed);
     if (head.snapshot) {
         take_checkpoint(log, head);
     }
@@ -138,6 +168,18 @@ void log_replay::take(std::span<const std::byte> payload) {
             log.entries.push_back(std::move(next));
         }
     }
+}
+
+std::map<std::uint64_t, saved_state> log_replay::finish() {
+    for (const auto& [group, log] : groups_) {
+        try {
+            check_saved(log);
+        } catch (const std::system_error& e) {
+            throw_error(errc::unreadable_data,
+                        "reading the log of Raft group " + std::to_string(group) + ": " + e.what());
+        }
+    }
+    return std::move(groups_);
 }
 
 } // namespace phoenix::replication::raft

@@ -26,6 +26,8 @@ struct log_record {
     std::optional<snapshot_point> snapshot = {};
     log_index previous = {};
     raft::term previous_term = {};
+    /// The entries up to this one are committed, and are in this record or in earlier ones. 0 says nothing.
+    log_index committed = {};
 
     /// Returns a writer with the start of this record's payload. Append the entries with write_entry().
     [[nodiscard]] crdt::byte_writer begin() const;
@@ -38,7 +40,7 @@ void write_entry(crdt::byte_writer& out, const entry& from);
 
 void write_point(crdt::byte_writer& out, const snapshot_point& from);
 
-/// Throws crdt::decode_error.
+/// Throws crdt::decode_error, and errc::unreadable_data if check_point() fails.
 [[nodiscard]] snapshot_point read_point(crdt::byte_reader& in);
 
 class log_replay {
@@ -58,8 +60,8 @@ public:
     /// on a file that is missing.
     void take(std::span<const std::byte> payload);
 
-    /// Returns the data of each group.
-    [[nodiscard]] std::map<std::uint64_t, saved_state> finish() noexcept { return std::move(groups_); }
+    /// Returns the data of each group. Throws errc::unreadable_data if it fails the checks that apply to messages.
+    [[nodiscard]] std::map<std::uint64_t, saved_state> finish();
 
 private:
     std::set<std::uint64_t> discarded_;

@@ -22,7 +22,8 @@ shared_log::shared_log(net::loop& owner, std::string folder, const log_options& 
     : loop_(owner), folder_(std::move(folder)), options_(how), bytes_since_checkpoint_(before.journal_bytes),
       journal_(owner, folder_, how.journal, {0, node, 0}, std::move(before.journal), std::move(progressed)) {
     for (auto& [group, saved] : before.groups) {
-        groups_[group].recovered.emplace(std::move(saved.snapshot), std::move(saved.entries));
+        groups_[group].recovered.emplace(std::move(saved.snapshot), std::move(saved.entries),
+                                         saved.committed);
         groups_[group].recovered_vote = saved.vote;
     }
     for (const group_file& each : before.files) {
@@ -58,6 +59,7 @@ saved_state shared_log::take(std::uint64_t group) {
         const entry_log& log = *place->second.recovered;
         found.vote = place->second.recovered_vote;
         found.snapshot = log.snapshot();
+        found.committed = log.ever_committed();
         for (log_index at = log.base().next(); at <= log.last(); at = at.next()) {
             found.entries.push_back(log.at(at));
         }
@@ -84,9 +86,10 @@ std::uint64_t shared_log::append_record(std::span<const std::byte> payload) {
     return number;
 }
 
-std::uint64_t shared_log::append(std::uint64_t group, const output& work) {
+std::uint64_t shared_log::append(std::uint64_t group, const output& work, log_index committed) {
     const std::vector<std::byte> payload =
-        log_record{group, work.vote}.encode(groups_.at(group).log(), work.unwritten);
+        log_record{.group = group, .vote = work.vote, .committed = committed}.encode(groups_.at(group).log(),
+                                                                                     work.unwritten);
     bytes_since_checkpoint_ += record_bytes(payload.size());
     if (bytes_since_checkpoint_ >= options_.checkpoint_after_bytes) {
         checkpoint_due_.set();
@@ -98,7 +101,9 @@ void shared_log::append_checkpoint(std::uint64_t group) {
     const group_log& of = groups_.at(group);
     const vote_record& vote = of.member != nullptr ? of.member->vote() : of.recovered_vote;
     const entry_log& log = of.log();
-    append_record(log_record{group, vote, log.snapshot()}.encode(log, {of.filed().next(), log.last()}));
+    const log_record head{
+        .group = group, .vote = vote, .snapshot = log.snapshot(), .committed = log.ever_committed()};
+    append_record(head.encode(log, {of.filed().next(), log.last()}));
 }
 
 // --- Checkpoints.

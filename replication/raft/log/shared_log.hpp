@@ -52,7 +52,8 @@ public:
     void track(std::uint64_t group, const consensus& member);
 
     /// Appends the vote and entries in `work` as one record, starts to make it durable, and returns its number.
-    std::uint64_t append(std::uint64_t group, const output& work);
+    /// See log_record::committed for the last argument.
+    std::uint64_t append(std::uint64_t group, const output& work, log_index committed = {});
 
     /// Appends a checkpoint record for one group. Call it after the group was founded, or has installed a snapshot.
     void append_checkpoint(std::uint64_t group);

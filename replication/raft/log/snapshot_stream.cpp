@@ -62,7 +62,8 @@ std::vector<std::byte> snapshot_encoder::next_of_state() {
 
 std::optional<std::span<const std::byte>> snapshot_decoder::take(std::span<const std::byte> bytes) {
     const record next = open_record(bytes, number_);
-    if (is_complete_ || (next.kind == point_record) != (number_ == 0)) {
+    if (is_complete_ || (next.kind == point_record) != (number_ == 0) || next.kind < point_record ||
+        next.kind > hash_record || (next.kind == hash_record && !has_whole_part_)) {
         throw_error(errc::unreadable_data, "a snapshot has an unexpected record " + std::to_string(number_));
     }
     ++number_;
@@ -77,6 +78,12 @@ std::optional<std::span<const std::byte>> snapshot_decoder::take(std::span<const
         }
         is_complete_ = true;
         return std::nullopt;
+    }
+    const bool begins_state = number_ == 2;
+    if (begins_state && (log_index(in.read_varint()) != point_.index ||
+                         std::chrono::microseconds(in.read_varint()) != point_.time)) {
+        throw_error(errc::unreadable_data, "expected a snapshot with the state at entry " +
+                                               std::to_string(point_.index.value) + ", found another state");
     }
     if (has_whole_part_) {
         part_.clear();

@@ -6,7 +6,7 @@
 //
 // The first record holds the position in the log, and the last one a hash of the state. Each part of the state takes
 // one or more records of at most 64 KiB. All members produce identical records for the same entry, so another member
-// can resume an interrupted transfer.
+// can resume an interrupted transfer. The state begins with the index and the time of its last entry, as varints.
 #pragma once
 
 #include <phoenix/net/task.hpp>

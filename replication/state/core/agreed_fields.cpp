@@ -1,8 +1,11 @@
 #include <phoenix/replication/state/core/agreed_fields.hpp>
 
 #include <phoenix/config.hpp>
+#include <phoenix/replication/core/number_max.hpp>
 
 #include <algorithm>
+#include <tuple>
+#include <variant>
 
 namespace phoenix::replication::state::detail {
 
@@ -38,6 +41,49 @@ void queue_for_turn(agreed_field& field, std::uint64_t node, std::chrono::micros
     if (std::ranges::find(field.turns, node) == field.turns.end()) {
         field.turns.push_back(node);
     }
+}
+
+using any_field_command = std::variant<write_command, move_command, confirm_command>;
+
+[[nodiscard]] any_field_command read_field_command(crdt::byte_reader& in) {
+    const auto kind = crdt::read_value<field_command>(in);
+    const std::string_view key = in.read_string();
+    // The elements of a braced list are evaluated in order.
+    switch (kind) {
+    case field_command::write:
+        return write_command{key,
+                             in.read_varint(),
+                             tier_epoch::read(in),
+                             in.read_varint(),
+                             in.read_varint(number_max, "a TTL"),
+                             in.read_fixed64(),
+                             read_blob(in),
+                             crdt::timestamp::read(in),
+                             crdt::read_value<bool>(in)};
+    case field_command::move:
+        return move_command{
+            key, tier_epoch::read(in),
+            static_cast<tier>(in.read_varint(static_cast<std::uint64_t>(tier::consensus), "a tier")),
+            crdt::read_value<std::vector<std::uint64_t>>(in)};
+    case field_command::confirm:
+        return confirm_command{key, in.read_varint(), in.read_varint()};
+    }
+    in.fail("a write, a move or a confirmation of field " + std::string(key));
+}
+
+/// The result points into `data`. Throws crdt::decode_error.
+[[nodiscard]] any_field_command decode_field_command(std::span<const std::byte> data) {
+    crdt::byte_reader in(data);
+    any_field_command command = read_field_command(in);
+    if (const auto* const write = std::get_if<write_command>(&command);
+        write != nullptr && std::max(write->epoch.number, write->stamp.wall_us) > number_max) {
+        in.fail("an epoch and a timestamp of at most 2^62 for field " + std::string(write->key));
+    }
+    if (const auto* const move = std::get_if<move_command>(&command);
+        move != nullptr && (move->from.number >= number_max || !std::ranges::is_sorted(move->members))) {
+        in.fail("an epoch below 2^62 and ascending members for field " + std::string(move->key));
+    }
+    return command;
 }
 
 } // namespace
@@ -125,26 +171,19 @@ std::vector<std::byte> agreed_fields::apply(const raft::command& next) {
     return found == verdict::accepted ? std::vector<std::byte>() : std::vector{static_cast<std::byte>(found)};
 }
 
+void agreed_fields::validate(std::span<const std::byte> data) const {
+    std::ignore = decode_field_command(data);
+}
+
 verdict agreed_fields::execute(const raft::command& next) {
-    crdt::byte_reader in(next.data);
-    const auto kind = crdt::read_value<field_command>(in);
-    const std::string_view key = in.read_string();
-    // The elements of a braced list are evaluated in order.
-    switch (kind) {
-    case field_command::write:
-        return write({key, in.read_varint(), tier_epoch::read(in), in.read_varint(), in.read_varint(),
-                      in.read_fixed64(), read_blob(in), crdt::timestamp::read(in),
-                      crdt::read_value<bool>(in)},
-                     next);
-    case field_command::move:
-        return move({key, tier_epoch::read(in),
-                     static_cast<tier>(in.read_varint(static_cast<std::uint64_t>(tier::consensus), "a tier")),
-                     crdt::read_value<std::vector<std::uint64_t>>(in)},
-                    next);
-    case field_command::confirm:
-        return confirm({key, in.read_varint(), in.read_varint()});
+    const any_field_command command = decode_field_command(next.data);
+    if (const auto* const written = std::get_if<write_command>(&command)) {
+        return write(*written, next);
     }
-    return verdict::invalid;
+    if (const auto* const moved = std::get_if<move_command>(&command)) {
+        return move(*moved, next);
+    }
+    return confirm(std::get<confirm_command>(command));
 }
 
 verdict agreed_fields::write(const write_command& command, const raft::command& entry) {

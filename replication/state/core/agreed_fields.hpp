@@ -121,6 +121,7 @@ public:
     [[nodiscard]] const std::set<std::string, std::less<>>& moving() const noexcept { return moving_; }
 
     [[nodiscard]] std::vector<std::byte> apply(const raft::command& next) override;
+    void validate(std::span<const std::byte> data) const override;
     void pass_time(std::chrono::microseconds now) override;
     [[nodiscard]] std::optional<std::chrono::microseconds> next_deadline() const override;
 

@@ -5,6 +5,7 @@
 #include <phoenix/replication/membership/list_rules.hpp>
 #include <phoenix/replication/raft/group/raft_service.hpp>
 
+#include "../raft/frame_forger.hpp"
 #include "member_lab.hpp"
 
 #include <boost/test/unit_test.hpp>
@@ -475,6 +476,31 @@ BOOST_AUTO_TEST_CASE(the_failure_detector_watches_the_members_of_an_agreed_list)
     here.all.isolate(*here[2].machine);
     here.all.run_for(2s);
     BOOST_TEST(here[1].self->is_suspected(2));
+}
+
+BOOST_AUTO_TEST_CASE(impossible_lists_and_requests_end_the_link_and_are_not_adopted) {
+    raft::testing::frame_forger forger;
+    lab here;
+    here.add(disk);
+    here.add(memory, &here[1]).own_protocol = &forger;
+    here.restart(here[2]);
+    here.all.run_for(5s);
+    codec::agreed_list altered{.founding = 7, .group = 7, .number = 1, .rows = {{.node = 2, .revision = 1}}};
+    altered.checksum = codec::checksum_of(altered);
+    ++altered.rows.front().node;
+    codec::agreed_list last = altered;
+    last.number = std::uint64_t{1} << 62;
+    last.checksum = codec::checksum_of(last);
+    for (const codec::frame& each :
+         {codec::encode(altered), codec::encode(last), codec::encode(codec::list_status{0, 1}),
+          codec::encode(codec::list_request{7, {.node = 3, .revision = 1}})}) {
+        const std::uint64_t before = forger.links_lost;
+        forger.send(1, each);
+        here.all.run_for(15s);
+        BOOST_TEST(forger.links_lost > before);
+    }
+    BOOST_TEST(here.finish(here[1], here[1].members->found()).is_committed());
+    BOOST_TEST(here[1].listed() == (ids{1, 2}));
 }
 
 BOOST_AUTO_TEST_CASE(a_delayed_request_undoes_no_later_change) {

@@ -3,6 +3,7 @@
 #include <algorithm>
 #include <functional>
 #include <string_view>
+#include <system_error>
 
 namespace phoenix::replication::raft::testing {
 
@@ -189,7 +190,14 @@ void group_lab::deliver(const message& arrived) {
     if (on_message) {
         on_message(arrived);
     }
-    to->core->step(to->now, arrived);
+    try {
+        to->core->step(to->now, arrived);
+    } catch (const std::system_error& e) {
+        fail("node " + std::to_string(to->id.node) + " refused a message: " + e.what());
+    }
+    if (to->core->contradicted()) {
+        fail("a leader contradicts the log of node " + std::to_string(to->id.node));
+    }
 }
 
 void group_lab::deliver(const pending_snapshot& arrived) {

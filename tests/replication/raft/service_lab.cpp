@@ -108,7 +108,7 @@ std::vector<std::byte> bytes_of(std::string_view text) {
 
 std::vector<std::byte> text_list::apply(const command& next) {
     const std::string text = text_in(next.data);
-    if (is_broken) {
+    if (is_broken || text == "poison") {
         throw std::runtime_error("the state machine has a bug");
     }
     if (text == "lease") {
@@ -116,6 +116,12 @@ std::vector<std::byte> text_list::apply(const command& next) {
     }
     list.edit(std::uint64_t{list.size()}) = text;
     return bytes_of(std::to_string(list.size()));
+}
+
+void text_list::validate(std::span<const std::byte> data) const {
+    if (text_in(data) == invalid) {
+        throw std::invalid_argument("expected a drink");
+    }
 }
 
 void text_list::restore(crdt::byte_reader& in) {
@@ -144,6 +150,7 @@ lab_node::process::process(net::loop& here, const lab_node& of)
         groups.push_back(service.open("texts" + std::to_string(groups.size()), each));
     }
     self.add(service);
+    self.add(forger);
 }
 
 bool lab_node::has_said(std::string_view text) const {

@@ -13,6 +13,8 @@
 #include <phoenix/replication/raft/group/raft_service.hpp>
 #include <phoenix/replication/raft/group/snapshot_map.hpp>
 
+#include "frame_forger.hpp"
+
 #include <chrono>
 #include <cstdint>
 #include <deque>
@@ -40,10 +42,11 @@ using disk_image = std::map<std::string, std::vector<std::byte>>;
 [[nodiscard]] std::vector<std::byte> bytes_of(std::string_view text);
 
 /// Appends each command to a list, and returns the new length as text. The command "lease" also acquires a five-second
-/// lease on the key "lock".
+/// lease on the key "lock". The command "poison" passes validate(), but makes apply() throw.
 class text_list final : public state_machine {
 public:
     [[nodiscard]] std::vector<std::byte> apply(const command& next) override;
+    void validate(std::span<const std::byte> data) const override;
 
     void pass_time(std::chrono::microseconds now) override { leases.expire(now); }
 
@@ -65,6 +68,8 @@ public:
     lease_table leases;
     /// If true, apply() throws.
     bool is_broken = false;
+    /// The command that validate() refuses.
+    std::string invalid = "nonsense";
     /// The size of the largest part that restore_part() has received.
     std::size_t largest_part = 0;
 };
@@ -92,6 +97,7 @@ struct lab_node {
         std::deque<text_list> states;
         raft_service service;
         std::vector<raft::group> groups;
+        frame_forger forger;
         node self;
     };
 

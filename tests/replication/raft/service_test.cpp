@@ -1,4 +1,5 @@
 // Tests of proposals, reads, watches and leases in Raft groups. Nodes run with simulated networks and disks.
+#include <phoenix/codec/raft_messages.hpp>
 #include <phoenix/net/connect.hpp>
 #include <phoenix/net/deadline.hpp>
 #include <phoenix/net/listener.hpp>
@@ -264,6 +265,11 @@ BOOST_AUTO_TEST_CASE(clients_can_be_redirected_to_the_leader) {
 BOOST_AUTO_TEST_CASE(trap_unknown_entry_skipped) {
     service_lab here;
     here.write(1, "tea");
+    for (const std::uint64_t id : {2, 3}) {
+        // The leader announces a later release.
+        here.at(1).running->forger.send(id, codec::encode(codec::raft_hello{here.status(1).self.disk, 99}));
+    }
+    here.all.run_for(100ms);
     inject(here, entry_kind(99));
     BOOST_TEST(!here.propose(1, "milk").is_committed());
     here.all.run_for(1s);

@@ -1,4 +1,5 @@
 // Corner cases of fields: full disks, lost replies, moves, the upkeep of the Raft group, and nodes that cannot run.
+#include <phoenix/replication/state/core/agreed_fields.hpp>
 #include <phoenix/replication/telemetry/registry.hpp>
 
 #include "state_lab.hpp"
@@ -146,6 +147,23 @@ BOOST_AUTO_TEST_CASE(a_member_of_the_group_does_not_found_it_again) {
     apply(1, on(1).sequence.set(1));
     BOOST_TEST(error_of([&] { finish(2, found_again(&node(2))); }) == "no error");
     BOOST_TEST(finish(2, on(2).sequence.read()) == 1);
+}
+
+BOOST_AUTO_TEST_CASE(commands_that_would_leave_a_field_unusable_are_invalid) {
+    using state::detail::agreed_fields;
+    using state::detail::move_command;
+    const agreed_fields fields([](std::string_view /*key*/) {});
+    const auto validate = [&](const auto& command) {
+        fields.validate(agreed_fields::encode(command));
+    };
+    BOOST_CHECK_NO_THROW(validate(move_command{"tea", {1}, tier::local, {1, 2}}));
+    BOOST_CHECK_THROW(validate(move_command{"tea", {1}, tier::local, {2, 1}}), crdt::decode_error);
+    BOOST_CHECK_THROW(validate(move_command{"tea", {~std::uint64_t{0}}, tier::local, {1}}),
+                      crdt::decode_error);
+    state::detail::write_command write;
+    BOOST_CHECK_NO_THROW(validate(write));
+    write.ttl = ~std::uint64_t{0};
+    BOOST_CHECK_THROW(validate(write), crdt::decode_error);
 }
 
 BOOST_AUTO_TEST_SUITE_END()

@@ -75,6 +75,14 @@ std::vector<std::byte> encode_fence(const operation_id& settled, bool is_kept) {
     return out.take();
 }
 
+std::pair<operation_id, bool> decode_fence(std::span<const std::byte> data) {
+    crdt::byte_reader in(data);
+    const operation_id settled = read_id(in);
+    const bool is_kept = in.read_varint(1, "a flag") != 0;
+    in.expect_end();
+    return {settled, is_kept};
+}
+
 outcome decode_verdict(const operation_id& settled, std::span<const std::byte> result) {
     crdt::byte_reader in(result);
     const auto kind = static_cast<verdict>(in.read_byte());
@@ -100,7 +108,6 @@ outcome decode_verdict(const operation_id& settled, std::span<const std::byte> r
 std::optional<outcome> applied_state::apply(log_index index, const entry& next) {
     PHOENIX_ASSERT(index == index_.next(), "entries are applied in order, each once", index.value,
                    index_.value);
-    const bool has_operation = next.kind == command_entry || next.kind == fence_entry;
     if (next.kind > entry_kind_max ||
         (next.kind > entry_kind::configuration && next.kind < first_group_kind)) {
         throw_error(errc::unsupported_format,
@@ -108,7 +115,17 @@ std::optional<outcome> applied_state::apply(log_index index, const entry& next) 
                         std::to_string(static_cast<unsigned>(next.kind)) + " is unknown: upgrade this node");
     }
     index_ = index;
-    time_ = next.time;
+    const std::chrono::microseconds time_before = std::exchange(time_, next.time);
+    try {
+        return execute(next);
+    } catch (...) {
+        index_ = index.previous();
+        time_ = time_before;
+        throw;
+    }
+}
+
+std::optional<outcome> applied_state::execute(const entry& next) {
     machine_.pass_time(time_);
     if (next.kind == begin_session_entry || next.kind == end_session_entry) {
         crdt::byte_reader in(next.data.bytes());
@@ -120,6 +137,7 @@ std::optional<outcome> applied_state::apply(log_index index, const entry& next) 
         }
         return std::nullopt;
     }
+    const bool has_operation = next.kind == command_entry || next.kind == fence_entry;
     return has_operation ? apply(next, operation::decode(next.data.bytes())) : std::nullopt;
 }
 
@@ -150,8 +168,13 @@ std::optional<outcome> applied_state::apply(const entry& next, const operation& 
     stored_result& stored = place->second;
     if (is_new) {
         stored.index = index_;
-        stored.bytes =
-            next.kind == fence_entry ? settle(from.data) : machine_.apply({index_, time_, from.data});
+        try {
+            stored.bytes =
+                next.kind == fence_entry ? settle(from.data) : machine_.apply({index_, time_, from.data});
+        } catch (...) {
+            in.results.erase(place);
+            throw;
+        }
     }
     found.index = stored.index;
     found.result = stored.bytes;
@@ -163,9 +186,7 @@ std::optional<outcome> applied_state::apply(const entry& next, const operation& 
 }
 
 std::vector<std::byte> applied_state::settle(std::span<const std::byte> fence) {
-    crdt::byte_reader in(fence);
-    const operation_id which = read_id(in);
-    const bool is_kept = in.read_byte() != 0;
+    const auto [which, is_kept] = decode_fence(fence);
     const auto before = settled_.find(which);
     const auto owner = sessions_.find(which.session);
     const stored_result* found = before != settled_.end() ? &before->second.result : nullptr;
@@ -319,6 +340,9 @@ void applied_state::read(crdt::byte_reader& in) {
         made.settled = log_index(in.read_varint());
         made.result.index = log_index(in.read_varint());
         made.result.bytes = read_bytes(in);
+        if (settled_.contains(which) || settled_order_.contains(made.settled) || made.settled > index_) {
+            in.fail("one verdict for each fence that was applied");
+        }
         keep(which, std::move(made));
     }
     machine_.restore(in);

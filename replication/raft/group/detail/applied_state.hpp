@@ -20,6 +20,7 @@
 #include <memory>
 #include <optional>
 #include <span>
+#include <utility>
 #include <vector>
 
 namespace phoenix::replication::raft {
@@ -55,6 +56,9 @@ struct operation {
 /// Returns the data of a fence for this operation. If `is_kept`, the group remembers the verdict for later fences.
 [[nodiscard]] std::vector<std::byte> encode_fence(const operation_id& settled, bool is_kept = true);
 
+/// Returns the arguments of encode_fence(). Throws crdt::decode_error.
+[[nodiscard]] std::pair<operation_id, bool> decode_fence(std::span<const std::byte> data);
+
 /// Decodes the result of a fence. Returns the outcome of the operation `settled`.
 [[nodiscard]] outcome decode_verdict(const operation_id& settled, std::span<const std::byte> result);
 
@@ -69,8 +73,16 @@ public:
 
     /// Applies an entry. Returns the outcome of its operation; nullopt if the entry belongs to no operation, or if the
     /// process has already received the outcome. Throws errc::unsupported_format if the entry's kind is unknown. After
-    /// that error, the member must not apply any later entry.
+    /// any exception, index() is unchanged, and the entry's operation has no result.
     std::optional<outcome> apply(log_index index, const entry& next);
+
+    /// Moves past an entry that cannot be applied.
+    void skip(log_index index, const entry& next) noexcept {
+        index_ = index;
+        time_ = next.time;
+    }
+
+    [[nodiscard]] const state_machine& machine() const noexcept { return machine_; }
 
     [[nodiscard]] log_index index() const noexcept { return index_; }
 
@@ -114,6 +126,7 @@ private:
     void write(crdt::byte_writer& out) const;
     void read(crdt::byte_reader& in);
     void begin_session(std::uint64_t id);
+    [[nodiscard]] std::optional<outcome> execute(const entry& next);
     [[nodiscard]] std::optional<outcome> apply(const entry& next, const operation& from);
     /// Settles an operation, and returns the encoded verdict.
     [[nodiscard]] std::vector<std::byte> settle(std::span<const std::byte> fence);

@@ -2,6 +2,7 @@
 
 #include <phoenix/replication/core/error.hpp>
 #include <phoenix/replication/core/scope_exit.hpp>
+#include <phoenix/replication/raft/group/detail/entry_checks.hpp>
 #include <phoenix/replication/raft/group/detail/member_changes.hpp>
 
 #include <algorithm>
@@ -21,6 +22,7 @@ group_driver::group_driver(hosted_group& group, shared_log* log, net::scope& wor
     if (log_ != nullptr) {
         log_->track(group_.id(), group_.core());
     }
+    recorded_commit_ = group_.core().log().ever_committed();
     store_.restore_own();
 }
 
@@ -49,8 +51,46 @@ void group_driver::receive(const message& received, std::uint64_t founding) {
                                       "without them",
                                   {{"group", group_.name()}, {"peer", received.from.node}});
     } else if (foundings_ == 0 || own != 0) {
-        group_.step(received);
+        if (screen(received, founding)) {
+            group_.step(received);
+        }
     }
+}
+
+bool group_driver::screen(const message& received, std::uint64_t founding) {
+    const service_context& with = group_.context();
+    const consensus& core = group_.core();
+    const auto* const request = std::get_if<append_request>(&received.body);
+    if (founding == 0 && (request != nullptr || std::holds_alternative<vote_request>(received.body))) {
+        throw_error(errc::protocol_violation, "expected a founding id from a leader or a candidate, found 0");
+    }
+    if (request != nullptr && !request->entries.empty()) {
+        const codec::raft_hello* const greeting = with.links.greeting_of(received.from.node);
+        check_entries(*request, group_.state().machine(), founding,
+                      greeting != nullptr ? entry_kind{greeting->entry_kind_max} : entry_kind_max);
+    }
+    const auto* const offered = std::get_if<proposal>(&received.body);
+    if (offered == nullptr || core.leading() == nullptr || received.term != core.vote().term) {
+        return true;
+    }
+    check_proposal(*offered, received.from, core.log().last().next());
+    if (offered->kind != command_entry) {
+        return true;
+    }
+    const std::string defect =
+        find_defect(group_.state().machine(), operation::decode(offered->data.bytes()).data);
+    if (defect.empty()) {
+        return true;
+    }
+    // The link stays up, since the sender may be a correct node of another release.
+    with.loop.log(net::log_level::warning, raft_component, "raft_proposal_invalid",
+                  "group " + group_.name() + " refuses a proposal of node " +
+                      std::to_string(received.from.node) + ": " + defect,
+                  {{"group", group_.name()}, {"peer", received.from.node}, {"reason", defect}});
+    std::vector<message> answer{
+        {core.self(), received.from, received.term, proposal_refused{offered->id, refusal::invalid_command}}};
+    send(answer);
+    return false;
 }
 
 void group_driver::reset_peer(std::uint64_t node) {
@@ -88,9 +128,24 @@ net::monotonic_time group_driver::run() {
     }
     store_.save_if_due();
     receiver_.drop_if_obsolete();
+    if (now >= record_due_) {
+        record_commit();
+    } else if (log_ != nullptr && group_.core().log().applied() > recorded_commit_) {
+        record_due_ = std::min(record_due_, net::later(now, group_.context().options.group.election_timeout));
+    }
     const bool has_finished_writes =
         !writes_.empty() && (log_ == nullptr || awaited_record() <= log_->durable());
-    return has_finished_writes ? now : group_.next_tick();
+    return has_finished_writes ? now : std::min(group_.next_tick(), record_due_);
+}
+
+void group_driver::record_commit() {
+    record_due_ = net::no_deadline;
+    // Applied entries are both committed and on this node's disk.
+    if (const log_index applied = group_.core().log().applied();
+        log_ != nullptr && applied > recorded_commit_) {
+        recorded_commit_ = applied;
+        log_->append(group_.id(), {}, applied);
+    }
 }
 
 void group_driver::perform(output& work) {
@@ -109,7 +164,9 @@ void group_driver::perform(output& work) {
         sender_.begin(each);
     }
     if (work.write != 0) {
-        const std::uint64_t record = log_ != nullptr ? log_->append(group_.id(), work) : 0;
+        recorded_commit_ = group_.core().log().ever_committed();
+        record_due_ = net::no_deadline;
+        const std::uint64_t record = log_ != nullptr ? log_->append(group_.id(), work, recorded_commit_) : 0;
         writes_.push_back({record, work.write, std::move(work.messages_after)});
     } else if (!work.messages_after.empty()) {
         PHOENIX_ASSERT(!writes_.empty(), "messages wait only for a pending write",

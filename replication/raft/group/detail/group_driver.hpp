@@ -28,7 +28,8 @@ public:
 
     [[nodiscard]] hosted_group& group() const noexcept { return group_; }
 
-    /// Handles a message. `founding` is the sender's `configuration::founding`.
+    /// Handles a message. `founding` is the sender's `configuration::founding`. Throws std::system_error if no
+    /// correct node can have sent the message.
     void receive(const message& received, std::uint64_t founding);
 
     void receive(std::uint64_t node, codec::raft_snapshot part) { receiver_.receive(node, std::move(part)); }
@@ -40,6 +41,9 @@ public:
 
     /// Tells a node again that it has lost durable entries, if so. The node may have missed the first message.
     void repeat_doubts(std::uint64_t node);
+
+    /// Writes the commit index to the log if it has advanced, so that the next process notices a contradiction.
+    void record_commit();
 
     /// Does all work that is due. Returns the time at which run() must be called again.
     [[nodiscard]] net::monotonic_time run();
@@ -64,6 +68,8 @@ private:
     void found(std::shared_ptr<founding_request> request) override;
     [[nodiscard]] net::task<> run_founding(std::shared_ptr<founding_request> request);
 
+    /// Checks the entries of a message (entry_checks.hpp). Returns false if it has refused a proposal.
+    [[nodiscard]] bool screen(const message& received, std::uint64_t founding);
     void perform(output& work);
     void finish_writes();
     void send(std::vector<message>& messages);
@@ -80,6 +86,9 @@ private:
     /// Number of foundings in progress. Meanwhile, messages are ignored: they could make this node join another group.
     unsigned foundings_ = 0;
     net::monotonic_time replacement_due_;
+    /// Each write records the commit index. If no write follows a commit, record_commit() is called at `record_due_`.
+    log_index recorded_commit_;
+    net::monotonic_time record_due_ = net::no_deadline;
     /// For each linked node that belongs to another group of this name, the time at which that is logged again.
     std::map<std::uint64_t, net::monotonic_time> foreign_log_due_;
 };

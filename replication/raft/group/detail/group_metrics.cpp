@@ -21,6 +21,7 @@ void group_metrics::add(const hosted_group& group) {
 
     const group_status status = group.brief_status();
     uncommitted_bytes_ += status.uncommitted_bytes;
+    has_alarm_ = has_alarm_ || !status.alarm.empty();
     bool is_unwell = false;
     if (!status.failure.empty()) {
         ++failed_;
@@ -77,6 +78,9 @@ void group_metrics::finish() {
     groups.add({{"state", "leaderless"}}, leaderless_);
     groups.add({{"state", "failed"}}, failed_);
     groups.add({{"state", "inactive"}}, inactive_);
+    out_.gauge("phoenix_raft_contradicted",
+               "1 if a leader has contradicted entries that this node had committed.")
+        .add(has_alarm_);
     out_.gauge("phoenix_raft_uncommitted_bytes", "Size of the entries that wait to be committed.")
         .add(uncommitted_bytes_);
     auto proposals = out_.counter("phoenix_raft_proposals_total", "Proposals made at this node.");

@@ -35,6 +35,7 @@ private:
     std::size_t unwell_left_;
     group_counters totals_;
     std::size_t uncommitted_bytes_ = 0;
+    bool has_alarm_ = false;
     /// The number of groups in each state.
     std::size_t leading_ = 0;
     std::size_t following_ = 0;

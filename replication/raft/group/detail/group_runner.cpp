@@ -31,6 +31,14 @@ void move_in(std::set<std::pair<Key, std::uint64_t>>& set, std::uint64_t group, 
     }
 }
 
+/// Reports an error in a peer's message. `to` is null if the message is not for a group of this member.
+[[noreturn]] void blame_sender(std::uint64_t node, const std::string& sent, const group_driver* to,
+                               const std::system_error& error) {
+    throw_error(errc::protocol_violation, "reading " + sent + " from node " + std::to_string(node) +
+                                              (to != nullptr ? " for group " + to->group().name() : "") +
+                                              ": " + error.what());
+}
+
 } // namespace
 
 group_runner::group_runner(service_context& with, const group_map& groups,
@@ -74,17 +82,39 @@ net::task<> group_runner::serve(net::scope& children, group_runner* self) {
         throw_error(errc::not_durable, "taking part in Raft groups: " + self->disk_failure());
     }
     co_await self->hand_over();
+    for (auto& [id, each] : self->slots_) {
+        if (self->is_running_) {
+            each.driver->record_commit();
+        }
+    }
     self->stop_groups(self->doubt_.empty() ? "this node is stopping" : self->doubt_);
     co_await self->finish_log();
 }
 
 void group_runner::start_groups(net::scope& children) {
     is_running_ = true;
+    if (log_ && with_.was_contradicted) {
+        children.spawn(watch_contradicted_files());
+    }
     for (const auto& [id, each] : groups_) {
         slots_[id].driver.emplace(*each, log_ ? &*log_ : nullptr, children, incoming_[id],
                                   [this, group = id] { schedule(group); });
     }
     with_.links.announce({with_.self.disk, static_cast<std::uint8_t>(entry_kind_max)});
+}
+
+net::task<> group_runner::watch_contradicted_files() {
+    while (with_.was_contradicted) {
+        co_await net::sleep_for(std::chrono::seconds(5));
+        try {
+            const bool has_files = co_await has_contradicted_files(with_.options.directory);
+            with_.was_contradicted = has_files;
+        } catch (const std::system_error& e) {
+            if (net::is_canceled(e.code())) {
+                throw;
+            }
+        }
+    }
 }
 
 void group_runner::stop_groups(const std::string& why) {
@@ -162,6 +192,7 @@ group_driver* group_runner::find(std::uint64_t group, std::uint64_t to_disk) noe
 }
 
 void group_runner::reset_peer(std::uint64_t node) {
+    doubters_.erase(node);
     for (auto& [id, each] : slots_) {
         each.driver->reset_peer(node);
     }
@@ -175,24 +206,35 @@ void group_runner::receive(std::uint64_t node, const codec::raft_hello& greeting
             each.driver->repeat_doubts(node);
         }
     } else if (greeting.doubted == with_.self.disk) {
-        renew("node " + std::to_string(node) +
-              " has found that this node lacks entries which it had reported as durable");
+        doubters_.insert(node);
     }
 }
 
 void group_runner::receive(std::uint64_t node, const codec::raft_steps& all) {
+    const codec::raft_hello* const greeting = with_.links.greeting_of(node);
     step_reader reader(all);
     for (const codec::raft_step& each : all.steps) {
-        const message next = reader.next(node, with_.self.node);
-        if (group_driver* const to = find(each.group, each.to_disk)) {
-            to->receive(next, each.founding);
+        group_driver* const to = find(each.group, each.to_disk);
+        try {
+            const message next = reader.next(node, with_.self.node);
+            // Steps of the node's previous member can follow the greeting of the new one.
+            if (to != nullptr && (greeting == nullptr || greeting->disk == each.from_disk)) {
+                to->receive(next, each.founding);
+            }
+        } catch (const std::system_error& e) {
+            blame_sender(node, "a Raft step of kind " + std::to_string(static_cast<unsigned>(each.kind)), to,
+                         e);
         }
     }
 }
 
 void group_runner::receive(std::uint64_t node, codec::raft_snapshot part) {
     if (group_driver* const to = find(part.group, part.to_disk)) {
-        to->receive(node, std::move(part));
+        try {
+            to->receive(node, std::move(part));
+        } catch (const std::system_error& e) {
+            blame_sender(node, "a Raft snapshot", to, e);
+        }
     }
 }
 
@@ -241,6 +283,12 @@ void group_runner::run_group(std::uint64_t group) {
         // Until this node rejoins as a new member, clients must not read a state that is known to be wrong.
         hosted.stop_applying(hosted.doubt);
         renew(hosted.doubt);
+    }
+    // A claim of lost entries counts only if it comes from the leader, and this member's log does not refute it.
+    if (const std::uint64_t leader = hosted.core().leader().node;
+        doubters_.contains(leader) && !hosted.core().matches_leader() && doubt_.empty()) {
+        renew("node " + std::to_string(leader) +
+              " has found that this node lacks entries which it had reported as durable");
     }
     if (hosted.is_discarded) {
         stop_requested_.set();

@@ -68,6 +68,8 @@ private:
     void stop_groups(const std::string& why);
     [[nodiscard]] net::task<> hand_over();
     [[nodiscard]] net::task<> finish_log();
+    /// Ends the alarm once the operator has removed the copy of a contradicted log.
+    [[nodiscard]] net::task<> watch_contradicted_files();
     void log_progressed();
     [[nodiscard]] std::string disk_failure() const;
 
@@ -95,6 +97,8 @@ private:
 
     bool is_running_ = false;
     net::event stop_requested_;
+    /// The nodes that claim that this member has lost durable entries.
+    std::set<std::uint64_t> doubters_;
     /// The result of run().
     std::string doubt_;
 };

@@ -4,6 +4,7 @@
 
 #include <algorithm>
 #include <chrono>
+#include <new>
 #include <utility>
 
 namespace phoenix::replication::raft {
@@ -22,6 +23,7 @@ void hosted_group::start(group_host& host, saved_state before) {
     state_.reset();
     failure_.clear();
     doubt.clear();
+    has_failed_entry_ = is_overruled = false;
     is_discarded = false;
     skipped_.clear();
     history_.clear();
@@ -65,9 +67,35 @@ void hosted_group::prepare_stop() {
 // --- Messages.
 
 void hosted_group::step(const message& received) {
-    heard_at_[received.from] = with_.loop.now();
-    core_->step(with_.loop.now(), received);
     wake();
+    core_->step(with_.loop.now(), received);
+    if (core_->log().members().has(received.from)) {
+        heard_at_[received.from] = with_.loop.now();
+    }
+    if (core_->contradicted()) {
+        report_contradiction();
+    }
+}
+
+std::string hosted_group::describe_contradiction() const {
+    const contradiction& found = *core_->contradicted();
+    return "node " + std::to_string(found.leader.node) + " leads term " + std::to_string(found.term.value) +
+           " of group " + name_ + " with a log that contradicts this node's at entry " +
+           std::to_string(found.index.value) + ", although the entries up to " +
+           std::to_string(core_->log().ever_committed().value) + " were committed";
+}
+
+void hosted_group::report_contradiction() {
+    const contradiction& found = *core_->contradicted();
+    if (std::exchange(contradicted_in_, found.term) != found.term) {
+        with_.loop.log(net::log_level::error, raft_component, "raft_log_contradicted",
+                       describe_contradiction() + ". Check whether the disk of a voter was rolled back",
+                       {{"node", with_.self.node}, {"group", name_}, {"peer", found.leader.node}});
+    }
+    if (found.is_confirmed && doubt.empty()) {
+        doubt = describe_contradiction();
+        is_overruled = true;
+    }
 }
 
 void hosted_group::reset_peer(std::uint64_t node) {
@@ -198,13 +226,51 @@ void hosted_group::apply() {
     try {
         const std::uint64_t enough = applied_bytes_ + bytes_a_turn;
         while (state_.index() < log.applied() && applied_bytes_ < enough) {
-            apply(state_.index().next());
+            apply_or_skip(state_.index().next());
         }
     } catch (const std::exception& e) {
-        stop_applying(e.what());
+        has_failed_entry_ = true;
+        stop_applying("after entry " + std::to_string(state_.index().value) + ": " + e.what());
     }
     skipped_.erase(skipped_.begin(), skipped_.upper_bound(log.base()));
     changed_.set();
+}
+
+void hosted_group::apply_or_skip(log_index index) {
+    try {
+        apply(index);
+    } catch (const std::bad_alloc&) {
+        throw;
+    } catch (const std::exception& e) {
+        if (!may_skip(index)) {
+            throw;
+        }
+        state_.skip(index, core_->log().at(index));
+        skipped_.insert(index);
+        with_.loop.log(net::log_level::error, raft_component, "raft_entry_skipped",
+                       "group " + name_ + ": the recovery skips entry " + std::to_string(index.value) + ": " +
+                           e.what(),
+                       {{"node", with_.self.node}, {"group", name_}, {"reason", e.what()}});
+    }
+}
+
+bool hosted_group::may_skip(log_index index) const {
+    // The permission is the cause in the no-op that follows the recovery, so it also holds after a restart.
+    const entry_log& log = core_->log();
+    if (!log.spans_recovery() || index >= log.members_since() || log.members_since() == log.last()) {
+        return false;
+    }
+    const std::span<const std::byte> no_op = log.at(log.members_since().next()).data.bytes();
+    return !no_op.empty() && static_cast<election_cause>(no_op.front()) == election_cause::entry_skipped;
+}
+
+void hosted_group::recover() {
+    const election_cause cause = is_stuck() ? election_cause::entry_skipped : election_cause::recovery;
+    has_failed_entry_ = false;
+    failure_.clear();
+    core_->set_unfit(false);
+    core_->recover(with_.loop.now(), with_.loop.random() | 1, cause);
+    wake();
 }
 
 void hosted_group::apply(log_index index) {
@@ -296,6 +362,11 @@ group_status hosted_group::brief_status() const {
     now.self = with_.self;
     now.is_running = is_running();
     now.failure = failure_;
+    if (is_running() && core_->contradicted()) {
+        now.alarm = describe_contradiction();
+    } else if (with_.was_contradicted) {
+        now.alarm = with_.describe_loss();
+    }
     now.counters = counters;
     if (!is_running()) {
         return now;

@@ -97,6 +97,7 @@ public:
 
     // --- Messages.
 
+    /// Throws like consensus::step().
     void step(const message& received);
 
     /// Reports that messages to and from a node may have been lost.
@@ -136,8 +137,18 @@ public:
     /// The reason why no further entry is applied; empty if all is well.
     [[nodiscard]] const std::string& failure() const noexcept { return failure_; }
 
+    /// True if the only failure is an entry that cannot be applied. The state before that entry is then available.
+    [[nodiscard]] bool is_stuck() const noexcept {
+        return has_failed_entry_ && is_running() && !is_restoring_ && doubt.empty();
+    }
+
+    /// Makes this member the only one. If it is_stuck(), it skips the entries in its log that cannot be applied.
+    void recover();
+
     /// The reason why this member must drop its data and join again; empty if all is well.
     std::string doubt;
+    /// True if `doubt` is a confirmed contradiction.
+    bool is_overruled = false;
     /// See group::prefer_founding().
     std::uint64_t preferred_founding = 0;
     /// True from discard() until the group has started again, without its data.
@@ -181,6 +192,12 @@ private:
     void take_answers();
     void apply();
     void apply(log_index index);
+    void apply_or_skip(log_index index);
+    /// True if the operator has allowed this member to skip the entry.
+    [[nodiscard]] bool may_skip(log_index index) const;
+    /// Logs a new contradiction, and sets `doubt` if it is confirmed. Precondition for both: core().contradicted().
+    void report_contradiction();
+    [[nodiscard]] std::string describe_contradiction() const;
     void log_event(const group_event& event) const;
     void compare(const state_report& next);
     /// The time at which the leader must propose the next `time_entry`; `no_deadline` if nothing can expire.
@@ -216,6 +233,9 @@ private:
     applied_state state_;
     bool is_restoring_ = false;
     std::string failure_;
+    bool has_failed_entry_ = false;
+    /// The term of the last contradiction that was logged.
+    term contradicted_in_;
     std::uint64_t applied_bytes_ = 0;
     /// Commands in the log that had no effect: repeated, settled by a fence, or without a session.
     std::set<log_index> skipped_;

@@ -2,6 +2,7 @@
 #include <phoenix/net/event_timer.hpp>
 #include <phoenix/replication/core/error.hpp>
 #include <phoenix/replication/core/scope_exit.hpp>
+#include <phoenix/replication/raft/group/detail/entry_checks.hpp>
 #include <phoenix/replication/raft/group/detail/hosted_group.hpp>
 #include <phoenix/replication/raft/group/group.hpp>
 
@@ -12,9 +13,13 @@ namespace phoenix::replication::raft {
 
 net::task<outcome> hosted_group::run(entry_kind kind, std::vector<std::byte> data, net::nanoseconds timeout) {
     waiting_operation own(kind, std::move(data), with_.loop.now());
+    const std::string defect =
+        kind == command_entry ? find_defect(state_.machine(), own.data) : std::string();
     if (own.data.size() > command_bytes_max) {
         own.result = own.abandoned("expected a command of at most " + std::to_string(command_bytes_max) +
                                    " bytes, found " + std::to_string(own.data.size()));
+    } else if (!defect.empty()) {
+        own.result = own.abandoned(defect);
     } else if (!failure_.empty()) {
         own.result = own.abandoned(failure_);
     } else {
@@ -119,6 +124,9 @@ std::string hosted_group::diagnose() const {
     }
     if (!members.has(core_->self())) {
         return "this node is not a member of the group";
+    }
+    if (core_->contradicted()) {
+        return describe_contradiction();
     }
     if (is_restoring_) {
         return "this node is restoring a snapshot";

@@ -1,5 +1,6 @@
 #include <phoenix/replication/raft/group/detail/member_changes.hpp>
 
+#include <phoenix/net/sleep.hpp>
 #include <phoenix/replication/core/error.hpp>
 
 #include <algorithm>
@@ -99,6 +100,22 @@ private:
     return {};
 }
 
+/// True if this member leads, and knows that neither a majority nor any linked voter can apply entries.
+[[nodiscard]] bool leads_stuck_group(hosted_group& group) {
+    const leadership* const leading = group.core().leading();
+    if (!group.is_stuck() || leading == nullptr) {
+        return false;
+    }
+    const auto is_unfit = [&](const member_id& id) {
+        const auto peer = std::ranges::find(leading->peers(), id, &replica_progress::id);
+        return peer != leading->peers().end() ? peer->is_unfit : id == group.core().self();
+    };
+    const configuration& members = group.core().log().members();
+    return members.has_quorum(is_unfit) && std::ranges::all_of(members.voters, [&](const member& each) {
+               return is_unfit(each.id) || !group.context().links.reaches(each.id);
+           });
+}
+
 } // namespace
 
 net::task<> found_group(hosted_group* group, std::string backup) {
@@ -128,6 +145,13 @@ net::task<> discard_group(hosted_group* group, net::nanoseconds timeout) {
         }
         return group->is_discarded ? "the groups of this node are still stopping" : "";
     };
+    if (group->is_stuck()) {
+        // wait_while() would report the failure, which ends only when the group starts again.
+        const net::monotonic_time deadline = net::later(group->context().loop.now(), timeout);
+        while (!discarding().empty() && group->context().loop.now() < deadline) {
+            co_await net::sleep_for(group->context().options.group.heartbeat_interval);
+        }
+    }
     co_await group->wait_while(discarding, "discarding", timeout);
 }
 
@@ -180,7 +204,7 @@ void recover_alone(hosted_group& group) {
                        "this node has just started, and may not be linked to the others yet: try again in a "
                        "few seconds");
     }
-    if (!group.failure().empty()) {
+    if (!group.failure().empty() && !group.is_stuck()) {
         refuse_request(group, action, "this node cannot apply commands: " + group.failure());
     }
     const service_context& with = group.context();
@@ -189,21 +213,24 @@ void recover_alone(hosted_group& group) {
     if (find_node(members.all(), with.self.node) == nullptr) {
         refuse_request(group, action, "this node has no data for the group");
     }
-    if (members.has_quorum([&](const member_id& id) { return id == with.self || with.links.reaches(id); })) {
+    if (!leads_stuck_group(group) &&
+        members.has_quorum([&](const member_id& id) { return id == with.self || with.links.reaches(id); })) {
         refuse_request(group, action,
-                       "a majority of the members is linked, so the group can continue by itself");
+                       group.is_stuck()
+                           ? "other members may be able to apply the entry that fails here. If all have "
+                             "failed, recover the group on its leader"
+                           : "a majority of the members is linked, so the group can continue by itself");
     }
     if (const member_id leader = group.core().leader();
         leader && leader != with.self && with.links.reaches(leader)) {
         refuse_request(group, action, "node " + std::to_string(leader.node) + " still leads the group");
     }
-    with.loop.log(
-        net::log_level::warning, raft_component, "raft_recovered",
-        "group " + group.name() +
-            ": this node continues as the only member, at an operator's request: " + group.diagnose(),
-        {{"group", group.name()}});
-    group.core().recover(with.loop.now(), with.loop.random() | 1);
-    group.wake();
+    with.loop.log(net::log_level::warning, raft_component, "raft_recovered",
+                  "group " + group.name() +
+                      ": this node continues as the only member, at an operator's request: " +
+                      (group.is_stuck() ? group.failure() : group.diagnose()),
+                  {{"group", group.name()}});
+    group.recover();
 }
 
 bool replace_lost_member(hosted_group& group) {

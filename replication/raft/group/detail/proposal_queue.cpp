@@ -141,9 +141,15 @@ void proposal_queue::refused(const proposal_refused& which) {
         net::later(loop_.now(), is_busy ? options_.heartbeat_interval : options_.heartbeat_interval / 4);
     if (which.id == proposal_base_) {
         session_due_ = std::min(session_due_, due);
-    } else if (const auto found = waiting_.find(which.id - proposal_base_); found != waiting_.end()) {
-        set_due(*found->second, due);
-        --found->second->copies;
+    } else if (const auto found = waiting_.find(which.id - proposal_base_);
+               found != waiting_.end() && found->second->copies > 0) {
+        waiting_operation& own = *found->second;
+        set_due(own, due);
+        --own.copies;
+        if (which.why == refusal::invalid_command && own.kind == command_entry && !own.result) {
+            own.result = own.abandoned(std::string(to_text(which.why)));
+            own.done.set();
+        }
     }
 }
 

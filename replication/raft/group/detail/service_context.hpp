@@ -14,6 +14,7 @@
 #include <cstdint>
 #include <functional>
 #include <map>
+#include <string>
 #include <utility>
 
 namespace phoenix::replication::raft {
@@ -33,6 +34,19 @@ public:
     peer_links links;
     /// True if the directory has files that were set aside because of damage.
     bool has_damaged_files = false;
+    /// True if this node has left a log that a leader contradicted, until the operator removes the copy of that log.
+    bool was_contradicted = false;
+
+    /// Returns the alarm for `was_contradicted`.
+    [[nodiscard]] std::string describe_loss() const {
+        return "a Raft group has lost entries that this node had committed, probably because a voter's disk "
+               "was "
+               "rolled back. " +
+               (options.directory.empty()
+                    ? "This node has no directory for a copy; restart it to end this alarm"
+                    : "The files " + options.directory +
+                          "/contradicted-* hold a copy; move them away to end this alarm");
+    }
 
     /// Accounts for `bytes` of snapshot data, and waits long enough to keep the rate within
     /// `service_options::snapshot_bytes_per_second`. Always yields to other work on the loop.

@@ -3,6 +3,7 @@
 #include <phoenix/net/error.hpp>
 #include <phoenix/net/file_system.hpp>
 #include <phoenix/net/sleep.hpp>
+#include <phoenix/replication/raft/core/input_checks.hpp>
 #include <phoenix/replication/raft/log/group_file.hpp>
 
 #include <chrono>
@@ -15,9 +16,20 @@ void snapshot_receiver::receive(std::uint64_t node, codec::raft_snapshot part) {
     // Enough for the parts that several leaders can have in flight.
     constexpr std::size_t parts_max = 32;
     arrived_part arrived{node, std::move(part)};
-    if (parts_.size() == parts_max) {
+    if (parts_.size() == parts_max ||
+        member_id(node, arrived.part.from_disk) != group_.core().last_leader()) {
         answer(arrived, 0);
         return;
+    }
+    if (arrived.part.offset == 0) {
+        snapshot_decoder first;
+        first.take(arrived.part.data);
+        const snapshot_point& point = first.point();
+        expect_between("a snapshot with an index", arrived.part.index, arrived.part.index, point.index.value);
+        if (point.term > group_.core().vote().term) {
+            answer(arrived, 0); // terms come only from steps; the leader tries again after its next request
+            return;
+        }
     }
     parts_.push_back(std::move(arrived));
     start();
@@ -49,7 +61,8 @@ net::task<> snapshot_receiver::run() {
                 throw;
             }
             group_.context().loop.log(net::log_level::error, raft_component, "raft_snapshot_failed",
-                                      "receiving a snapshot of group " + group_.name() + ": " + e.what(),
+                                      "receiving a snapshot of group " + group_.name() + " from node " +
+                                          std::to_string(parts_.front().node) + ": " + e.what(),
                                       {{"group", group_.name()}, {"reason", e.what()}});
         }
         if (!offset) {
@@ -72,7 +85,7 @@ net::task<> snapshot_receiver::run() {
 net::task<std::uint64_t> snapshot_receiver::take(arrived_part* next) {
     codec::raft_snapshot& part = next->part;
     const log_index index(part.index);
-    if (index <= group_.core().log().committed()) {
+    if (index <= group_.core().log().ever_committed()) {
         co_return codec::raft_snapshot_ack::needs_nothing;
     }
     if (index != incoming_) {

@@ -23,6 +23,7 @@ public:
                       log_index incoming) noexcept
         : group_(group), store_(store), work_(work), incoming_(incoming) {}
 
+    /// Accepts parts only from the leader. Throws std::system_error if the first record of a snapshot is invalid.
     void receive(std::uint64_t node, codec::raft_snapshot part);
 
     /// Removes the incomplete snapshot if this member has meanwhile committed all entries that the snapshot covers.

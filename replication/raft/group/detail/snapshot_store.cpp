@@ -182,7 +182,14 @@ net::task<std::unique_ptr<record_source>> snapshot_store::open() {
 
 net::task<> write_backup(hosted_group* of, std::string to, net::nanoseconds timeout) {
     const net::semaphore::permit only = co_await of->backups.acquire();
-    co_await of->catch_up(timeout);
+    if (of->is_stuck()) {
+        of->context().loop.log(net::log_level::warning, raft_component, "raft_backup_incomplete",
+                               "the backup of group " + of->name() + " ends where this node has failed, " +
+                                   of->failure(),
+                               {{"group", of->name()}, {"reason", of->failure()}});
+    } else {
+        co_await of->catch_up(timeout);
+    }
     snapshot_encoder records(of->point(), of->state().snapshot());
     if (to.empty()) {
         throw_error(errc::invalid_request, "writing a backup of group " + of->name() + ": expected a path");
@@ -251,7 +258,10 @@ net::task<> snapshot_store::install(partial_snapshot* arrived, member_id from, s
                     "node " + std::to_string(from.node) + " belongs to a different group of the same name");
     }
     const auto is_needed = [&] {
-        return point.index > core.log().committed() && core.leading() == nullptr;
+        // If the snapshot contradicts committed entries, so does the leader's next request, which raises the alarm.
+        const log_index committed = core.log().ever_committed();
+        return point.index > committed && !core.log().rules_out(point.index, point.term, committed) &&
+               core.leading() == nullptr;
     };
     if (!is_needed()) {
         co_return;

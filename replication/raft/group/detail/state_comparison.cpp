@@ -20,6 +20,7 @@ state_report state_report::decode(std::span<const std::byte> from) {
     made.by.node = in.read_varint();
     made.by.disk = in.read_fixed64();
     made.hash = in.read_fixed64();
+    in.expect_end();
     return made;
 }
 

@@ -2,6 +2,7 @@
 
 #include <phoenix/replication/core/error.hpp>
 #include <phoenix/replication/raft/core/configuration.hpp>
+#include <phoenix/replication/raft/core/input_checks.hpp>
 
 #include <algorithm>
 #include <memory>
@@ -45,6 +46,7 @@ struct step_writer {
         to.round = from.round;
         to.index = from.previous.value;
         to.index_term = from.previous_term.value;
+        to.fingerprint = from.fingerprint;
         to.committed = from.committed.value;
         to.flags = flag(from.is_last, is_last);
         for (const entry& each : from.entries) {
@@ -117,19 +119,12 @@ struct step_writer {
 };
 
 [[nodiscard]] append_request append_request_of(const raft_step& from, std::vector<entry> entries) {
-    const bool is_in_order = std::ranges::is_sorted(entries, {}, &entry::term) &&
-                             (entries.empty() || (from.index_term <= entries.front().term.value &&
-                                                  entries.back().term.value <= from.term));
-    if (!is_in_order) {
-        throw_error(errc::protocol_violation,
-                    "a Raft append request: expected entries whose terms ascend from " +
-                        std::to_string(from.index_term) + " to at most " + std::to_string(from.term));
-    }
     append_request made;
     made.session = from.session;
     made.round = from.round;
     made.previous = log_index(from.index);
     made.previous_term = term(from.index_term);
+    made.fingerprint = from.fingerprint;
     made.committed = log_index(from.committed);
     made.entries = std::move(entries);
     made.is_last = (from.flags & is_last) != 0;
@@ -201,11 +196,6 @@ std::vector<entry> step_reader::take_entries(std::uint32_t count) {
             throw_error(errc::protocol_violation,
                         "a Raft entry: expected a kind of at most 255, found " + std::to_string(from.kind));
         }
-        if (static_cast<entry_kind>(from.kind) == entry_kind::configuration) {
-            crdt::byte_reader in(data);
-            configuration::read(in).validate();
-            in.expect_end();
-        }
         taken.push_back({term(from.term), std::chrono::microseconds(from.time),
                          static_cast<entry_kind>(from.kind),
                          data.empty() ? shared_bytes() : shared_bytes(copy, data)});
@@ -215,6 +205,10 @@ std::vector<entry> step_reader::take_entries(std::uint32_t count) {
 
 message step_reader::next(std::uint64_t sender, std::uint64_t receiver) {
     const raft_step& from = all_.steps[step_++];
+    if (from.kind != raft_kind::append_request && from.kind != raft_kind::proposal &&
+        from.kind != raft_kind::change_request) {
+        expect_between("an entry count", 0, 0, from.entries);
+    }
     std::vector<entry> entries = take_entries(from.entries);
     message made{{sender, from.from_disk}, {receiver, from.to_disk}, term(from.term), campaign_request()};
     const auto why = static_cast<refusal>(from.flags);

@@ -1,0 +1,97 @@
+#include <phoenix/replication/raft/group/detail/entry_checks.hpp>
+
+#include <phoenix/replication/core/error.hpp>
+#include <phoenix/replication/core/number_max.hpp>
+#include <phoenix/replication/raft/core/input_checks.hpp>
+#include <phoenix/replication/raft/group/detail/applied_state.hpp>
+#include <phoenix/replication/raft/group/detail/state_comparison.hpp>
+#include <phoenix/replication/raft/group/group.hpp>
+
+#include <exception>
+#include <tuple>
+
+namespace phoenix::replication::raft {
+
+namespace {
+
+void check_operation(entry_kind kind, const operation& found) {
+    expect_between("an operation with a number", 1, number_max, found.id.number);
+    expect_between("a first unsettled number", 1, found.id.number, found.settled_before);
+    // The leader could not send a much larger entry in one frame.
+    expect_between("a command with a size", 0, command_bytes_max, found.data.size());
+    if (kind == fence_entry) {
+        std::ignore = decode_fence(found.data);
+    }
+}
+
+/// Checks the data of any entry other than a configuration.
+void check_layout(entry_kind kind, std::span<const std::byte> data, log_index index) {
+    if (kind == command_entry || kind == fence_entry) {
+        check_operation(kind, operation::decode(data));
+    } else if (kind == begin_session_entry || kind == end_session_entry) {
+        expect_between("a session id with a size", sizeof(std::uint64_t), sizeof(std::uint64_t), data.size());
+    } else if (kind == time_entry || kind == save_entry) {
+        expect_between("an entry with a size", 0, 0, data.size());
+    } else if (kind == state_report_entry) {
+        expect_between("a report on an entry", 1, index.value - 1, state_report::decode(data).at.value);
+    } else if (kind == entry_kind::no_op) {
+        crdt::byte_reader in(data);
+        std::ignore = in.read_byte();
+        std::ignore = in.read_varint();
+        in.expect_end();
+    } else {
+        throw_error(errc::protocol_violation, "expected an entry of a known kind, found kind " +
+                                                  std::to_string(static_cast<unsigned>(kind)));
+    }
+}
+
+} // namespace
+
+std::string find_defect(const state_machine& machine, std::span<const std::byte> data) {
+    try {
+        machine.validate(data);
+    } catch (const std::exception& e) {
+        return std::string("the command is invalid: ") + e.what();
+    }
+    return {};
+}
+
+void check_proposal(const proposal& offered, const member_id& from, log_index index) {
+    check_layout(offered.kind, offered.data.bytes(), index);
+    if (offered.kind == state_report_entry && state_report::decode(offered.data.bytes()).by != from) {
+        throw_error(errc::protocol_violation,
+                    "expected a report on the sender's state, found one on another member's");
+    }
+}
+
+void check_entries(const append_request& request, const state_machine& machine, std::uint64_t founding,
+                   entry_kind kind_max) {
+    log_index index = request.previous;
+    term previous_term = request.previous_term;
+    for (const entry& each : request.entries) {
+        index = index.next();
+        // A term begins with a no-op, or with the configuration of a recovery.
+        if (each.kind == entry_kind::no_op) {
+            expect_between("a no-op with a term", previous_term.value + 1, number_max, each.term.value);
+        } else if (each.kind != entry_kind::configuration) {
+            expect_between("an entry with a term", previous_term.value, previous_term.value, each.term.value);
+        }
+        previous_term = each.term;
+
+        const bool is_of_later_release = each.kind > entry_kind_max && each.kind <= kind_max;
+        if (each.kind == entry_kind::configuration) {
+            expect_between("a founding id", founding, founding, configuration::decode(each.data).founding);
+        } else if (!is_of_later_release) {
+            check_layout(each.kind, each.data.bytes(), index);
+        }
+        // A stricter release must still be able to catch up with the commands that earlier ones have committed.
+        if (each.kind == command_entry && index > request.committed) {
+            const std::string defect = find_defect(machine, operation::decode(each.data.bytes()).data);
+            if (!defect.empty()) {
+                throw_error(errc::protocol_violation, "entry " + std::to_string(index.value) + ": " + defect);
+            }
+        }
+    }
+}
+
+} // namespace phoenix::replication::raft
