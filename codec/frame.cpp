@@ -76,6 +76,8 @@ std::string_view to_text(frame_kind kind) noexcept {
         return "durable_batches";
     case frame_kind::sync_request:
         return "sync_request";
+    case frame_kind::clock_readings:
+        return "clock_readings";
     case frame_kind::compact_report:
         return "compact_report";
     case frame_kind::batch_prune:

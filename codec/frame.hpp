@@ -72,6 +72,7 @@ enum class frame_kind : std::uint8_t {
     causal_fetch = 152,
     causal_state = 153,
     sync_request = 156,
+    clock_readings = 158,
     agreed_list = 160,
     list_status = 161,
     list_request = 162,

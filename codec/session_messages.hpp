@@ -92,6 +92,8 @@ inline constexpr std::uint64_t presence = 2048;
 inline constexpr std::uint64_t partial_meshes = 8192;
 /// The sender answers a visitor's `conflict_request` (state_messages.hpp).
 inline constexpr std::uint64_t conflicts = 32768;
+/// Frames of kind `clock_readings`.
+inline constexpr std::uint64_t clocks = 65536;
 
 } // namespace feature
 

@@ -21,7 +21,6 @@ handshake_options handshake_of(const node_options& how, const type_registry& typ
     made.cluster = how.cluster;
     made.secret = how.secret;
     made.secret_fallbacks = how.secret_fallbacks;
-    made.clock_skew_max = how.clock_skew_max;
     for (const auto& each : types.all()) {
         made.types.push_back({each->name(), each->fingerprint()});
     }
@@ -109,6 +108,10 @@ net::task<> node::caught_up() {
 
 std::uint64_t node::cluster_time() const {
     return impl_->cluster_time();
+}
+
+bool node::is_time_provisional() const noexcept {
+    return impl_->objects().is_time_provisional();
 }
 
 std::uint64_t node::settled_until() const noexcept {

@@ -124,8 +124,6 @@ struct node_options {
     /// Ids of all nodes of the cluster, this one included. If the list is empty, every node that becomes known is a
     /// member until forget() removes it. New object types and higher limits are used once all members support them.
     std::vector<std::uint64_t> members = {};
-    /// Nodes that started independently of each other refuse to connect if their clocks differ by more than this.
-    std::chrono::microseconds clock_skew_max = std::chrono::seconds(30);
     /// An existing directory for this node's data, not shared with other nodes. If no directory is given, the node
     /// keeps everything in memory, and gets its data from its peers after a restart.
     std::string directory = {};
@@ -199,8 +197,12 @@ public:
     /// wait for an unreachable peer. Throws errc::stopping if the node stops first. run() must be active.
     [[nodiscard]] net::task<> caught_up();
 
-    /// Returns the cluster time, in microseconds since 1970 (membership/cluster_clock.hpp).
+    /// Returns the cluster time, in microseconds since 1970 (see BEHAVIOUR.md).
     [[nodiscard]] std::uint64_t cluster_time() const;
+
+    /// True until enough members have confirmed cluster_time(), which can still jump in either direction. Meanwhile,
+    /// expired objects are hidden but not deleted, and changing one of them may throw errc::provisional_time.
+    [[nodiscard]] bool is_time_provisional() const noexcept;
 
     /// Returns a cluster time such that all earlier changes have reached every member; 0 if unknown. May decrease when
     /// a node restarts.

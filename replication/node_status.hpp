@@ -111,6 +111,10 @@ struct node_status {
     bool is_overtaken = false;
     /// In microseconds since 1970.
     std::uint64_t cluster_time = 0;
+    /// See node::is_time_provisional().
+    bool is_time_provisional = false;
+    /// The cluster time minus the machine's wall time.
+    std::chrono::microseconds clock_offset{0};
     std::size_t objects = 0;
     /// Objects with local changes that are in no batch yet.
     std::size_t pending_objects = 0;

@@ -64,7 +64,8 @@ public:
     [[nodiscard]] const auto* operator->() const { return &**this; }
 
     /// Calls edit(editor). The methods of the editor change the object. If the node cannot accept the change, throws
-    /// errc::stopping, `overtaken`, `reloading`, `storage_full`, `unsupported_type` or `limit_exceeded`.
+    /// errc::stopping, `overtaken`, `reloading`, `storage_full`, `unsupported_type`, `limit_exceeded` or
+    /// `provisional_time`.
     template <class Edit>
     void edit(Edit&& edit) {
         if constexpr (expirable<T>) {
@@ -120,11 +121,15 @@ public:
             "remove() expects a removable type (crdt/forgetting.hpp): a folding_counter instead of a "
             "pn_counter, or an or_map instead of an lww_map, for example");
         const stored_object* const found = store().find_object(*type_, key_);
-        if (found == nullptr || found->is_removed() || has_expired()) {
+        if (found == nullptr || found->is_removed()) {
             return false;
         }
-        store_->remove(found->place());
-        return true;
+        const bool is_visible = !has_expired();
+        // An object that a provisional time hides could otherwise reappear.
+        if (is_visible || store_->is_time_provisional()) {
+            store_->remove(found->place());
+        }
+        return is_visible;
     }
 
     /// Makes the object expire at this cluster time (node::cluster_time), in microseconds since 1970. From then on, all
@@ -220,6 +225,11 @@ private:
     /// Calls update(value, delta) for the value of a crdt::expiring.
     template <class Update>
     void update(Update&& update) {
+        if (store_->is_time_provisional()) [[unlikely]] {
+            if (const stored_object* const found = store().find_object(*type_, key_)) {
+                store_->deadlines().check_start_anew(*found, found->deadline());
+            }
+        }
         store().template change_object<T>(key_, [&](T& all, T& pending) {
             all.update(store_->self(), store_->wall_time(), pending, std::forward<Update>(update));
         });

@@ -270,6 +270,7 @@ void run_phoenix_status(call& c) {
         .add("driver", std::string_view(status.driver))
         .add("listens", std::string_view(to_text(status.listens)))
         .add("overtaken", status.is_overtaken)
+        .add("time_provisional", status.is_time_provisional)
         .add("loading", c.owner.is_loading())
         .add("keys", std::uint64_t{c.keys().size()})
         .add("deleted_keys", std::uint64_t{c.keys().deleted()})

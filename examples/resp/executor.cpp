@@ -465,6 +465,10 @@ outcome executor::reply_from(std::size_t begin, reply_writer& reply, Act&& act) 
         reply.error(refused.what());
     } catch (const std::system_error& failed) {
         reply.cut_back(begin);
+        if (failed.code() == replication::errc::provisional_time) {
+            reply.error(std::string("TRYAGAIN ") + failed.what());
+            return {};
+        }
         // MISCONF is Redis's error for a server that cannot write to its disk, so clients recognize it.
         const bool is_full = failed.code() == replication::errc::storage_full;
         const bool is_reloading = failed.code() == replication::errc::reloading;

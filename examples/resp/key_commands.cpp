@@ -31,7 +31,8 @@ steps remove_all(call c) {
     const std::size_t end = c.keys().places();
     std::size_t visited = 0;
     for (std::size_t place = c.keys().next_place(0); place < end; place = c.keys().next_place(place + 1)) {
-        if (const auto [key, value] = c.keys().at(place); value != nullptr) {
+        if (const auto [key, value] = c.keys().at(place);
+            value != nullptr || c.keys().is_time_provisional()) {
             (void)c.keys().remove(key);
         }
         if (++visited % elements_a_step == 0) {

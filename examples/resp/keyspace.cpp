@@ -15,6 +15,20 @@ namespace {
 /// sweep() returns once it has handled this many keys, members and fields, usually within a millisecond.
 constexpr std::size_t sweep_size = 500;
 
+/// Precondition: the object is a redis_value.
+[[nodiscard]] std::uint64_t read_deadline_us(const replication::stored_object& object) {
+    constexpr std::uint64_t none = replication::provisional_deadlines::none;
+    const unix_milliseconds deadline =
+        static_cast<const replication::typed_object<redis_value>&>(object).state().deadline();
+    return deadline > none / 1000 ? none : deadline * 1000;
+}
+
+void write_deadline_us(replication::object_store& objects, std::string_view key, std::uint64_t deadline) {
+    objects.edit<redis_value>(key, [deadline](redis_value::editor& value) {
+        value.set_deadline(std::max<unix_milliseconds>(deadline / 1000, 1));
+    });
+}
+
 } // namespace
 
 keyspace::keyspace(replication::object_store& objects, const expiry_clock& clock)
@@ -57,13 +71,27 @@ void keyspace::announce(std::span<const std::span<const std::string_view>> group
     }
 }
 
+void keyspace::check_hidden(std::string_view key) {
+    if (const replication::stored_object* const found = objects_.find_object(type_, key)) {
+        objects_.deadlines().check_start_anew(*found, read_deadline_us(*found));
+    }
+}
+
+void keyspace::record_deadline(std::string_view key) {
+    const replication::stored_object& object = *objects_.find_object(type_, key);
+    objects_.deadlines().record(object, read_deadline_us(object), {read_deadline_us, write_deadline_us});
+}
+
 bool keyspace::remove(std::string_view key) {
-    const redis_value* const found = find(key);
+    const redis_value* const found = objects_.find<redis_value>(key);
     if (found == nullptr || found->types() == 0) {
         return false;
     }
-    change<false>(key, [](redis_value::editor& value) { value.remove(); });
-    return true;
+    const bool is_visible = !has_expired(*found);
+    if (is_visible || is_time_provisional()) {
+        change<false>(key, [](redis_value::editor& value) { value.remove(); });
+    }
+    return is_visible;
 }
 
 void keyspace::changed_elsewhere(const replication::stored_object& object) noexcept {
@@ -99,7 +127,7 @@ keyspace::item keyspace::at(std::size_t place) const {
     const redis_value* const value = value_of(object);
     const bool is_lasting = place < noted_.size() && noted_[place].types > 0 && !noted_[place].is_indexed;
     const bool is_visible = value != nullptr && (is_lasting || (value->types() > 0 && !has_expired(*value)));
-    return is_visible ? item{object.key(), value} : item{{}, nullptr};
+    return {object.key(), is_visible ? value : nullptr};
 }
 
 const redis_value* keyspace::value_of(const replication::stored_object& object) const {
@@ -142,6 +170,7 @@ std::size_t keyspace::hide_expired(std::size_t most) {
     std::vector<std::size_t> back;
     if (now < hidden_until_) {
         // The cluster time was set back, so some keys in `expired_` may no longer be expired.
+        swept_until_ = sweep_until_ = sweep_at_ = 0;
         while (const auto place = expired_.pop(never)) {
             back.push_back(*place);
         }

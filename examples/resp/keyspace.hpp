@@ -58,19 +58,31 @@ public:
     }
 
     /// Calls `edit` with a redis_value::editor for the key. If the key has expired, its old contents are removed
-    /// first. An expired or deleted key also loses its old deadline.
+    /// first. An expired or deleted key also loses its old deadline. Throws like check_start_anew().
     template <class Edit>
     void edit(std::string_view key, Edit&& edit) {
+        check_start_anew(key);
         change<true>(key, std::forward<Edit>(edit));
     }
 
     /// Like edit(), but for changes that begin with set_string(), which removes the old contents itself.
     template <class Edit>
     void replace(std::string_view key, Edit&& edit) {
+        check_start_anew(key);
         change<false>(key, std::forward<Edit>(edit));
     }
 
-    /// Deletes a key (DEL). Returns false if the key did not exist.
+    /// Throws errc::provisional_time if the key is hidden by a time that may be wrong.
+    void check_start_anew(std::string_view key) {
+        if (is_time_provisional()) [[unlikely]] {
+            check_hidden(key);
+        }
+    }
+
+    [[nodiscard]] bool is_time_provisional() const noexcept { return objects_.is_time_provisional(); }
+
+    /// Deletes a key (DEL). Returns false if the key was not visible. A key that a provisional time hides is deleted
+    /// too, since it could otherwise reappear.
     bool remove(std::string_view key);
 
     [[nodiscard]] crdt::timestamp stamp() { return objects_.stamp(); }
@@ -162,6 +174,9 @@ private:
             std::forward<Edit>(edit)(value);
             if (const summary after(value.value()); after != before) {
                 note(objects_.find_object(type_, key)->place(), after);
+                if (after.deadline != before.deadline && objects_.deadlines().is_recording()) [[unlikely]] {
+                    record_deadline(key);
+                }
             }
         });
     }
@@ -172,8 +187,15 @@ private:
 
     [[nodiscard]] bool has_expired(const redis_value& value) const { return has_passed(value.deadline()); }
 
-    /// Does nothing, since change() has already updated the counts.
-    void changed_here(const phoenix::replication::stored_object& /*object*/) noexcept override {}
+    void check_hidden(std::string_view key);
+    void record_deadline(std::string_view key);
+
+    /// change() updates the counts itself. Other local changes are corrections of deadlines.
+    void changed_here(const phoenix::replication::stored_object& object) noexcept override {
+        if (is_time_provisional()) [[unlikely]] {
+            changed_elsewhere(object);
+        }
+    }
 
     void changed_elsewhere(const phoenix::replication::stored_object& object) noexcept override;
     void erasing(const phoenix::replication::stored_object& object) noexcept override;

@@ -210,6 +210,9 @@ void run_mset(call& c) {
     if (c.count() % 2 == 0) {
         refuse_count("mset");
     }
+    for (std::size_t index = 1; index < c.count() && c.keys().is_time_provisional(); index += 2) {
+        c.keys().check_start_anew(c[index]);
+    }
     const auto set_some = [](call& on, std::size_t from, std::size_t to) {
         for (; from < to; from += 2) {
             set(on, on[from], on[from + 1]);

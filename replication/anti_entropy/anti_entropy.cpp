@@ -153,6 +153,10 @@ void anti_entropy::begin_due_rounds(net::monotonic_time now) {
         wake_at(net::later(now, std::chrono::seconds(1)));
         return;
     }
+    if ((regular_due_ <= now || extra_due_ <= now) && round_ > objects_.wall_time() + clock_ahead_max_us) {
+        // The cluster time was set back, and peers ignore rounds of the future.
+        round_ = 0;
+    }
     if (regular_due_ <= now) {
         regular_due_ = next_interval(now);
         // All nodes begin this round at about the same time, with the same number.

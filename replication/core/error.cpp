@@ -48,6 +48,8 @@ public:
             return "the entries are no longer in the log";
         case errc::reloading:
             return "the node is about to load again";
+        case errc::provisional_time:
+            return "the cluster time is provisional";
         case errc::invalid_token:
             return "invalid token";
         }
@@ -77,6 +79,7 @@ public:
         case errc::unreadable_data:
         case errc::unsupported_format:
         case errc::unavailable:
+        case errc::provisional_time:
         case errc::invalid_request:
         case errc::compacted:
         case errc::reloading:

@@ -29,7 +29,8 @@ enum class errc : int {
     invalid_request, ///< the present state of a Raft group forbids the request, e.g. to remove the last voter
     compacted,       ///< the entries of a Raft group were replaced by a snapshot
     reloading, ///< the node must reload its data, and refuses new writes until its earlier ones have reached a peer
-    invalid_token, ///< a causal token is malformed, or is from another cluster
+    invalid_token,    ///< a causal token is malformed, or is from another cluster
+    provisional_time, ///< an object seems to have expired, but the members have not confirmed this node's time
 };
 
 [[nodiscard]] const std::error_category& category() noexcept;

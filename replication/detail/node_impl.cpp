@@ -14,6 +14,7 @@
 #include <algorithm>
 #include <chrono>
 #include <exception>
+#include <functional>
 #include <span>
 #include <utility>
 
@@ -73,7 +74,9 @@ node_impl::node_impl(net::loop& owner, type_registry types, const node_options& 
       repair_(objects_, delta_.reports(), how.repair, how.delta.frames, domains_.repair_key),
       timed_repair_(owner, repair_), durable_(objects_.self(), how.delta.frames), quorum_(delta_.reports()),
       writes_(owner, delta_, durable_, quorum_), tokens_(owner, delta_, how.cluster),
-      life_(delta_.reports(), how.life, owner.now(), wall_us(owner)),
+      life_(delta_.reports(), how.life),
+      clocks_(objects_, delta_.reports(), how.delta.frames, owner.now(),
+              {std::bind_front(wall_us, std::ref(owner)), std::bind_front(&node_impl::named_nodes, this)}),
       mesh_(owner, handshake_of(how, types_, objects_.self()), how.session, *this),
       members_(delta_.reports().members(), how.delta.frames, how.delta.reports.nodes_max,
                [this] { members_changed(); }),
@@ -97,6 +100,9 @@ node_impl::node_impl(net::loop& owner, type_registry types, const node_options& 
     collectors_.push_back(
         metrics_.add_collector([this](telemetry::metric_writer& out) { write_metrics(out); }));
     add(members_);
+    // Added before `delta_`, so that a peer's time arrives before the report that ends loading.
+    add(clocks_);
+    mesh_.announce_feature(codec::feature::clocks);
     add(delta_.marks());
     add(tracing_.tracer());
     add(delta_);
@@ -107,7 +113,7 @@ node_impl::node_impl(net::loop& owner, type_registry types, const node_options& 
     add(*presence_);
     publish_abilities();
     if (!how.directory.empty()) {
-        disk_.emplace(owner, objects_, delta_, members_, how.cluster, how.directory, how.durability,
+        disk_.emplace(owner, objects_, delta_, members_, clocks_, how.cluster, how.directory, how.durability,
                       [this] { work_.set(); });
         durable_.set_own(&disk_->durable());
         forgetter_.set_disk(*disk_);
@@ -335,6 +341,7 @@ void node_impl::advance_life() {
     }
     work_.set();
     if (!life_.is_over()) {
+        clocks_.judge(loop_.now());
         has_loaded_.set();
         const std::string missing = describe_missing(targets);
         const bool is_complete = missing.empty();

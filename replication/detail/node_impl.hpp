@@ -21,6 +21,7 @@
 #include <phoenix/replication/durability/persistence.hpp>
 #include <phoenix/replication/forgetting/forgetter.hpp>
 #include <phoenix/replication/membership/barriers.hpp>
+#include <phoenix/replication/membership/clock_exchange.hpp>
 #include <phoenix/replication/membership/failure_detector.hpp>
 #include <phoenix/replication/membership/life_cycle.hpp>
 #include <phoenix/replication/membership/member_exchange.hpp>
@@ -95,7 +96,7 @@ public:
 
     [[nodiscard]] net::task<> caught_up();
 
-    [[nodiscard]] std::uint64_t cluster_time() const { return life_.shared_clock().at(loop_.now()); }
+    [[nodiscard]] std::uint64_t cluster_time() const { return clocks_.at(loop_.now()); }
 
     [[nodiscard]] write_mark mark() {
         work_.set();
@@ -197,6 +198,8 @@ private:
 
     /// Returns true if this node dials an address that is not its own.
     [[nodiscard]] bool expects_peers() const;
+    /// Returns the number of other nodes that this node dials. An address that has never answered counts as one node.
+    [[nodiscard]] std::size_t named_nodes() const;
 
     /// Calls overtaken() if a peer reported another process with this node's id and the same or a higher incarnation.
     void check_overtaken();
@@ -261,6 +264,7 @@ private:
     write_tracker writes_;
     token_tracker tokens_;
     life_cycle life_;
+    clock_exchange clocks_;
     mesh mesh_;
     member_exchange members_;
     /// Empty without node_options::directory.

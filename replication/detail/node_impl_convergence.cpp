@@ -11,7 +11,7 @@ cluster_lag node_impl::lag() const {
 
 std::vector<logged_update> node_impl::recent_updates(std::size_t count) const {
     const net::monotonic_time now = loop_.now();
-    return updates_.last(count, objects_.self().node, delta_.joined(), now, life_.shared_clock().at(now));
+    return updates_.last(count, objects_.self().node, delta_.joined(), now, clocks_.at(now));
 }
 
 } // namespace phoenix::replication::detail

@@ -48,7 +48,6 @@ void node_impl::received(session& from, const codec::received_frame& frame) {
     }
     if (is_report(frame.kind())) {
         refused_by_ = refused_by_ == from.peer().replica.node ? 0 : refused_by_;
-        life_.report_received(protocol_host::link_of(from), loop_.now(), wall_us(loop_));
     }
     work_.set();
     check_overtaken();
@@ -81,7 +80,27 @@ bool node_impl::expects_peers() const {
     return host_names.size() > 1;
 }
 
+std::size_t node_impl::named_nodes() const {
+    std::set<std::uint64_t> known;
+    std::size_t unknown = 0;
+    for (const target_status& each : mesh_.targets()) {
+        if (each.is_self || each.is_spare) {
+            continue;
+        }
+        if (each.node != 0) {
+            known.insert(each.node);
+        } else {
+            ++unknown;
+        }
+    }
+    return known.size() + unknown;
+}
+
 void node_impl::check_overtaken() {
+    if (delta_.reports().has_opened() && clocks_.awaits_answer()) {
+        // The answer may show that this process is the later one.
+        return;
+    }
     if (const std::uint64_t later = delta_.reports().guard().overtaken_by()) {
         overtaken(later);
     }
@@ -140,9 +159,6 @@ void node_impl::session_up(session& added) {
         protocols_.link_up(loop_.now(), added);
         return;
     }
-    if (is_alone() && delta_.reports().has_opened()) {
-        life_.correct_clock(loop_.now(), wall_us(loop_));
-    }
     const bool waits = source_ != nullptr && (added.peer().features & codec::feature::agreed_list) != 0;
     protocols_.link_up(loop_.now(), added, waits);
     try {
@@ -184,22 +200,12 @@ void node_impl::record_peer(const crdt::replica_id& peer, bool is_up, const std:
 }
 
 std::uint64_t node_impl::kept_time() const {
-    if (PHOENIX_PLANTED(wall_clocks_compared)) {
-        return wall_us(loop_);
-    }
-    if (!delta_.reports().has_opened()) {
-        return 0;
-    }
-    // If the wall clock was corrected before this node met any peer, the node adopts the new time in session_up(),
-    // after the first handshake. But the handshake must already use the new time, since peers would refuse the old one.
-    return is_alone() && life_.shared_clock().was_wrong(loop_.now(), wall_us(loop_)) ? wall_us(loop_)
-                                                                                     : cluster_time();
+    return delta_.reports().has_opened() ? cluster_time() : 0;
 }
 
 void node_impl::overtaken(std::uint64_t highest) {
     // Despite its lower incarnation, this process may have started after the other one, if its clock was behind.
-    const bool is_latest = life_.shared_clock().was_behind(loop_.now(), wall_us(loop_)) &&
-                           life_.shared_clock().began_by(loop_.now(), wall_us(loop_)) > highest;
+    const bool is_latest = clocks_.corrected_start(loop_.now()).value_or(0) > highest;
     if ((delta_.reports().has_opened() && !is_latest) || is_overtaken_) {
         stop_writing(highest);
         return;

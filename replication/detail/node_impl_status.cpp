@@ -23,6 +23,8 @@ node_status node_impl::status(status_scope scope) const {
     now.phase = life_.phase();
     now.is_overtaken = is_overtaken_;
     now.cluster_time = cluster_time();
+    now.is_time_provisional = objects_.is_time_provisional();
+    now.clock_offset = saved_clock{now.cluster_time, wall_us(loop_)}.offset();
     now.objects = objects_.size();
     now.pending_objects = objects_.pending();
     now.links = link_rows(loop_.now(), delta_, protocols_, mesh_);

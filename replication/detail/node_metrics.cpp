@@ -26,6 +26,11 @@ void write_identity(metric_writer& out, const node_status& status) {
         .add(status.is_overtaken);
     out.gauge("phoenix_cluster_time_seconds", "The cluster time, since 1970.")
         .add(std::chrono::microseconds(status.cluster_time));
+    out.gauge("phoenix_cluster_time_provisional",
+              "1 until enough members have confirmed the time of this node.")
+        .add(status.is_time_provisional);
+    out.gauge("phoenix_cluster_time_offset_seconds", "The cluster time minus the time of the machine.")
+        .add(std::chrono::duration<double>(status.clock_offset).count());
     out.gauge("phoenix_objects", "Objects in the store.").add(status.objects);
 }
 

@@ -7,6 +7,7 @@
 #include <phoenix/replication/core/identity.hpp>
 #include <phoenix/replication/delta/part_assembly.hpp>
 #include <phoenix/replication/durability/data_directory.hpp>
+#include <phoenix/replication/durability/recovery.hpp>
 
 #include <algorithm>
 #include <array>
@@ -191,6 +192,9 @@ void append(std::vector<std::byte>& to, const codec::frame& added) {
 std::string describe(const record& each) {
     if (each.kind == record_kind::all_durable) {
         return "all earlier records are on disk";
+    }
+    if (each.kind == clock_record) {
+        return "the cluster time";
     }
     codec::frame_reader reader(any_limits());
     std::string text;

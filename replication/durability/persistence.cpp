@@ -28,9 +28,9 @@ constexpr net::nanoseconds finish_if_full = std::chrono::milliseconds(200);
 } // namespace
 
 persistence::persistence(net::loop& owner, object_store& objects, delta_machine& delta,
-                         member_exchange& members, std::string_view cluster, std::string directory,
-                         const durability_options& how, std::function<void()> wake)
-    : loop_(owner), objects_(objects), delta_(delta), members_(members),
+                         member_exchange& members, clock_exchange& clocks, std::string_view cluster,
+                         std::string directory, const durability_options& how, std::function<void()> wake)
+    : loop_(owner), objects_(objects), delta_(delta), members_(members), clocks_(clocks),
       cluster_(type_id(std::string(cluster), 1)), directory_(std::move(directory)), options_(how),
       wake_(std::move(wake)) {
     options_.validate();
@@ -45,7 +45,7 @@ persistence::~persistence() {
 
 net::task<> persistence::recover(bool has_peers) {
     lock_ = co_await lock_directory(directory_);
-    recovery before(loop_, objects_, delta_, members_, directory_, cluster_, has_peers);
+    recovery before(loop_, objects_, delta_, members_, clocks_, directory_, cluster_, has_peers);
     recovered_data found = co_await before.run();
     snapshot_id_ = found.snapshot_id;
     snapshot_bytes_ = found.snapshot_bytes;
@@ -110,6 +110,17 @@ void persistence::append_members() {
     append();
 }
 
+void persistence::append_clock() {
+    clock_seen_ = clocks_.record();
+    if (clock_seen_) {
+        crdt::byte_writer out;
+        out.write_fixed64(clock_seen_->time_us);
+        out.write_fixed64(clock_seen_->wall_us);
+        const std::array<std::span<const std::byte>, 1> pieces{out.bytes()};
+        journal_->append(clock_record, pieces);
+    }
+}
+
 void persistence::coverage::add(const journaled_batch& added, std::uint64_t first) {
     if (first <= journaled.at(added.origin) + 1) {
         journaled.advance(added.origin, added.last);
@@ -147,6 +158,9 @@ void persistence::batch_joined(const crdt::replica_id& origin, const logged_batc
 void persistence::tick() {
     if (!journal_) {
         return;
+    }
+    if (clocks_.record() != clock_seen_ && accepts_changes()) {
+        append_clock();
     }
     if (open_group_ || objects_.has_strict_changes()) {
         commit();
@@ -262,6 +276,10 @@ net::task<> persistence::finish() {
     std::string failure;
     try {
         delta_.close_batch(loop_.now());
+        if (accepts_changes()) {
+            clocks_.renew_record(loop_.now());
+            append_clock();
+        }
         const net::nanoseconds finish_max = journal_->is_full() ? finish_if_full : finish_usual;
         co_await net::with_deadline(journal_->finish(), finish_max);
     } catch (const std::system_error& e) {

@@ -1,6 +1,6 @@
 // Keeps the objects of a node on disk.
 //
-//   persistence disk(loop, objects, delta, members, cluster, directory, options, wake);    // wake() schedules a tick()
+//   persistence disk(loop, objects, delta, members, clocks, cluster, directory, options, wake);
 //   co_await disk.recover(has_peers);                   // before the first link
 //   children.spawn(disk.run());
 //   disk.tick();                                        // in each turn, before the delta machine's tick
@@ -28,6 +28,7 @@
 #include <phoenix/replication/durability/durability_status.hpp>
 #include <phoenix/replication/durability/snapshot.hpp>
 #include <phoenix/replication/journal/journal.hpp>
+#include <phoenix/replication/membership/clock_exchange.hpp>
 #include <phoenix/replication/membership/member_exchange.hpp>
 #include <phoenix/replication/membership/tracked_vector.hpp>
 #include <phoenix/replication/store/object_store.hpp>
@@ -50,8 +51,8 @@ public:
     /// All references must outlive the object. `directory` must exist, and belongs to this node alone. `wake` must
     /// schedule a call of tick().
     persistence(net::loop& owner, object_store& objects, delta_machine& delta, member_exchange& members,
-                std::string_view cluster, std::string directory, const durability_options& how,
-                std::function<void()> wake);
+                clock_exchange& clocks, std::string_view cluster, std::string directory,
+                const durability_options& how, std::function<void()> wake);
 
     persistence(const persistence&) = delete;
     persistence& operator=(const persistence&) = delete;
@@ -155,6 +156,7 @@ private:
     void batch_joined(const crdt::replica_id& origin, const logged_batch& batch) noexcept override;
     [[nodiscard]] journal_owner owner() const noexcept;
     void append_members();
+    void append_clock();
     [[nodiscard]] bool is_healed() const;
     /// Makes all changes made so far durable as soon as possible.
     void commit();
@@ -180,6 +182,7 @@ private:
     object_store& objects_;
     delta_machine& delta_;
     member_exchange& members_;
+    clock_exchange& clocks_;
     const std::uint64_t cluster_;
     const std::string directory_;
     const durability_options options_;
@@ -202,6 +205,7 @@ private:
     std::uint64_t interruptions_seen_ = 0;
     std::uint64_t transfers_seen_ = 0;
     std::uint64_t members_seen_ = 0;
+    std::optional<saved_clock> clock_seen_;
 
     std::shared_ptr<commit_group> open_group_;
     std::deque<std::shared_ptr<commit_group>> groups_;

@@ -81,6 +81,8 @@ net::task<> persistence::write_snapshot() {
     // Snapshots alternate between two files. A retry reuses the same file, so the last complete snapshot stays intact.
     head.id = snapshot_id_ + 1;
     head.next_record = journal_->last() + 1;
+    // The snapshot releases the earlier records of the clock.
+    append_clock();
     head.owner = owner();
     snapshot_content content;
     content.has = delta_.joined();
@@ -131,6 +133,7 @@ net::task<crdt::version_vector> persistence::end_snapshot() {
     if (is_interrupted_) {
         // The journal may have dropped its last record, and until_durable() would then wait forever. Add a new record.
         append_members();
+        append_clock();
     }
     if (!PHOENIX_PLANTED(snapshot_ahead_of_journal)) {
         co_await journal_->until_durable(journal_->last());

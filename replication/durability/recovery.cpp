@@ -15,9 +15,9 @@
 namespace phoenix::replication {
 
 recovery::recovery(net::loop& owner, object_store& objects, delta_machine& delta, member_exchange& members,
-                   std::string directory, std::uint64_t cluster, bool has_peers)
-    : loop_(owner), objects_(objects), delta_(delta), members_(members), directory_(std::move(directory)),
-      cluster_(cluster), has_peers_(has_peers) {}
+                   clock_exchange& clocks, std::string directory, std::uint64_t cluster, bool has_peers)
+    : loop_(owner), objects_(objects), delta_(delta), members_(members), clocks_(clocks),
+      directory_(std::move(directory)), cluster_(cluster), has_peers_(has_peers) {}
 
 net::task<recovered_data> recovery::run() {
     std::uint64_t from = 1;
@@ -77,6 +77,11 @@ net::task<> recovery::restore_snapshot(const snapshot_head& head) {
 }
 
 void recovery::restore(const record& found) {
+    if (found.kind == clock_record) {
+        crdt::byte_reader in(found.payload);
+        const std::uint64_t time_us = in.read_fixed64();
+        return clocks_.restore(loop_.now(), {time_us, in.read_fixed64()});
+    }
     codec::frame_reader reader(any_limits());
     std::vector<codec::frame> frames;
     reader.feed(found.payload, [&](const codec::received_frame& each) { frames.push_back(each.share()); });

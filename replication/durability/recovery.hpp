@@ -1,6 +1,6 @@
 // Restores the objects of a node from its directory.
 //
-//   recovery before(loop, objects, delta, members, directory, cluster, has_peers);
+//   recovery before(loop, objects, delta, members, clocks, directory, cluster, has_peers);
 //   const recovered_data found = co_await before.run();
 //
 // Joins (merges) the objects of the latest snapshot, and then the later batches of the journal. If some data is
@@ -15,6 +15,7 @@
 #include <phoenix/replication/delta/delta_machine.hpp>
 #include <phoenix/replication/durability/snapshot.hpp>
 #include <phoenix/replication/journal/journal_reader.hpp>
+#include <phoenix/replication/membership/clock_exchange.hpp>
 #include <phoenix/replication/membership/member_exchange.hpp>
 #include <phoenix/replication/store/object_store.hpp>
 
@@ -28,6 +29,8 @@ namespace phoenix::replication {
 /// Record kinds of a node's journal. A record holds the frames of a batch (or group of batches), or a `members` frame.
 inline constexpr auto batch_record = record_kind{1};
 inline constexpr auto members_record = record_kind{2};
+/// The two fields of a saved_clock, with 8 bytes each.
+inline constexpr auto clock_record = record_kind{7};
 
 struct recovered_data {
     journal_content journal;
@@ -44,7 +47,7 @@ class recovery {
 public:
     /// All references must outlive the object. `cluster` is a hash of the cluster's name.
     recovery(net::loop& owner, object_store& objects, delta_machine& delta, member_exchange& members,
-             std::string directory, std::uint64_t cluster, bool has_peers);
+             clock_exchange& clocks, std::string directory, std::uint64_t cluster, bool has_peers);
 
     /// Throws errc::unreadable_data if the data is damaged and there are no peers, errc::unknown_type if it contains
     /// objects of a type that is not registered, and errc::invalid_options if it belongs to another cluster.
@@ -68,6 +71,7 @@ private:
     object_store& objects_;
     delta_machine& delta_;
     member_exchange& members_;
+    clock_exchange& clocks_;
     const std::string directory_;
     const std::uint64_t cluster_;
     const bool has_peers_;

@@ -54,6 +54,10 @@ std::vector<std::uint64_t> other_members(const peer_table& peers, const member_l
     return all;
 }
 
+std::vector<std::uint64_t> quorum_members(const peer_table& peers, const member_list& members) {
+    return other_members(peers, members);
+}
+
 std::uint64_t earliest_time(const peer_table& peers, const member_list& members,
                             std::uint64_t known_peer::* time) noexcept {
     for (const std::uint64_t node : members.configured()) {

@@ -29,6 +29,9 @@ namespace phoenix::replication {
 /// Returns the ids of all other members, ascending.
 [[nodiscard]] std::vector<std::uint64_t> other_members(const peer_table& peers, const member_list& members);
 
+/// Returns the ids of the other nodes that count when majorities are computed, ascending.
+[[nodiscard]] std::vector<std::uint64_t> quorum_members(const peer_table& peers, const member_list& members);
+
 /// Returns the minimum of the field `time` over all other members, or `2^64 - 1` if there are none. Returns 0 if
 /// nothing is known about a configured member, since that member may have changes that no other node knows of.
 [[nodiscard]] std::uint64_t earliest_time(const peer_table& peers, const member_list& members,

@@ -3,10 +3,6 @@
 #include <phoenix/config.hpp>
 #include <phoenix/replication/core/options_check.hpp>
 
-#include <algorithm>
-#include <utility>
-#include <vector>
-
 namespace phoenix::replication {
 
 using codec::node_phase;
@@ -17,9 +13,8 @@ void life_cycle_options::validate() const {
     expect(handover_max >= net::nanoseconds(0), "handover_max", "no less than zero");
 }
 
-life_cycle::life_cycle(report_exchange& reports, const life_cycle_options& how, net::monotonic_time now,
-                       std::uint64_t wall_us)
-    : reports_(reports), options_(how), clock_(now, wall_us) {
+life_cycle::life_cycle(report_exchange& reports, const life_cycle_options& how)
+    : reports_(reports), options_(how) {
     options_.validate();
     reports_.set_phase(node_phase::loading);
 }
@@ -37,10 +32,6 @@ void life_cycle::load_again(net::monotonic_time now) {
 }
 
 void life_cycle::suspend() {
-    if (reports_.has_opened()) {
-        peers_ahead_.clear();
-        taken_over_ = {};
-    }
     reports_.set_phase(node_phase::loading);
     loading_.reset();
     check();
@@ -53,29 +44,7 @@ void life_cycle::check() const noexcept {
     PHOENIX_ASSERT(handover_ || !is_over_, "a process ends after its handover", phase(), is_over_);
 }
 
-void life_cycle::report_received(link_id link, net::monotonic_time now, std::uint64_t wall_us) {
-    const auto ahead = reports_.take_clock_ahead(link);
-    if (!ahead) {
-        return;
-    }
-    if (reports_.has_opened()) {
-        clock_.follow(*ahead, now, wall_us);
-        return;
-    }
-    // A single peer's clock may be wrong, so the median is used.
-    peers_ahead_[link] = *ahead + taken_over_;
-    std::vector<std::chrono::microseconds> all;
-    for (const auto& [id, each] : peers_ahead_) {
-        all.push_back(each);
-    }
-    const std::chrono::microseconds median = median_ahead(std::move(all));
-    clock_.take_over(median - taken_over_);
-    taken_over_ = median;
-    check();
-}
-
 void life_cycle::link_down(link_id link) {
-    peers_ahead_.erase(link);
     const auto found = reports_.links().find(link);
     if (found == reports_.links().end()) {
         return;
@@ -102,15 +71,6 @@ bool life_cycle::advance(net::monotonic_time now, const named_peers& named, bool
 }
 
 void life_cycle::open() {
-    if (!clock_.is_agreed()) {
-        std::vector<std::chrono::microseconds> ahead;
-        for (const auto& [id, link] : reports_.links()) {
-            if (link.clock_ahead) {
-                ahead.push_back(*link.clock_ahead);
-            }
-        }
-        clock_.agree(std::move(ahead));
-    }
     if (!PHOENIX_PLANTED(violates_phase_order)) {
         loading_.reset();
     }

@@ -1,8 +1,7 @@
-// The life cycle of a node (loading, open, stopping) and its copy of the cluster clock.
+// The life cycle of a node: loading, open, stopping.
 //
-//   life_cycle life(reports, options, now, wall_us);
+//   life_cycle life(reports, options);
 //   life.begin(now);
-//   life.report_received(link, now, wall_us);         // after each report
 //   life.advance(now, named);                         // after each tick, and at the time next()
 //   life.stop(now);
 //   if (life.is_over()) { ... }                       // the process may exit
@@ -11,16 +10,13 @@
 #pragma once
 
 #include <phoenix/net/time.hpp>
-#include <phoenix/replication/membership/cluster_clock.hpp>
 #include <phoenix/replication/membership/handover.hpp>
 #include <phoenix/replication/membership/life_cycle_options.hpp>
 #include <phoenix/replication/membership/loading.hpp>
 #include <phoenix/replication/membership/named_peers.hpp>
 #include <phoenix/replication/membership/report_exchange.hpp>
 
-#include <chrono>
 #include <cstdint>
-#include <map>
 #include <optional>
 #include <set>
 
@@ -28,9 +24,8 @@ namespace phoenix::replication {
 
 class life_cycle {
 public:
-    /// `reports` must outlive this object. `wall_us` is the machine's clock, in microseconds since 1970.
-    life_cycle(report_exchange& reports, const life_cycle_options& how, net::monotonic_time now,
-               std::uint64_t wall_us);
+    /// `reports` must outlive this object.
+    life_cycle(report_exchange& reports, const life_cycle_options& how);
 
     void begin(net::monotonic_time now);
 
@@ -40,18 +35,7 @@ public:
     /// Returns to the phase `loading`, and stays there until load_again() is called.
     void suspend();
 
-    /// Applies the cluster time from the last report on a link. `wall_us` is as in the constructor.
-    void report_received(link_id link, net::monotonic_time now, std::uint64_t wall_us);
-
     void link_up(std::uint64_t node) { met_.insert(node); }
-
-    /// Adopts the machine's clock again if that clock has jumped since construction. Call this before the first link.
-    /// `wall_us` is as in the constructor.
-    void correct_clock(net::monotonic_time now, std::uint64_t wall_us) noexcept {
-        if (clock_.was_wrong(now, wall_us)) {
-            clock_.correct(now, wall_us);
-        }
-    }
 
     /// Must be called before the link is removed from the reports.
     void link_down(link_id link);
@@ -83,19 +67,12 @@ public:
     /// The time of the next advance() call if no event comes earlier.
     [[nodiscard]] net::monotonic_time next() const noexcept;
 
-    [[nodiscard]] const cluster_clock& shared_clock() const noexcept { return clock_; }
-
 private:
     void open();
     void check() const noexcept;
 
     report_exchange& reports_;
     life_cycle_options options_;
-    cluster_clock clock_;
-    /// How far each linked peer's time is ahead of the clock that this node started with. Used until this node opens.
-    std::map<link_id, std::chrono::microseconds> peers_ahead_;
-    /// The median of `peers_ahead_` that `clock_` has adopted.
-    std::chrono::microseconds taken_over_{0};
     std::set<std::uint64_t> met_;
     std::optional<loading> loading_;
     std::optional<handover> handover_;

@@ -38,9 +38,6 @@ struct peer_link {
     codec::node_phase phase = codec::node_phase::loading;
     /// True if the peer knows of nodes that it has not reported yet.
     bool has_more = true;
-    /// How far the peer's clock is ahead, according to its last report with a time. The network delay of that report
-    /// makes the value slightly too low.
-    std::optional<std::chrono::microseconds> clock_ahead;
 
     /// The (replica, time) pairs of a report. Once this node has joined the batches in `until`, it has everything that
     /// each of these replicas had at the given time.

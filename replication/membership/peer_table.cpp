@@ -74,6 +74,13 @@ bool peer_table::raise_times(const crdt::replica_id& replica, std::uint64_t join
     return true;
 }
 
+void peer_table::forget_times_after(std::uint64_t time_us) noexcept {
+    for (auto& [node, known] : peers_) {
+        known.joined_us = known.joined_us > time_us ? 0 : known.joined_us;
+        known.settled_us = known.settled_us > time_us ? 0 : known.settled_us;
+    }
+}
+
 void peer_table::set_relayed(const crdt::replica_id& replica, net::monotonic_time now) {
     if (known_peer* const known = meet(replica)) {
         if (known->relayed && now - *known->relayed >= absent_after) {

@@ -65,6 +65,9 @@ public:
     /// Raises known_peer::joined_us and known_peer::settled_us. Returns true if one of them increased.
     bool raise_times(const crdt::replica_id& replica, std::uint64_t joined_us, std::uint64_t settled_us);
 
+    /// Resets each known_peer::joined_us and known_peer::settled_us that is later than `time_us`.
+    void forget_times_after(std::uint64_t time_us) noexcept;
+
     void set_relayed(const crdt::replica_id& replica, net::monotonic_time now);
 
     /// Records that a node can be reached again. Its vector is relayed only while it can be reached.

@@ -87,13 +87,20 @@ bool relay::is_up_to_date(const known_peer& known) {
     return sent.revision == known.has.revision();
 }
 
-void relay::received(const known_peer& known, const codec::peer_report& row, bool was_up_to_date) {
+void relay::received(const known_peer& known, std::uint64_t joined_us, std::uint64_t settled_us,
+                     bool was_up_to_date) {
     sent_state& sent = sent_[known.replica.node];
     if (was_up_to_date) {
         sent.revision = known.has.revision();
     }
-    sent.joined_us = std::max(sent.joined_us, row.joined_us);
-    sent.settled_us = std::max(sent.settled_us, row.settled_us);
+    sent.joined_us = std::max(sent.joined_us, joined_us);
+    sent.settled_us = std::max(sent.settled_us, settled_us);
+}
+
+void relay::forget_times() noexcept {
+    for (auto& [node, sent] : sent_) {
+        sent.joined_us = sent.settled_us = 0;
+    }
 }
 
 } // namespace phoenix::replication

@@ -52,7 +52,11 @@ public:
     [[nodiscard]] bool is_up_to_date(const known_peer& known);
 
     /// Records a row that the peer has sent, so that it is not sent back.
-    void received(const known_peer& known, const codec::peer_report& row, bool was_up_to_date);
+    void received(const known_peer& known, std::uint64_t joined_us, std::uint64_t settled_us,
+                  bool was_up_to_date);
+
+    /// Forgets which times the peer has, so that earlier times are relayed too.
+    void forget_times() noexcept;
 
 private:
     struct sent_state {

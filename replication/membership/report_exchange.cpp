@@ -85,12 +85,12 @@ bool report_exchange::is_answered() const noexcept {
     });
 }
 
-std::optional<std::chrono::microseconds> report_exchange::take_clock_ahead(link_id link) {
-    const auto found = links_.find(link);
-    if (found == links_.end() || found->second.phase == codec::node_phase::loading) {
-        return std::nullopt;
+void report_exchange::time_stepped_back() {
+    peers_.forget_times_after(objects_.wall_time());
+    for (auto& [id, link] : links_) {
+        link.claim.reset();
+        link.others.forget_times();
     }
-    return std::exchange(found->second.clock_ahead, std::nullopt);
 }
 
 // --- Outgoing reports.
@@ -168,13 +168,13 @@ void report_exchange::send(net::monotonic_time now, peer_link& to) {
     }
     own.tells_neighbours = has_page || to.neighbours_revision != around_.revision();
     own.neighbours = own.tells_neighbours ? around_.linked() : std::vector<std::uint64_t>();
-    // A node that stops while loading omits its time, since peers would adopt that time and it may be wrong.
-    if (has_time && (has_opened_ || phase_ == codec::node_phase::loading)) {
+    if (has_time && has_opened_) {
         PHOENIX_ASSERT(objects_.pending() == 0,
                        "a report with a time covers everything that was written before it",
                        objects_.pending());
         // Subtract one microsecond, since further writes can still happen in the current microsecond.
-        own.joined_us = std::max<std::uint64_t>(objects_.wall_time(), 2) - 1;
+        own.joined_us = objects_.is_time_provisional() ? ++provisional_reports_
+                                                       : std::max<std::uint64_t>(objects_.wall_time(), 2) - 1;
         own.settled_us = settled_here();
     }
     std::vector<codec::peer_report> rows;
@@ -219,10 +219,6 @@ bool report_exchange::receive(net::monotonic_time now, peer_link& from, const co
     // Local writes must get later timestamps than the objects of a state transfer. So a peer sends a report before such
     // objects, and the report's field `latest` is at least as late as every timestamp in the objects.
     receive_timestamp({message.latest.wall_us, message.latest.logical});
-    if (from.phase != message.phase) {
-        // The peer may have adopted another time when it caught up.
-        from.clock_ahead.reset();
-    }
     from.phase = message.phase;
     from.reported = {};
     from.has_more = message.tells_more;
@@ -238,10 +234,10 @@ bool report_exchange::receive(net::monotonic_time now, peer_link& from, const co
         } else if (about != from.peer) {
             receive_relayed_row(now, from, each);
         }
-        // A sender that is still loading reports its machine's time, not yet the cluster's.
+        // A sender that is still loading may not have the cluster time.
         const bool has_own_time = about == from.peer && message.phase == codec::node_phase::loading;
         if (each.joined_us != 0 && about.node != objects_.self().node && !has_own_time) {
-            joined_us.emplace_back(about, each.joined_us);
+            joined_us.emplace_back(about, credible(each.joined_us));
         }
     }
     // The times of an earlier report stay pending until this node has joined all batches that the peer had then. If
@@ -267,10 +263,6 @@ void report_exchange::receive_own_row(net::monotonic_time now, peer_link& from,
     from.reported = from_wire(row.has);
     from.has_reported = true;
     from.has.merge(from.reported);
-    if (row.joined_us != 0) {
-        from.clock_ahead = std::chrono::microseconds(static_cast<std::int64_t>(row.joined_us) -
-                                                     static_cast<std::int64_t>(objects_.wall_time()));
-    }
     known_peer* const known = peers_.meet(from.peer);
     if (known == nullptr) {
         // A later process of the same node is known, and `peers_` describes only the latest one.
@@ -288,7 +280,7 @@ void report_exchange::receive_own_row(net::monotonic_time now, peer_link& from,
         schedule(net::later(now, options_.interval));
     }
     const bool has_news = peers_.raise_vector(from.peer, from.reported);
-    if (peers_.raise_times(from.peer, 0, row.settled_us) || has_news) {
+    if (peers_.raise_times(from.peer, 0, credible(row.settled_us)) || has_news) {
         schedule(net::later(now, options_.interval));
     }
 }
@@ -310,8 +302,8 @@ void report_exchange::receive_relayed_row(net::monotonic_time now, peer_link& fr
     const known_peer& known = *peers_.meet(about);
     const bool was_up_to_date = from.others.is_up_to_date(known) || is_new;
     const bool has_news = peers_.raise_vector(about, from_wire(row.has));
-    const bool is_settled_further = peers_.raise_times(about, 0, row.settled_us);
-    from.others.received(known, row, was_up_to_date);
+    const bool is_settled_further = peers_.raise_times(about, 0, credible(row.settled_us));
+    from.others.received(known, credible(row.joined_us), credible(row.settled_us), was_up_to_date);
     if (has_news || is_settled_further || row.joined_us > known.joined_us) {
         peers_.set_relayed(about, now);
     }
@@ -380,7 +372,7 @@ void report_exchange::settle_claim(net::monotonic_time now, peer_link& from) {
 
 std::uint64_t report_exchange::settled_here() const noexcept {
     // A node does not know all other nodes until it has finished loading.
-    return has_opened_
+    return has_opened_ && !objects_.is_time_provisional()
                ? std::min(objects_.wall_time(), earliest_time(peers_, members_, &known_peer::joined_us))
                : 0;
 }

@@ -140,8 +140,8 @@ public:
     /// then, and all nodes that it knows.
     [[nodiscard]] bool is_answered() const noexcept;
 
-    /// Returns and clears peer_link::clock_ahead. Returns nothing for a loading peer, which lacks the cluster time.
-    [[nodiscard]] std::optional<std::chrono::microseconds> take_clock_ahead(link_id link);
+    /// Forgets the reported times that lie in the future after the cluster time was set back.
+    void time_stepped_back();
 
     // --- membership
     [[nodiscard]] const crdt::version_vector& joined() const noexcept override { return joined_.entries(); }
@@ -203,6 +203,12 @@ private:
     /// peer had when it sent the report.
     void settle_claim(net::monotonic_time now, peer_link& from);
     [[nodiscard]] bool is_timed(const peer_link& to, net::monotonic_time now) const noexcept;
+
+    /// Limits a reported time to the present: no node can have the changes of the future.
+    [[nodiscard]] std::uint64_t credible(std::uint64_t time_us) const {
+        return time_us != 0 ? std::min(time_us, objects_.wall_time()) : 0;
+    }
+
     /// Returns this node's settled time: the node has joined everything that any member had at that time.
     [[nodiscard]] std::uint64_t settled_here() const noexcept;
     void check() const noexcept;
@@ -226,6 +232,8 @@ private:
         return false;
     };
     std::uint64_t refused_timestamps_ = 0;
+    /// Reported instead of a provisional time. It settles nothing, but shows distant nodes that this node is present.
+    std::uint64_t provisional_reports_ = 0;
 };
 
 } // namespace phoenix::replication

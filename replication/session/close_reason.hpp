@@ -27,7 +27,7 @@ enum class close_reason : std::uint16_t {
     other_cluster,      ///< the clusters have different names
     wrong_proof,        ///< the secrets differ, or a proof was replayed
     own_node,           ///< both sides have the same node id
-    clock_skew,         ///< two nodes meet for the first time, and their cluster times are too far apart
+    clock_skew,         ///< only from earlier releases: the cluster times of the two nodes are too far apart
     overtaken,          ///< the peer has just started, but a later process with its node id is known
     types_differ, ///< one side runs the previous release, and has a type that the other side lacks or has changed
     replaced,     ///< another connection to the same peer is used instead

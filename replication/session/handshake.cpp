@@ -19,10 +19,6 @@ constexpr std::uint16_t wire_version_min = 1;
 constexpr std::uint16_t wire_version_max = 2;
 constexpr std::size_t secret_bytes_min = 16;
 
-std::string seconds_text(std::uint64_t us) {
-    return std::to_string(us / 1'000'000) + "." + std::to_string(us / 100'000 % 10) + " s";
-}
-
 } // namespace
 
 void handshake_options::validate() const {
@@ -40,7 +36,6 @@ void handshake_options::validate() const {
                                [](const std::string& each) { return each.size() >= secret_bytes_min; }),
            "secret_fallbacks", "secrets of at least 16 bytes");
     expect(secret_fallbacks.size() <= secret_fallbacks_max, "secret_fallbacks", "at most 15 secrets");
-    expect(clock_skew_max.count() > 0, "clock_skew_max", "more than zero");
     expect(packing_window_bytes >= codec::packing_window_min &&
                packing_window_bytes <= codec::packing_window_max,
            "packing_window_bytes", "4 KiB to 8 MiB");
@@ -175,18 +170,6 @@ std::vector<codec::frame> handshake::take_proof(const codec::frame& frame) {
                                     " of at least " + std::to_string(highest) + ", found " +
                                     std::to_string(peer_.replica.incarnation),
                                 highest);
-    }
-    const std::uint64_t apart = std::max(their_time_us_, at_.time_us) - std::min(their_time_us_, at_.time_us);
-    const bool both_keep_time = their_time_us_ != 0 && at_.time_us != 0;
-    const bool is_first_meeting = peer_.replica.incarnation > highest;
-    if (both_keep_time && is_first_meeting &&
-        apart > static_cast<std::uint64_t>(how_.clock_skew_max.count())) {
-        throw handshake_refused(
-            close_reason::clock_skew,
-            "nodes " + std::to_string(how_.self.node) + " and " + std::to_string(peer_.replica.node) +
-                " were started without contact with each other: expected their clocks to be at most " +
-                seconds_text(static_cast<std::uint64_t>(how_.clock_skew_max.count())) + " apart, found " +
-                seconds_text(apart) + ": set the clock that is wrong, and restart that node");
     }
     if (admit_) {
         admit_(peer_.replica);

@@ -54,9 +54,6 @@ struct handshake_options {
     /// Additional secrets, used while the cluster rotates its secret. Peers may authenticate with them, and this node
     /// tries them if a peer rejects `secret`. The list has at most `secret_fallbacks_max` entries.
     std::vector<std::string> secret_fallbacks;
-    /// Maximum difference between the cluster times of two nodes that meet for the first time. Not checked if either
-    /// node is loading, that is, has just started and is still catching up with its peers.
-    std::chrono::microseconds clock_skew_max = std::chrono::seconds(30);
     /// The types of this node (type_registry), sorted by name.
     std::vector<codec::type_entry> types;
     /// The previous version of each of these types, if this node can read that version as well.

@@ -107,9 +107,12 @@ stored_object* object_store::change_from_bytes(const object_type& type, std::str
     return &object;
 }
 
-std::optional<std::size_t> object_store::notify_elsewhere(const stored_object* changed) const noexcept {
+std::optional<std::size_t> object_store::notify_elsewhere(const stored_object* changed) noexcept {
     if (changed == nullptr) {
         return std::nullopt;
+    }
+    if (deadlines_.is_recording()) [[unlikely]] {
+        deadlines_.changed_elsewhere(*changed);
     }
     for (change_observer* const each : observers_) {
         each->changed_elsewhere(*changed);

@@ -21,6 +21,7 @@
 #include <phoenix/replication/store/object_order.hpp>
 #include <phoenix/replication/store/object_table.hpp>
 #include <phoenix/replication/store/object_watch.hpp>
+#include <phoenix/replication/store/provisional_deadlines.hpp>
 #include <phoenix/replication/store/store_options.hpp>
 #include <phoenix/replication/store/stored_object.hpp>
 #include <phoenix/replication/store/type_registry.hpp>
@@ -192,7 +193,12 @@ public:
     [[nodiscard]] const crdt::hybrid_clock& timestamps() const noexcept { return clock_; }
 
     /// Returns a timestamp greater than any that this node has issued or accepted, for types that order writes by time.
-    [[nodiscard]] crdt::timestamp stamp() { return clock_.now(wall_time()); }
+    [[nodiscard]] crdt::timestamp stamp() { return clock_.now(std::min(wall_time(), stamp_limit_us_)); }
+
+    /// Makes stamp() treat later wall times as `wall_us`. An empty value lifts the limit.
+    void limit_stamps(std::optional<std::uint64_t> wall_us) noexcept {
+        stamp_limit_us_ = wall_us.value_or(~std::uint64_t{0});
+    }
 
     /// Sets the wall time, in microseconds since 1970 UTC: to a fixed value, or to the results of a function.
     void set_wall_time(std::uint64_t wall_us);
@@ -200,6 +206,11 @@ public:
     void set_wall_clock(std::function<std::uint64_t()> wall_us) noexcept { wall_us_ = std::move(wall_us); }
 
     [[nodiscard]] std::uint64_t wall_time() const { return wall_us_(); }
+
+    /// See node::is_time_provisional().
+    [[nodiscard]] bool is_time_provisional() const noexcept { return deadlines_.is_time_provisional(); }
+
+    [[nodiscard]] provisional_deadlines& deadlines() noexcept { return deadlines_; }
 
     /// Continues as a later incarnation of the same node. Precondition: nothing is pending.
     void set_self(const crdt::replica_id& self) noexcept;
@@ -322,7 +333,25 @@ private:
         note_pending(object);
         note_change(object);
         const notification<typed_object<T>> at_end{*this, object};
-        object.change(std::forward<Change>(change), news_of(object));
+        if constexpr (expirable<T>) {
+            const bool is_recording = deadlines_.is_recording();
+            const std::uint64_t before = is_recording ? deadline_of(object) : 0;
+            object.change(std::forward<Change>(change), news_of(object));
+            if (is_recording && deadline_of(object) != before) [[unlikely]] {
+                deadlines_.record(object, deadline_of(object), {deadline_of, replace_deadline<T>});
+            }
+        } else {
+            object.change(std::forward<Change>(change), news_of(object));
+        }
+    }
+
+    [[nodiscard]] static std::uint64_t deadline_of(const stored_object& object) { return object.deadline(); }
+
+    template <class T>
+    static void replace_deadline(object_store& objects, std::string_view key, std::uint64_t deadline) {
+        objects.change<T>(key, [deadline](T& state, const crdt::replica_id& here) {
+            return state.expire_at(here, deadline);
+        });
     }
 
     using writer = void (stored_object::*)(crdt::byte_writer& out) const;
@@ -362,7 +391,7 @@ private:
     /// null. If `change` throws, an object that was created for this call is removed.
     template <class Change>
     stored_object* change_from_bytes(const object_type& type, std::string_view key, Change&& change);
-    std::optional<std::size_t> notify_elsewhere(const stored_object* changed) const noexcept;
+    std::optional<std::size_t> notify_elsewhere(const stored_object* changed) noexcept;
 
     const type_registry& types_;
     crdt::replica_id self_;
@@ -376,6 +405,8 @@ private:
     std::uint64_t changes_ = 0;
     crdt::hybrid_clock clock_;
     std::function<std::uint64_t()> wall_us_;
+    std::uint64_t stamp_limit_us_ = ~std::uint64_t{0};
+    provisional_deadlines deadlines_{*this};
     /// True if check_change() may throw even if the key is short enough.
     bool is_restricted_ = false;
     std::optional<errc> frozen_by_;

@@ -54,6 +54,7 @@ BOOST_AUTO_TEST_CASE(every_message_survives_encoding_and_decoding) {
     expect_same_after_decoding<behind>(from);
     expect_same_after_decoding<durable_batches>(from);
     expect_same_after_decoding<sync_request>(from);
+    expect_same_after_decoding<clock_readings>(from);
     expect_same_after_decoding<batch_prune>(from);
     expect_same_after_decoding<agreed_list>(from);
     expect_same_after_decoding<list_status>(from);
@@ -291,6 +292,7 @@ BOOST_AUTO_TEST_CASE(kinds_have_the_numbers_of_the_specification) {
     BOOST_TEST(static_cast<int>(frame_kind::causal_report) == 150);
     BOOST_TEST(static_cast<int>(frame_kind::causal_state) == 153);
     BOOST_TEST(static_cast<int>(frame_kind::sync_request) == 156);
+    BOOST_TEST(static_cast<int>(frame_kind::clock_readings) == 158);
     BOOST_TEST(static_cast<int>(frame_kind::agreed_list) == 160);
     BOOST_TEST(static_cast<int>(frame_kind::list_request) == 162);
     BOOST_TEST(static_cast<int>(frame_kind::presence_owners) == 166);
@@ -303,7 +305,7 @@ BOOST_AUTO_TEST_CASE(kinds_have_the_numbers_of_the_specification) {
     BOOST_TEST(static_cast<int>(frame_kind::cache_promise) == 181);
     BOOST_TEST(static_cast<int>(frame_kind::field_schema) == 182);
     BOOST_TEST(static_cast<int>(frame_kind::conflict_reply) == 186);
-    BOOST_TEST(named == 66);
+    BOOST_TEST(named == 67);
 }
 
 BOOST_AUTO_TEST_CASE(a_schema_has_ascending_names_and_a_bounded_size) {

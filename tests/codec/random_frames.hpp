@@ -226,6 +226,18 @@ inline sync_request some(random_frames& from) {
 }
 
 template <>
+inline clock_readings some(random_frames& from) {
+    clock_readings made{from.number(), from.number()};
+    for (std::uint64_t node = 1 + from.below(9); node < 8; node += 1 + from.below(3)) {
+        made.rows.push_back(
+            {node, from.number() % clock_reading::time_us_max, from.number() % clock_reading::time_us_max,
+             static_cast<std::uint32_t>(from.number()), static_cast<std::uint16_t>(from.number()),
+             static_cast<clock_standing>(from.below(4))});
+    }
+    return made;
+}
+
+template <>
 inline barrier some(random_frames& from) {
     return {from.some_identity(), from.number(), from.number(),
             from.some_vector(),   from.number(), from.number()};
@@ -642,7 +654,7 @@ inline raft_snapshot_ack some(random_frames& from) {
 }
 
 [[nodiscard]] inline frame some_frame(random_frames& from) {
-    switch (from.below(56)) {
+    switch (from.below(57)) {
     case 0:
         return encode(some<hello>(from));
     case 1:
@@ -753,6 +765,8 @@ inline raft_snapshot_ack some(random_frames& from) {
         return encode(some<cache_revocation>(from));
     case 54:
         return encode(some<cache_promise>(from));
+    case 55:
+        return encode(some<clock_readings>(from));
     default:
         return some_batch(from, 20);
     }

@@ -43,6 +43,8 @@ inline void copy_entries(entries_writer& to, const entries_view& from) {
         return encode(decode<batch_part>(payload, reading), writing);
     case frame_kind::durable_batches:
         return encode(decode<durable_batches>(payload, reading), writing);
+    case frame_kind::clock_readings:
+        return encode(decode<clock_readings>(payload, reading), writing);
     case frame_kind::sync_request:
         return encode(decode<sync_request>(payload, reading), writing);
     case frame_kind::agreed_list:

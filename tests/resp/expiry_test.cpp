@@ -499,6 +499,46 @@ BOOST_AUTO_TEST_CASE(keys_reappear_when_the_time_is_corrected_backwards) {
     BOOST_TEST(run({"DBSIZE"}) == zero);
 }
 
+BOOST_AUTO_TEST_CASE(a_key_that_a_provisional_time_hides_can_be_deleted_but_not_started_anew) {
+    bench run;
+    run.objects.set_wall_clock([&] { return run.clock.time * 1000; });
+    run({"SET", "k", "5", "EX", "10"});
+    run({"SET", "gone", "5", "EX", "10"});
+    run.objects.deadlines().set_trust(replication::time_trust::provisional);
+    run.clock.time += 20'000;
+    BOOST_TEST(run({"INCR", "k"}).starts_with("-TRYAGAIN "));
+    BOOST_TEST(run({"SET", "k", "6", "NX"}).starts_with("-TRYAGAIN "));
+    BOOST_TEST(run({"SADD", "k", "a"}).starts_with("-TRYAGAIN "));
+    BOOST_TEST(run({"MSET", "other", "1", "k", "6"}).starts_with("-TRYAGAIN "));
+    BOOST_TEST(run({"DEL", "gone"}) == zero);
+    run.clock.time -= 20'000;
+    BOOST_TEST(run({"DBSIZE"}) == one);
+    BOOST_TEST(run({"INCR", "k"}) == ":6\r\n");
+    run.clock.time += 20'000;
+    BOOST_TEST(run({"FLUSHALL"}) == ok);
+    run.clock.time -= 20'000;
+    BOOST_TEST(run({"DBSIZE"}) == zero);
+}
+
+BOOST_AUTO_TEST_CASE(deadlines_move_with_a_provisional_time) {
+    bench run;
+    run.objects.set_wall_clock([&] { return run.clock.time * 1000; });
+    replication::provisional_deadlines& deadlines = run.objects.deadlines();
+    deadlines.set_trust(replication::time_trust::provisional);
+    run({"SET", "k", "5", "EX", "10"});
+    run({"SET", "kept", "5", "EX", "10"});
+    run({"PERSIST", "kept"});
+    run.clock.time += 20'000;
+    deadlines.time_stepped(std::chrono::seconds(20));
+    BOOST_TEST(run({"DBSIZE"}) == one);
+    BOOST_TEST(!deadlines.correct());
+    BOOST_TEST(run({"DBSIZE"}) == ":2\r\n");
+    BOOST_TEST(run({"TTL", "k"}) == ":10\r\n");
+    BOOST_TEST(run({"TTL", "kept"}) == ":-1\r\n");
+    run.clock.time += 10'000;
+    BOOST_TEST(run({"INCR", "k"}) == one);
+}
+
 BOOST_AUTO_TEST_CASE(a_key_that_is_refreshed_often_has_one_entry_in_the_index) {
     phoenix::replication::deadline_index index;
     for (unix_milliseconds time = 1; time < 100'000; ++time) {

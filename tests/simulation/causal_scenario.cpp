@@ -98,7 +98,6 @@ private:
         made.how.secret = "a secret of some length";
         made.how.security.frames = replication::frame_authentication::off;
         made.how.listen = net::endpoint::any_v4(7000);
-        made.how.clock_skew_max = 24h;
         made.how.life.handover_max = 100ms;
         made.how.delta.frames.frame_bytes_max = frame_bytes_;
         made.how.store.key_bytes_max = made.how.delta.frames.key_bytes_max = 64;

@@ -1,9 +1,10 @@
 // Clocks are wrong by hours, and jump by hours while nodes run. This must not end any link. The test also resets
 // connections and restarts nodes: their links must recover, and a restarted node must get a higher incarnation
-// number than before.
+// number than before. All nodes must keep one confirmed time.
 #include "cluster_run.hpp"
 #include "scenarios.hpp"
 
+#include <cstdlib>
 #include <string>
 #include <utility>
 
@@ -16,6 +17,7 @@ using namespace std::chrono_literals;
 constexpr net::nanoseconds clocks_busy_time = 15s;
 constexpr net::nanoseconds dialling_max = 3s;
 constexpr net::nanoseconds clocks_opening_max = 15s;
+constexpr net::nanoseconds clocks_agreeing_max = 20s;
 
 [[nodiscard]] std::uint64_t sessions_made(const cluster& nodes) {
     std::uint64_t made = 0;
@@ -31,6 +33,19 @@ constexpr net::nanoseconds clocks_opening_max = 15s;
         up += nodes.peer(index) != nullptr ? nodes.peer(index)->status().links.size() : 0;
     }
     return up;
+}
+
+[[nodiscard]] bool have_one_time(const cluster& nodes) {
+    // An idle node reads its clock only about once a second.
+    constexpr std::int64_t apart_max_us = 2'000'000;
+    for (std::size_t index = 0; index < nodes.size(); ++index) {
+        const auto apart =
+            static_cast<std::int64_t>(nodes.peer(index)->cluster_time() - nodes.peer(0)->cluster_time());
+        if (nodes.peer(index)->is_time_provisional() || std::abs(apart) > apart_max_us) {
+            return false;
+        }
+    }
+    return true;
 }
 
 class clockmaker {
@@ -50,6 +65,9 @@ public:
         nodes.world().run_for(dialling_max);
         if (!are_together()) {
             return;
+        }
+        if (!nodes.world().run_until([&] { return have_one_time(nodes); }, clocks_agreeing_max)) {
+            return nodes.blame("the nodes have no common, confirmed time");
         }
         const std::size_t who = random_.below(nodes.size());
         set_clock(nodes, who);

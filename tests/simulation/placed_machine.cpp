@@ -42,7 +42,6 @@ placed_machine::placed_machine(std::uint64_t id, std::uint64_t founders) {
     how.secret = "a secret of some length";
     how.security.frames = replication::frame_authentication::off;
     how.listen = net::endpoint::any_v4(7000);
-    how.clock_skew_max = std::chrono::hours(24);
     for (std::uint64_t other = 1; other <= std::max(id, founders); ++other) {
         if (other != id) {
             how.peers.push_back("10.0.0." + std::to_string(other) + ":7000");

@@ -128,7 +128,6 @@ private:
         made.how.secret = "a secret of some length";
         made.how.security.frames = replication::frame_authentication::off;
         made.how.listen = net::endpoint::any_v4(7000);
-        made.how.clock_skew_max = 24h;
         made.how.life.handover_max = 100ms;
         made.how.life.loading.links_max_beside_open = 500ms;
         made.how.delta.frames.frame_bytes_max = random_.below(2) == 0 ? 8192 : 65536;

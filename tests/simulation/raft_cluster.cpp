@@ -102,7 +102,6 @@ raft_cluster::raft_cluster(std::uint64_t seed, const net::sim::plan& how, raft_s
         made.how.security.frames = replication::frame_authentication::off;
         made.how.listen = net::endpoint::any_v4(7000);
         made.how.peers = addresses;
-        made.how.clock_skew_max = 24h;
         made.how.life.handover_max = 100ms;
         made.node = &world_.add_node([this, &made](net::sim::node& on) { return run(&on, &made); });
     }

@@ -167,6 +167,11 @@ void field_slot::check_store() const {
         if (!with_.store->can_change(*field_.stored, key_)) [[unlikely]] {
             with_.store->check_change(*field_.stored, key_);
         }
+        if (with_.store->is_time_provisional()) [[unlikely]] {
+            if (const stored_object* const found = with_.store->find_object(*field_.stored, key_)) {
+                with_.store->deadlines().check_start_anew(*found, found->deadline());
+            }
+        }
     } catch (const std::system_error& e) {
         throw refusal(e.what());
     }

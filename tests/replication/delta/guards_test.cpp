@@ -470,13 +470,16 @@ BOOST_AUTO_TEST_CASE(the_time_that_a_loading_node_reports_is_ignored) {
     bench.connect(0, 1);
     bench.settle();
     // Node 0 reports a time that is an hour ahead. Node 1 must ignore this time while node 0 is still loading.
+    // Later, it counts only up to the time of node 1.
+    constexpr std::uint64_t present = 1'000'000;
+    bench.objects(1).set_wall_time(present);
     const std::uint64_t ahead = bench.objects(0).wall_time() + 3'600'000'000;
     for (const codec::node_phase phase : {codec::node_phase::loading, codec::node_phase::open}) {
         codec::report message;
         message.phase = phase;
         message.peers.push_back({.about = to_wire(bench.replica(0)), .joined_us = ahead});
         bench.receive(0, 1, codec::encode(message));
-        const bool counts = bench.machine(1).reports().peers().find(bench.replica(0))->joined_us == ahead;
+        const bool counts = bench.machine(1).reports().peers().find(bench.replica(0))->joined_us == present;
         BOOST_TEST(counts == (phase == codec::node_phase::open));
     }
 }

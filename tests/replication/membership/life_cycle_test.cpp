@@ -271,42 +271,6 @@ BOOST_AUTO_TEST_CASE(an_empty_node_stops_at_once) {
     BOOST_TEST((lives.run_until([&] { return !lives.runs(0); }) < 10ms));
 }
 
-BOOST_AUTO_TEST_CASE(all_nodes_share_one_time) {
-    life_lab lives(3);
-    lives.start(0, 5'000'000'000);
-    lives.start(1, 1'000'000'000);
-    lives.start(2, 1'000'500'000);
-    lives.link(0, 1);
-    lives.link(0, 2);
-    lives.link(1, 2);
-    lives.run_until([&] { return lives.is_open(0) && lives.is_open(1) && lives.is_open(2); });
-    const auto time_of = [&](std::size_t node) {
-        return static_cast<std::int64_t>(lives.life(node).shared_clock().at(lives.now()));
-    };
-    BOOST_TEST(std::abs(time_of(0) - time_of(1)) < 20'000);
-    BOOST_TEST(std::abs(time_of(2) - time_of(1)) < 20'000);
-    BOOST_TEST(time_of(0) < 2'000'000'000);
-    // A node that joins later adopts the cluster time, even if its own clock is far off.
-    lives.start(0, 9'000'000'000);
-    lives.link(0, 1);
-    lives.link(0, 2);
-    lives.run_until([&] { return lives.is_open(0); });
-    BOOST_TEST(std::abs(time_of(0) - time_of(1)) < 20'000);
-}
-
-BOOST_AUTO_TEST_CASE(a_node_that_stops_while_loading_does_not_change_the_cluster_time) {
-    life_lab lives(2);
-    lives.start(0);
-    lives.run_until([&] { return lives.is_open(0); });
-    const std::uint64_t time = lives.life(0).shared_clock().at(lives.now());
-    // The clock of node 1 is years ahead, and the node stops before it has learned the cluster time.
-    lives.start(1, 1'000'000'000'000'000);
-    lives.link(0, 1);
-    lives.stop(1);
-    lives.pass(1s);
-    BOOST_TEST(lives.life(0).shared_clock().at(lives.now()) < time + 2'000'000);
-}
-
 BOOST_AUTO_TEST_CASE(all_nodes_learn_which_changes_have_reached_every_node) {
     life_lab lives(3);
     for (std::size_t node = 0; node < 3; ++node) {
@@ -320,7 +284,7 @@ BOOST_AUTO_TEST_CASE(all_nodes_learn_which_changes_have_reached_every_node) {
     lives.run_until([&] { return lives.is_open(0) && lives.is_open(1) && lives.is_open(2); });
     lives.bench().hold(0, 1);
     add(lives.bench(), 0, "basket", "tea");
-    const std::uint64_t written = lives.life(0).shared_clock().at(lives.now());
+    const std::uint64_t written = lives.bench().objects(0).wall_time();
     lives.pass(4s);
     for (std::size_t node = 0; node < 3; ++node) {
         BOOST_TEST(lives.bench().machine(node).reports().settled_until() < written);

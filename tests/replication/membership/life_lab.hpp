@@ -7,6 +7,7 @@
 //   bench.run_until([&] { return bench.is_open(0); });
 #pragma once
 
+#include <phoenix/replication/membership/cluster_clock.hpp>
 #include <phoenix/replication/membership/life_cycle.hpp>
 
 #include "../delta/lab.hpp"
@@ -27,7 +28,7 @@ class life_lab {
 public:
     /// At first, each node has all other nodes as configured peers. names() changes the peers of a node.
     explicit life_lab(std::size_t nodes, const delta_options& how = {})
-        : lab_(nodes, how), lives_(nodes), clocks_(nodes), names_(nodes) {
+        : lab_(nodes, how), lives_(nodes), names_(nodes) {
         for (std::size_t a = 0; a < nodes; ++a) {
             for (std::size_t b = 0; b < nodes; ++b) {
                 if (a != b) {
@@ -44,13 +45,11 @@ public:
     void names(std::size_t node, std::set<std::size_t> others) { names_[node] = std::move(others); }
 
     /// Starts a new process of the node, without state and without links.
-    void start(std::size_t node, std::uint64_t wall_us = 1'000'000'000) {
+    void start(std::size_t node) {
         lab_.restart(node);
         std::erase_if(links_, [&](const auto& each) { return each.first == node || each.second == node; });
-        lives_[node].emplace(lab_.machine(node).reports(), life_cycle_options(), now(), wall_us);
-        clocks_[node].emplace(now(), wall_us);
-        lab_.objects(node).set_wall_clock(
-            [this, node] { return lives_[node] ? lives_[node]->shared_clock().at(now()) : 0; });
+        lives_[node].emplace(lab_.machine(node).reports(), life_cycle_options());
+        lab_.objects(node).set_wall_clock([this] { return clock_.at(now()); });
         lives_[node]->begin(now());
     }
 
@@ -122,9 +121,6 @@ private:
             return;
         }
         life_cycle& life = *lives_[node];
-        for (const auto& [id, link] : lab_.machine(node).reports().links()) {
-            life.report_received(id, now(), clocks_[node]->at(now()));
-        }
         named_peers named;
         for (const std::size_t other : names_[node]) {
             named.push_back({lab_.replica(other).node, is_linked(node, other)});
@@ -140,7 +136,7 @@ private:
 
     lab lab_;
     std::vector<std::optional<life_cycle>> lives_;
-    std::vector<std::optional<cluster_clock>> clocks_;
+    cluster_clock clock_{now(), 1'000'000'000};
     std::vector<std::set<std::size_t>> names_;
     std::set<std::pair<std::size_t, std::size_t>> links_;
 };

@@ -250,7 +250,7 @@ BOOST_AUTO_TEST_CASE(a_row_is_not_relayed_to_the_peer_that_sent_it) {
     const bool was_up_to_date = node.to.is_up_to_date(known);
     BOOST_TEST(was_up_to_date);
     node.peers.raise_vector({3, 1}, {8, 1}, 5);
-    node.to.received(known, {.about = {3, 1}, .has = {{{8, 1}, 5}}}, was_up_to_date);
+    node.to.received(known, 0, 0, was_up_to_date);
     BOOST_TEST(node.rows().empty());
 }
 

@@ -93,27 +93,25 @@ BOOST_AUTO_TEST_CASE(a_node_with_a_wrong_clock_does_not_change_the_cluster_time_
     const sim_peer& two = here.add(here.options(2, {all[0], all[1], all[2]}));
     const sim_peer& three = here.add(here.options(3, {all[0], all[1], all[2]}));
     here.all.stop(three.machine());
-    // Node 3 starts alone, with a clock that is a year ahead. The other nodes therefore refuse it later.
+    // Node 3 starts alone, with a clock that is a year ahead.
     here.all.jump_clock(three.machine(), 365 * 24h);
     here.all.isolate(three.machine());
     here.all.start(three.machine());
     BOOST_TEST(here.all.run_until([&] { return is_open(three); }, 15s));
+    const std::uint64_t time = one->cluster_time();
     here.all.rejoin(three.machine());
     here.all.run_for(10s);
-    BOOST_TEST(three.links() == 0U);
-    const std::uint64_t time = one->cluster_time();
-    // Node 2 restarts. It accepts node 3, because a starting node does not compare clocks. Node 2 then tells nodes 1
-    // and 3 about each other. Nodes 1 and 3 now accept each other as well, because a node compares clocks only with
-    // nodes that it has never heard of.
+    BOOST_TEST(three.links() == 2U);
     here.all.stop(two.machine());
     here.all.start(two.machine());
     here.all.run_for(20s);
     BOOST_TEST(three.links() == 2U);
     BOOST_TEST(one->cluster_time() < time + 60'000'000);
     BOOST_TEST(two->cluster_time() < time + 60'000'000);
+    BOOST_TEST(three->cluster_time() < time + 60'000'000);
 }
 
-BOOST_AUTO_TEST_CASE(a_node_started_offline_with_a_wrong_clock_is_linked_after_the_clock_is_corrected) {
+BOOST_AUTO_TEST_CASE(a_node_started_offline_with_a_wrong_clock_is_linked_and_adopts_the_time) {
     for (const std::chrono::hours wrong : {-10'000h, 10'000h}) {
         sim_lab here;
         const sim_peer& one = here.add(here.options(1));
@@ -127,7 +125,7 @@ BOOST_AUTO_TEST_CASE(a_node_started_offline_with_a_wrong_clock_is_linked_after_t
         count(two);
         here.all.rejoin(two.machine());
         here.all.run_for(5s);
-        BOOST_TEST(two.links() == 0U);
+        BOOST_TEST(two.links() == 1U);
         // NTP corrects the clock once the network is available.
         here.all.jump_clock(two.machine(), -wrong);
         here.all.run_for(10s);

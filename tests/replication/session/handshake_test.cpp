@@ -433,14 +433,12 @@ BOOST_AUTO_TEST_CASE(trap_clock_set_right) {
     }
 }
 
-BOOST_AUTO_TEST_CASE(a_peer_whose_clock_differs_too_much_is_refused_and_the_error_names_both_nodes) {
+BOOST_AUTO_TEST_CASE(a_new_peer_is_accepted_whatever_its_time) {
     meeting both;
-    both.dialer_moment.time_us += 40'000'000;
+    both.dialer_moment.time_us += 3'600'000'000;
     both.run();
-    BOOST_TEST_REQUIRE(both.acceptor_end.has_value());
-    BOOST_TEST((both.acceptor_end->why == close_reason::clock_skew));
-    BOOST_TEST(both.acceptor_end->what.find("nodes 2 and 1") != std::string::npos);
-    BOOST_TEST(both.acceptor_end->what.find("found 40.0 s") != std::string::npos);
+    BOOST_TEST(both.dialers_peer.has_value());
+    BOOST_TEST(both.acceptors_peer.has_value());
 }
 
 BOOST_AUTO_TEST_CASE(trap_upgrade_splits_cluster) {
@@ -547,7 +545,6 @@ BOOST_AUTO_TEST_CASE(invalid_options_are_refused_and_the_error_names_the_option)
     BOOST_TEST(refuses([](auto& how) { how.secret = "short"; }, "secret"));
     BOOST_TEST(refuses([](auto& how) { how.secret_fallbacks = {"short"}; }, "secret_fallbacks"));
     BOOST_TEST(refuses([](auto& how) { how.secret_fallbacks.assign(16, how.secret); }, "secret_fallbacks"));
-    BOOST_TEST(refuses([](auto& how) { how.clock_skew_max = {}; }, "clock_skew_max"));
     BOOST_TEST(refuses([](auto& how) { how.window_bytes = 1; }, "window_bytes"));
     BOOST_TEST(refuses([](auto& how) { how.types = {{"b", 1}, {"a", 1}}; }, "types"));
     BOOST_TEST(refuses([](auto& how) { how.types = {{"a", 1}, {"a", 2}}; }, "types"));

@@ -262,6 +262,18 @@ BOOST_AUTO_TEST_CASE(ttl) {
     BOOST_TEST(node(1).base().objects().size() == 0U);
 }
 
+BOOST_AUTO_TEST_CASE(a_field_that_a_provisional_time_hides_is_not_started_anew) {
+    apply(1, on(1).session.set("ann"));
+    // The absence of a member keeps the expired field in the store.
+    world.isolate(machine(3));
+    world.run_for(11s);
+    node(1).base().objects().deadlines().set_trust(time_trust::provisional);
+    BOOST_TEST((finish(1, on(1).session.set("bob")).outcome == update_outcome::rejected));
+    // The node confirms its time again within a second.
+    world.run_for(2s);
+    apply(1, on(1).session.set("bob"));
+}
+
 BOOST_AUTO_TEST_CASE(counters_sets_registers_maps_and_flags) {
     apply(1, on(1).request_count.update([](auto count) { count.decrement(2); }));
     apply(1, on(1).tags.update([](auto tags) { tags.add("blue"); }));
