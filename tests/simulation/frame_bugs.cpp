@@ -53,9 +53,55 @@ struct frame_lie {
         return is_in({"causal_state.covered", "causal_state.data"});
     }
 
+    /// True for a false vote, acknowledgement or commit, and for a valid entry or request that nobody has made.
     [[nodiscard]] bool misleads_raft() const {
-        return is_in({"raft_", "agreed_list", "list_", "field_", "commit_"});
+        if (is_in({"raft_steps.steps."})) {
+            return misleads_in_step();
+        }
+        if (field == "raft_steps.entries.kind") {
+            return (wrong == right + 1 || wrong + 1 == right) && right > 16;
+        }
+        if (is_in({"raft_steps.entries.term", "raft_steps.entries.time"})) {
+            return is_plausible();
+        }
+        return field == "raft_steps.data";
     }
+
+    [[nodiscard]] bool misleads_in_step() const {
+        enum : std::uint8_t {
+            append_request = 1,
+            append_reply,
+            vote_request,
+            vote_reply,
+            refusal = 7,
+            read_reply = 9
+        };
+
+        const std::string name = field.substr(field.rfind('.') + 1);
+        const bool overstates = wrong > right && is_plausible();
+        if (name == "kind") {
+            return wrong == append_request || wrong == append_reply || wrong == vote_reply;
+        }
+        switch (fields.get("raft_steps.steps.kind", row)) {
+        case append_request:
+            return overstates && (name == "committed" || name == "term");
+        case append_reply:
+            return (overstates && (name == "index" || name == "round")) ||
+                   (name == "flags" && right % 2 > wrong % 2);
+        case vote_request:
+            return overstates && name.starts_with("index");
+        case vote_reply:
+            return name == "flags" || (name == "term" && is_plausible());
+        case refusal:
+            return name == "session";
+        case read_reply:
+            return name == "session" || (name == "index" && wrong < right);
+        default:
+            return false;
+        }
+    }
+
+    [[nodiscard]] bool is_plausible() const noexcept { return wrong < std::uint64_t{1} << 62; }
 };
 
 } // namespace
