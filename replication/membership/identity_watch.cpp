@@ -47,7 +47,8 @@ void identity_watch::renewed(net::monotonic_time now) noexcept {
 
 net::monotonic_time identity_watch::renewal_due() const noexcept {
     if (rival_ == 0) {
-        return disputes_ > 1 ? net::monotonic_time{} : net::no_deadline;
+        // Without links, a renewal disturbs nobody.
+        return disputes_ > (is_linked_ ? 1U : 0U) ? net::monotonic_time{} : net::no_deadline;
     }
     if (is_overtaken_ && !is_linked_) {
         return net::no_deadline;

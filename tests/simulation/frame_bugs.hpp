@@ -15,6 +15,7 @@
 #include <cstdint>
 #include <functional>
 #include <map>
+#include <set>
 #include <string>
 #include <string_view>
 
@@ -61,6 +62,7 @@ private:
     net::sim::random_source random_;
     std::function<void(const std::string&)> note_;
     std::map<codec::frame_kind, bug> bugs_;
+    std::set<std::uint64_t> announced_types_;
     bool is_active_ = false;
 };
 

@@ -135,6 +135,7 @@ void key_group::renew_if_disputed(net::monotonic_time now) {
     if (const std::uint64_t peer = domain_->delta().reports().guard().take_disputer()) {
         identity_.dispute(now, peer);
     }
+    identity_.set_linked(now, !domain_->delta().links().empty());
     if (identity_.renewal_due() > now || copies_ >= copies_max) {
         return;
     }

@@ -542,8 +542,6 @@ BOOST_AUTO_TEST_CASE(the_joined_part_of_a_malformed_batch_reaches_all_nodes_if_i
     BOOST_TEST(bench.set(1, "basket").contains("tea"));
     bench.restart(0);
     bench.settle();
-    BOOST_TEST(!bench.set(2, "basket").contains("tea"));
-    bench.pass(4 * delta_options().stall_max);
     BOOST_TEST(bench.set(2, "basket").contains("tea"));
 }
 

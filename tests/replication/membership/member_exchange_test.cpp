@@ -71,6 +71,7 @@ BOOST_AUTO_TEST_CASE(a_long_list_is_sent_in_pages_and_then_only_its_changes) {
         first.exchange.merge(row(node));
     }
     first.link(2);
+    second.link(1);
     BOOST_TEST(first.send_to(second) > 10U);
     BOOST_TEST((first.members.rows() == second.members.rows()));
     BOOST_TEST(first.exchange.forget(7));

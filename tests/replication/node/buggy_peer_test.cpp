@@ -257,7 +257,8 @@ BOOST_FIXTURE_TEST_CASE(an_invalid_entry_that_was_skipped_does_not_prevent_an_up
     restart();
     BOOST_TEST_REQUIRE(one.is_running());
     BOOST_TEST(one.has_said("the journal has a batch of node 3/1 with an invalid entry"));
-    expect_service();
+    write(one, "more");
+    BOOST_TEST(two->open<words>("words")->contains("more"));
     // Node 2 still passes the batch on, and is not to blame.
     sim_peer& newcomer = lab.add(sim_lab::options(4, {"10.0.0.2:7000"}));
     newcomer.add_types = add_type;
