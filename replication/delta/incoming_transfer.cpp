@@ -2,7 +2,6 @@
 
 #include <phoenix/codec/messages.hpp>
 #include <phoenix/config.hpp>
-#include <phoenix/replication/core/error.hpp>
 #include <phoenix/replication/core/identity.hpp>
 
 #include <algorithm>
@@ -165,9 +164,11 @@ void incoming_transfer::receive_end(net::monotonic_time now, const peer_link& fr
         const crdt::version_vector& has = target->finish(message);
         if (!has.leq(from.has)) {
             // This node would skip the true batches with these numbers.
-            throw_error(errc::protocol_violation,
-                        "node " + to_text(from.peer) +
-                            " sent a transfer: expected batches that it has reported, found further ones");
+            with_.out.log(net::log_level::warning, "transfer_unreported",
+                          "node " + to_text(from.peer) +
+                              " sent a transfer: expected batches that it has reported, found further ones",
+                          {{"peer", from.peer.node}});
+            return cancel(now, from);
         }
         for (const std::uint64_t type : message.left_out) {
             with_.reports.check_type(from, type, {});

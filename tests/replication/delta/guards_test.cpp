@@ -426,12 +426,18 @@ BOOST_AUTO_TEST_CASE(the_end_of_a_transfer_is_refused_if_its_counts_are_wrong) {
     (void)to.object(0, "key");
     BOOST_TEST((to.end(2, 1) == errc::protocol_violation));
     BOOST_TEST((to.end(1, 2) == errc::protocol_violation));
-    // The counts are right, but the sender has not reported these batches.
-    BOOST_TEST((to.end(1, 1) == errc::protocol_violation));
     BOOST_TEST(to.bench.machine(1).joined().at({9, 9}) == 0U);
     to.bench.receive(0, 1, codec::encode(codec::report{{{.about = {1, 1}, .has = {{{9, 9}, 4}}}}}));
     BOOST_TEST((to.end(1, 1) == std::error_code()));
     BOOST_TEST(to.bench.machine(1).joined().at({9, 9}) == 4U);
+    BOOST_TEST(!to.bench.machine(1).is_receiving_transfer());
+}
+
+BOOST_AUTO_TEST_CASE(a_transfer_is_cancelled_if_it_claims_batches_that_its_sender_has_not_reported) {
+    open_transfer to;
+    (void)to.begin({{{9, 9}, 4}});
+    (void)to.end(0, 0);
+    BOOST_TEST(to.bench.machine(1).joined().empty());
     BOOST_TEST(!to.bench.machine(1).is_receiving_transfer());
 }
 
