@@ -21,7 +21,6 @@ handshake_options handshake_of(const node_options& how, const type_registry& typ
     made.cluster = how.cluster;
     made.secret = how.secret;
     made.secret_fallbacks = how.secret_fallbacks;
-    made.clock_skew_max = how.clock_skew_max;
     for (const auto& each : types.all()) {
         made.types.push_back({each->name(), each->fingerprint()});
     }
@@ -117,6 +116,10 @@ std::vector<std::uint64_t> node::absent_members() const {
 
 void node::set_memory_gauge(std::function<std::size_t()> gauge) {
     impl_->absences().set_memory_gauge(std::move(gauge));
+}
+
+bool node::is_time_provisional() const noexcept {
+    return impl_->objects().is_time_provisional();
 }
 
 std::uint64_t node::settled_until() const noexcept {

@@ -50,6 +50,8 @@ public:
             return "the node is about to load again";
         case errc::members_absent:
             return "absent members pin too much memory";
+        case errc::provisional_time:
+            return "the cluster time is provisional";
         case errc::invalid_token:
             return "invalid token";
         }
@@ -79,6 +81,7 @@ public:
         case errc::unreadable_data:
         case errc::unsupported_format:
         case errc::unavailable:
+        case errc::provisional_time:
         case errc::invalid_request:
         case errc::compacted:
         case errc::members_absent:

@@ -21,7 +21,9 @@
 #include <phoenix/replication/durability/persistence.hpp>
 #include <phoenix/replication/forgetting/forgetter.hpp>
 #include <phoenix/replication/membership/barriers.hpp>
+#include <phoenix/replication/membership/clock_exchange.hpp>
 #include <phoenix/replication/membership/failure_detector.hpp>
+#include <phoenix/replication/membership/identity_watch.hpp>
 #include <phoenix/replication/membership/life_cycle.hpp>
 #include <phoenix/replication/membership/member_exchange.hpp>
 #include <phoenix/replication/membership/member_source.hpp>
@@ -97,7 +99,7 @@ public:
 
     [[nodiscard]] net::task<> caught_up();
 
-    [[nodiscard]] std::uint64_t cluster_time() const { return life_.shared_clock().at(loop_.now()); }
+    [[nodiscard]] std::uint64_t cluster_time() const { return clocks_.at(loop_.now()); }
 
     [[nodiscard]] write_mark mark() {
         work_.set();
@@ -173,6 +175,12 @@ private:
     void reload();
     void begin_stop();
     void stop_writing(std::uint64_t later);
+    /// Takes a new incarnation if `identity_` asks for it, and undoes stop_writing().
+    void renew_if_due();
+    [[nodiscard]] net::monotonic_time renewal_due() const noexcept;
+    /// Returns a random incarnation above `highest` and the present one.
+    [[nodiscard]] std::uint64_t incarnation_above(std::uint64_t highest);
+    void log_skipped_types(const session& from);
     void trace(const session& from, const codec::received_frame& frame);
     /// Returns the settings for the key groups of placement.
     [[nodiscard]] placement::domain_settings domain_settings_of(const node_options& how);
@@ -204,8 +212,10 @@ private:
 
     /// Returns true if this node dials an address that is not its own.
     [[nodiscard]] bool expects_peers() const;
+    /// Returns the number of other nodes that this node dials. An address that has never answered counts as one node.
+    [[nodiscard]] std::size_t named_nodes() const;
 
-    /// Calls overtaken() if a peer reported another process with this node's id and the same or a higher incarnation.
+    /// Reacts to the claims of peers that contradict this node's identity.
     void check_overtaken();
 
     // --- member_host
@@ -268,6 +278,7 @@ private:
     write_tracker writes_;
     token_tracker tokens_;
     life_cycle life_;
+    clock_exchange clocks_;
     mesh mesh_;
     member_exchange members_;
     /// Empty without node_options::directory.
@@ -300,6 +311,7 @@ private:
     /// The share of each buffer. The `used` fields stay 0: status() fills them in.
     memory_status memory_;
     update_log updates_;
+    identity_watch identity_{delta_.options().reports.repeat_interval};
     std::uint64_t reloads_ = 0;
     /// Null unless the member list is agreed.
     member_source* source_ = nullptr;
@@ -316,6 +328,8 @@ private:
     bool is_collecting_ = false;
     bool have_targets_changed_ = false;
     bool is_overtaken_ = false;
+    /// True between refuse_writes() and accept_writes().
+    bool refuses_writes_ = false;
     bool is_running_ = false;
 };
 

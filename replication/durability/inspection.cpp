@@ -203,6 +203,9 @@ std::string describe(const record& each) {
     if (each.kind == held_record) {
         return "the batches that other members hold";
     }
+    if (each.kind == clock_record) {
+        return "the cluster time";
+    }
     codec::frame_reader reader(any_limits());
     std::string text;
     std::size_t objects = 0;

@@ -29,9 +29,9 @@ constexpr net::nanoseconds finish_if_full = std::chrono::milliseconds(200);
 } // namespace
 
 persistence::persistence(net::loop& owner, object_store& objects, delta_machine& delta,
-                         member_exchange& members, std::string_view cluster, std::string directory,
-                         const durability_options& how, std::function<void()> wake)
-    : loop_(owner), objects_(objects), delta_(delta), members_(members),
+                         member_exchange& members, clock_exchange& clocks, std::string_view cluster,
+                         std::string directory, const durability_options& how, std::function<void()> wake)
+    : loop_(owner), objects_(objects), delta_(delta), members_(members), clocks_(clocks),
       cluster_(type_id(std::string(cluster), 1)), directory_(std::move(directory)), options_(how),
       wake_(std::move(wake)) {
     options_.validate();
@@ -46,7 +46,7 @@ persistence::~persistence() {
 
 net::task<> persistence::recover(bool has_peers) {
     lock_ = co_await lock_directory(directory_);
-    recovery before(loop_, objects_, delta_, members_, directory_, cluster_, has_peers);
+    recovery before(loop_, objects_, delta_, members_, clocks_, directory_, cluster_, has_peers);
     recovered_data found = co_await before.run();
     snapshot_id_ = found.snapshot_id;
     snapshot_bytes_ = found.snapshot_bytes;
@@ -124,6 +124,17 @@ void persistence::append_held_if_due() {
     journal_->append(held_record, pieces);
 }
 
+void persistence::append_clock() {
+    clock_seen_ = clocks_.record();
+    if (clock_seen_) {
+        crdt::byte_writer out;
+        out.write_fixed64(clock_seen_->time_us);
+        out.write_fixed64(clock_seen_->wall_us);
+        const std::array<std::span<const std::byte>, 1> pieces{out.bytes()};
+        journal_->append(clock_record, pieces);
+    }
+}
+
 void persistence::coverage::add(const journaled_batch& added, std::uint64_t first) {
     if (first <= journaled.at(added.origin) + 1) {
         journaled.advance(added.origin, added.last);
@@ -142,10 +153,10 @@ void persistence::batch_joined(const crdt::replica_id& origin, const logged_batc
         for (const codec::frame& each : batch.frames) {
             pieces_.push_back(each.bytes());
         }
+        const record_kind kind = batch.is_stamp_refused ? unstamped_batch_record : batch_record;
         const std::uint64_t record =
-            batch.large != nullptr
-                ? journal_->append(batch_record, std::make_unique<batch_payload>(batch.large))
-                : journal_->append(batch_record, pieces_);
+            batch.large != nullptr ? journal_->append(kind, std::make_unique<batch_payload>(batch.large))
+                                   : journal_->append(kind, pieces_);
         ++batches_since_held_;
         bytes_since_held_ += batch.bytes;
         const journaled_batch added{record, origin, batch.last};
@@ -165,6 +176,9 @@ void persistence::tick() {
         return;
     }
     append_held_if_due();
+    if (clocks_.record() != clock_seen_ && accepts_changes()) {
+        append_clock();
+    }
     if (open_group_ || objects_.has_strict_changes()) {
         commit();
     }
@@ -279,6 +293,10 @@ net::task<> persistence::finish() {
     std::string failure;
     try {
         delta_.close_batch(loop_.now());
+        if (accepts_changes()) {
+            clocks_.renew_record(loop_.now());
+            append_clock();
+        }
         const net::nanoseconds finish_max = journal_->is_full() ? finish_if_full : finish_usual;
         co_await net::with_deadline(journal_->finish(), finish_max);
     } catch (const std::system_error& e) {

@@ -16,9 +16,9 @@
 namespace phoenix::replication {
 
 recovery::recovery(net::loop& owner, object_store& objects, delta_machine& delta, member_exchange& members,
-                   std::string directory, std::uint64_t cluster, bool has_peers)
-    : loop_(owner), objects_(objects), delta_(delta), members_(members), directory_(std::move(directory)),
-      cluster_(cluster), has_peers_(has_peers) {}
+                   clock_exchange& clocks, std::string directory, std::uint64_t cluster, bool has_peers)
+    : loop_(owner), objects_(objects), delta_(delta), members_(members), clocks_(clocks),
+      directory_(std::move(directory)), cluster_(cluster), has_peers_(has_peers) {}
 
 net::task<recovered_data> recovery::run() {
     std::uint64_t from = 1;
@@ -81,16 +81,24 @@ net::task<> recovery::restore_snapshot(const snapshot_head& head) {
 }
 
 void recovery::restore(const record& found) {
+    if (found.kind == clock_record) {
+        crdt::byte_reader in(found.payload);
+        const std::uint64_t time_us = in.read_fixed64();
+        return clocks_.restore(loop_.now(), {time_us, in.read_fixed64()});
+    }
     codec::frame_reader reader(any_limits());
     std::vector<codec::frame> frames;
     reader.feed(found.payload, [&](const codec::received_frame& each) { frames.push_back(each.share()); });
     if (frames.empty()) {
         return;
     }
-    if (found.kind == batch_record) {
+    if (found.kind == batch_record || found.kind == unstamped_batch_record) {
         // The observer is detached, since it would append the batch to the journal a second time.
         batch_observer* const observer = delta_.set_observer(nullptr);
-        delta_.restore_batch(loop_.now(), std::move(frames));
+        delta_.restore_batch(
+            loop_.now(), std::move(frames), found.kind == unstamped_batch_record, [this](std::uint64_t type) {
+                return !former_types_.empty() && !std::ranges::binary_search(former_types_, type);
+            });
         delta_.set_observer(observer);
     } else if (found.kind == held_record) {
         delta_.unsent().restore_held(
@@ -105,7 +113,15 @@ void recovery::restore_members(std::span<const codec::member> rows) {
         if (each.node == objects_.self().node) {
             former_types_ = each.types;
         }
-        members_.merge(each);
+        try {
+            members_.restore(each);
+        } catch (const std::system_error& e) {
+            loop_.log(net::log_level::warning, "replication.durability", "member_row_dropped",
+                      "the saved details of node " + std::to_string(each.node) + " are dropped: " + e.what(),
+                      {{"directory", directory_}, {"peer", each.node}});
+            members_.merge(
+                {.node = each.node, .listing = each.listing % 2, .is_dismissed = each.is_dismissed});
+        }
     }
 }
 

@@ -54,6 +54,14 @@ std::vector<std::uint64_t> other_members(const peer_table& peers, const member_l
     return all;
 }
 
+std::vector<std::uint64_t> quorum_members(const peer_table& peers, const member_list& members) {
+    std::vector<std::uint64_t> all = other_members(peers, members);
+    std::erase_if(all, [&](std::uint64_t node) {
+        return members.rows().contains(node) && !std::ranges::binary_search(members.electorate(), node);
+    });
+    return all;
+}
+
 std::vector<std::uint64_t> awaited_members(const peer_table& peers, const member_list& members) {
     std::vector<std::uint64_t> all = other_members(peers, members);
     std::erase_if(all,

@@ -29,6 +29,9 @@ namespace phoenix::replication {
 /// Returns the ids of all other members, ascending.
 [[nodiscard]] std::vector<std::uint64_t> other_members(const peer_table& peers, const member_list& members);
 
+/// Returns the ids of the other nodes that count when majorities are computed, ascending.
+[[nodiscard]] std::vector<std::uint64_t> quorum_members(const peer_table& peers, const member_list& members);
+
 /// Like other_members(), without the excluded members.
 [[nodiscard]] std::vector<std::uint64_t> awaited_members(const peer_table& peers, const member_list& members);
 

@@ -50,7 +50,7 @@ public:
     /// Returns a node's entry, which is reset if this incarnation is new. Returns null if a later incarnation is known.
     known_peer* meet(const crdt::replica_id& replica);
 
-    /// Like meet(), for a new link. If the node's vector was relayed before, the whole vector is relayed again.
+    /// Like meet(), for a new link. Forgets most of a vector that was relayed, since the node now reports it.
     void meet_on_link(const crdt::replica_id& replica);
 
     [[nodiscard]] const known_peer* find(std::uint64_t node) const noexcept;
@@ -67,6 +67,9 @@ public:
     /// Raises known_peer::joined_us and known_peer::settled_us. Returns true if one of them increased.
     bool raise_times(const crdt::replica_id& replica, std::uint64_t joined_us, std::uint64_t settled_us);
 
+    /// Resets each known_peer::joined_us and known_peer::settled_us that is later than `time_us`.
+    void forget_times_after(std::uint64_t time_us) noexcept;
+
     void set_relayed(const crdt::replica_id& replica, net::monotonic_time now);
 
     /// Records that a node can be reached again. Its vector is relayed only while it can be reached.
@@ -80,6 +83,8 @@ public:
     [[nodiscard]] const change_log<crdt::replica_id>& changes() const noexcept { return changes_; }
 
 private:
+    /// Reduces a vector to the entries for the local node's batches.
+    void keep_local_entries(known_peer& known) const;
     bool raise(known_peer& known, const crdt::replica_id& origin, std::uint64_t number);
 
     std::uint64_t self_;

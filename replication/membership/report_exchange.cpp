@@ -1,6 +1,7 @@
 #include <phoenix/replication/membership/report_exchange.hpp>
 
 #include <phoenix/config.hpp>
+#include <phoenix/replication/core/error.hpp>
 #include <phoenix/replication/core/identity.hpp>
 #include <phoenix/replication/membership/report_writer.hpp>
 
@@ -85,12 +86,12 @@ bool report_exchange::is_answered() const noexcept {
     });
 }
 
-std::optional<std::chrono::microseconds> report_exchange::take_clock_ahead(link_id link) {
-    const auto found = links_.find(link);
-    if (found == links_.end() || found->second.phase == codec::node_phase::loading) {
-        return std::nullopt;
+void report_exchange::time_stepped_back() {
+    peers_.forget_times_after(objects_.wall_time());
+    for (auto& [id, link] : links_) {
+        link.claim.reset();
+        link.others.forget_times();
     }
-    return std::exchange(found->second.clock_ahead, std::nullopt);
 }
 
 // --- Outgoing reports.
@@ -168,17 +169,20 @@ void report_exchange::send(net::monotonic_time now, peer_link& to) {
     }
     own.tells_neighbours = has_page || to.neighbours_revision != around_.revision();
     own.neighbours = own.tells_neighbours ? around_.linked() : std::vector<std::uint64_t>();
-    // A node that stops while loading omits its time, since peers would adopt that time and it may be wrong.
-    if (has_time && (has_opened_ || phase_ == codec::node_phase::loading)) {
+    if (has_time && has_opened_) {
         PHOENIX_ASSERT(objects_.pending() == 0,
                        "a report with a time covers everything that was written before it",
                        objects_.pending());
         // Subtract one microsecond, since further writes can still happen in the current microsecond.
-        own.joined_us = std::max<std::uint64_t>(objects_.wall_time(), 2) - 1;
+        own.joined_us = objects_.is_time_provisional() ? ++provisional_reports_
+                                                       : std::max<std::uint64_t>(objects_.wall_time(), 2) - 1;
         own.settled_us = settled_here();
     }
     std::vector<codec::peer_report> rows;
     to.others.add_rows(now, to.questions, rows);
+    if (own.tells_neighbours) {
+        add_rival(to, rows);
+    }
     const bool tells_all = to.others.has_sent_all();
     if (own.has.empty() && !own.tells_neighbours && !has_time && rows.empty() && !to.questions.has_unsent() &&
         tells_all == to.has_told_all) {
@@ -201,13 +205,28 @@ void report_exchange::send(net::monotonic_time now, peer_link& to) {
     writer.finish(!tells_all);
 }
 
+void report_exchange::add_rival(const peer_link& to, std::vector<codec::peer_report>& rows) const {
+    const crdt::replica_id& latest = peers_.find(to.peer.node)->replica;
+    if (latest != to.peer &&
+        std::ranges::any_of(links_, [&](const auto& each) { return each.second.peer == latest; })) {
+        std::erase_if(rows, [&](const codec::peer_report& each) { return each.about.node == latest.node; });
+        rows.push_back({.about = to_wire(latest), .joined_us = objects_.wall_time()});
+    }
+}
+
 // --- Incoming reports.
 
 void report_exchange::check_report(const peer_link& from, const codec::report& message) {
     static const crdt::version_vector nothing;
     for (const codec::peer_report& each : message.peers) {
         const known_peer* const known = peers_.find(from_wire(each.about));
-        guard_.check_vector(from.peer, each.has, known != nullptr ? known->has.entries() : nothing);
+        const crdt::version_vector& before = known != nullptr ? known->has.entries() : nothing;
+        if (from_wire(each.about) == from.peer) {
+            guard_.check_vector(from.peer, each.has, before);
+        } else {
+            guard_.check_incarnation(from.peer, from_wire(each.about));
+            guard_.check_relayed(from.peer, each.has, before);
+        }
         report_guard::check_time(from.peer, each.joined_us);
         report_guard::check_time(from.peer, each.settled_us);
     }
@@ -219,10 +238,6 @@ bool report_exchange::receive(net::monotonic_time now, peer_link& from, const co
     // Local writes must get later timestamps than the objects of a state transfer. So a peer sends a report before such
     // objects, and the report's field `latest` is at least as late as every timestamp in the objects.
     receive_timestamp({message.latest.wall_us, message.latest.logical});
-    if (from.phase != message.phase) {
-        // The peer may have adopted another time when it caught up.
-        from.clock_ahead.reset();
-    }
     from.phase = message.phase;
     from.reported = {};
     from.has_more = message.tells_more;
@@ -234,14 +249,14 @@ bool report_exchange::receive(net::monotonic_time now, peer_link& from, const co
     for (const codec::peer_report& each : message.peers) {
         const crdt::replica_id about = from_wire(each.about);
         if (about.node == objects_.self().node) {
-            guard_.check_origin(from.peer, about, 0);
+            guard_.record_own_node(about.incarnation, each.joined_us);
         } else if (about != from.peer) {
             receive_relayed_row(now, from, each);
         }
-        // A sender that is still loading reports its machine's time, not yet the cluster's.
+        // A sender that is still loading may not have the cluster time.
         const bool has_own_time = about == from.peer && message.phase == codec::node_phase::loading;
         if (each.joined_us != 0 && about.node != objects_.self().node && !has_own_time) {
-            joined_us.emplace_back(about, each.joined_us);
+            joined_us.emplace_back(about, credible(each.joined_us));
         }
     }
     // The times of an earlier report stay pending until this node has joined all batches that the peer had then. If
@@ -267,10 +282,6 @@ void report_exchange::receive_own_row(net::monotonic_time now, peer_link& from,
     from.reported = from_wire(row.has);
     from.has_reported = true;
     from.has.merge(from.reported);
-    if (row.joined_us != 0) {
-        from.clock_ahead = std::chrono::microseconds(static_cast<std::int64_t>(row.joined_us) -
-                                                     static_cast<std::int64_t>(objects_.wall_time()));
-    }
     known_peer* const known = peers_.meet(from.peer);
     if (known == nullptr) {
         // A later process of the same node is known, and `peers_` describes only the latest one.
@@ -288,7 +299,7 @@ void report_exchange::receive_own_row(net::monotonic_time now, peer_link& from,
         schedule(net::later(now, options_.interval));
     }
     const bool has_news = peers_.raise_vector(from.peer, from.reported);
-    if (peers_.raise_times(from.peer, 0, row.settled_us) || has_news) {
+    if (peers_.raise_times(from.peer, 0, credible(row.settled_us)) || has_news) {
         schedule(net::later(now, options_.interval));
     }
 }
@@ -309,9 +320,14 @@ void report_exchange::receive_relayed_row(net::monotonic_time now, peer_link& fr
     const bool is_new = before == nullptr || before->replica != about;
     const known_peer& known = *peers_.meet(about);
     const bool was_up_to_date = from.others.is_up_to_date(known) || is_new;
-    const bool has_news = peers_.raise_vector(about, from_wire(row.has));
-    const bool is_settled_further = peers_.raise_times(about, 0, row.settled_us);
-    from.others.received(known, row, was_up_to_date);
+    bool has_news = false;
+    for (const codec::vector_entry& each : row.has) {
+        if (const crdt::replica_id origin = from_wire(each.origin); !guard_.is_unmade(origin, each.number)) {
+            has_news = peers_.raise_vector(about, origin, each.number) || has_news;
+        }
+    }
+    const bool is_settled_further = peers_.raise_times(about, 0, credible(row.settled_us));
+    from.others.received(known, credible(row.joined_us), credible(row.settled_us), was_up_to_date);
     if (has_news || is_settled_further || row.joined_us > known.joined_us) {
         peers_.set_relayed(about, now);
     }
@@ -338,6 +354,21 @@ void report_exchange::receive_batch(net::monotonic_time now, peer_link& from, co
         std::min(from.report_due, from.requests_reports ? net::later(now, options_.interval) : now);
     if (peers_.raise_vector(from.peer, origin, number)) {
         schedule(net::later(now, options_.interval));
+    }
+}
+
+void report_exchange::check_type(const peer_link& from, std::uint64_t type, std::string_view key) const {
+    if (objects_.types().find(type) == nullptr && !members_.may_send(from.peer, type)) {
+        throw_error(errc::protocol_violation,
+                    "node " + to_text(from.peer) + " sent key " + quote_key(key) + " with the unknown type " +
+                        type_to_text(type) + ": expected a type that a node has announced in its welcome");
+    }
+}
+
+void report_exchange::check_types(const peer_link& from, const codec::entries_view& entries) const {
+    for (const std::uint32_t end : entries.type_ends()) {
+        const codec::entry last = entries[end - 1];
+        check_type(from, last.type, key_text(last.key));
     }
 }
 
@@ -380,7 +411,7 @@ void report_exchange::settle_claim(net::monotonic_time now, peer_link& from) {
 
 std::uint64_t report_exchange::settled_here() const noexcept {
     // A node does not know all other nodes until it has finished loading.
-    return has_opened_
+    return has_opened_ && !objects_.is_time_provisional()
                ? std::min(objects_.wall_time(), earliest_time(peers_, members_, &known_peer::joined_us))
                : 0;
 }

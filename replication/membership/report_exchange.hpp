@@ -16,6 +16,7 @@
 // Peers are trusted: report_guard.hpp only rejects impossible values and limits the number of entries. Not thread-safe.
 #pragma once
 
+#include <phoenix/codec/batch.hpp>
 #include <phoenix/codec/delta_messages.hpp>
 #include <phoenix/codec/limits.hpp>
 #include <phoenix/crdt/hybrid_clock.hpp>
@@ -39,6 +40,7 @@
 #include <functional>
 #include <map>
 #include <optional>
+#include <string_view>
 #include <utility>
 #include <vector>
 
@@ -82,6 +84,10 @@ public:
     /// also has all earlier batches of the same origin, since nodes join batches in order.
     void receive_batch(net::monotonic_time now, peer_link& from, const crdt::replica_id& origin,
                        std::uint64_t number);
+
+    /// Throws errc::protocol_violation if the peer cannot have data of this type (member_list::may_send).
+    void check_type(const peer_link& from, std::uint64_t type, std::string_view key) const;
+    void check_types(const peer_link& from, const codec::entries_view& entries) const;
 
     /// Advances the local timestamp clock to a peer's timestamp, unless that timestamp is too far ahead.
     void receive_timestamp(const crdt::timestamp& latest);
@@ -142,8 +148,8 @@ public:
     /// then, and all nodes that it knows.
     [[nodiscard]] bool is_answered() const noexcept;
 
-    /// Returns and clears peer_link::clock_ahead. Returns nothing for a loading peer, which lacks the cluster time.
-    [[nodiscard]] std::optional<std::chrono::microseconds> take_clock_ahead(link_id link);
+    /// Forgets the reported times that lie in the future after the cluster time was set back.
+    void time_stepped_back();
 
     // --- membership
     [[nodiscard]] const crdt::version_vector& joined() const noexcept override { return joined_.entries(); }
@@ -194,6 +200,8 @@ private:
     /// Returns a report without rows and questions.
     [[nodiscard]] codec::report empty_report() const;
     void acknowledge(peer_link& to);
+    /// If a later process of the peer's node is linked here, adds a row with the current time as its sign of life.
+    void add_rival(const peer_link& to, std::vector<codec::peer_report>& rows) const;
     void update_neighbourhood();
     void retire_absent(net::monotonic_time now);
     void check_report(const peer_link& from, const codec::report& message);
@@ -205,6 +213,12 @@ private:
     /// peer had when it sent the report.
     void settle_claim(net::monotonic_time now, peer_link& from);
     [[nodiscard]] bool is_timed(const peer_link& to, net::monotonic_time now) const noexcept;
+
+    /// Limits a reported time to the present: no node can have the changes of the future.
+    [[nodiscard]] std::uint64_t credible(std::uint64_t time_us) const {
+        return time_us != 0 ? std::min(time_us, objects_.wall_time()) : 0;
+    }
+
     /// Returns this node's settled time: the node has joined everything that any member had at that time.
     [[nodiscard]] std::uint64_t settled_here() const noexcept;
     void check() const noexcept;
@@ -228,6 +242,8 @@ private:
         return false;
     };
     std::uint64_t refused_timestamps_ = 0;
+    /// Reported instead of a provisional time. It settles nothing, but shows distant nodes that this node is present.
+    std::uint64_t provisional_reports_ = 0;
 };
 
 } // namespace phoenix::replication

@@ -427,8 +427,17 @@ BOOST_AUTO_TEST_CASE(the_end_of_a_transfer_is_refused_if_its_counts_are_wrong) {
     BOOST_TEST((to.end(2, 1) == errc::protocol_violation));
     BOOST_TEST((to.end(1, 2) == errc::protocol_violation));
     BOOST_TEST(to.bench.machine(1).joined().at({9, 9}) == 0U);
+    to.bench.receive(0, 1, codec::encode(codec::report{{{.about = {1, 1}, .has = {{{9, 9}, 4}}}}}));
     BOOST_TEST((to.end(1, 1) == std::error_code()));
     BOOST_TEST(to.bench.machine(1).joined().at({9, 9}) == 4U);
+    BOOST_TEST(!to.bench.machine(1).is_receiving_transfer());
+}
+
+BOOST_AUTO_TEST_CASE(a_transfer_is_cancelled_if_it_claims_batches_that_its_sender_has_not_reported) {
+    open_transfer to;
+    (void)to.begin({{{9, 9}, 4}});
+    (void)to.end(0, 0);
+    BOOST_TEST(to.bench.machine(1).joined().empty());
     BOOST_TEST(!to.bench.machine(1).is_receiving_transfer());
 }
 
@@ -470,13 +479,16 @@ BOOST_AUTO_TEST_CASE(the_time_that_a_loading_node_reports_is_ignored) {
     bench.connect(0, 1);
     bench.settle();
     // Node 0 reports a time that is an hour ahead. Node 1 must ignore this time while node 0 is still loading.
+    // Later, it counts only up to the time of node 1.
+    constexpr std::uint64_t present = 1'000'000;
+    bench.objects(1).set_wall_time(present);
     const std::uint64_t ahead = bench.objects(0).wall_time() + 3'600'000'000;
     for (const codec::node_phase phase : {codec::node_phase::loading, codec::node_phase::open}) {
         codec::report message;
         message.phase = phase;
         message.peers.push_back({.about = to_wire(bench.replica(0)), .joined_us = ahead});
         bench.receive(0, 1, codec::encode(message));
-        const bool counts = bench.machine(1).reports().peers().find(bench.replica(0))->joined_us == ahead;
+        const bool counts = bench.machine(1).reports().peers().find(bench.replica(0))->joined_us == present;
         BOOST_TEST(counts == (phase == codec::node_phase::open));
     }
 }
@@ -653,8 +665,8 @@ BOOST_AUTO_TEST_CASE(messages_about_batches_that_the_receiver_never_made_are_ref
     const auto is_refused = [](auto&& send) {
         open_transfer to;
         const crdt::replica_id self = to.bench.replica(1);
-        return send(to, codec::identity{self.node, self.incarnation}) == errc::overtaken &&
-               to.bench.machine(1).reports().guard().overtaken_by() == self.incarnation;
+        return send(to, codec::identity{self.node, self.incarnation}) == errc::protocol_violation &&
+               to.bench.machine(1).reports().guard().take_disputer() == 1;
     };
     BOOST_TEST(
         is_refused([](open_transfer& to, const codec::identity& self) { return to.begin({{self, 5}}); }));
