@@ -192,7 +192,7 @@ bool consensus::disputes(net::monotonic_time now, const message& from, const app
     const std::optional<log_index> index = find_contradiction(request);
     const bool is_known =
         contradicted_ && contradicted_->leader == from.from && contradicted_->term == from.term;
-    if (!index && request.names_entry()) {
+    if (!index && request.names_entry() && !(is_known && contradicted_->is_in_snapshot)) {
         contradicted_.reset();
         return false;
     }
@@ -355,6 +355,26 @@ void consensus::compact(net::monotonic_time now, snapshot_point point) {
         bytes += log_.at(keep_after).cost();
     }
     log_.compact(std::move(point), keep_after);
+}
+
+bool consensus::disputes(net::monotonic_time now, const snapshot_point& point) {
+    const auto contradicts = [this](const term_start& claim) {
+        return log_.rules_out(claim.index, claim.term, log_.ever_committed());
+    };
+    const auto found = std::ranges::find_if(point.terms, contradicts);
+    const term_start claim = found != point.terms.end() ? *found : term_start{point.index, point.term};
+    if (!contradicts(claim)) {
+        return false;
+    }
+    if (leader_ && leader_ == last_leader_) {
+        contradicted_ = contradiction{.leader = leader_,
+                                      .term = vote().term,
+                                      .index = claim.index,
+                                      .since = now,
+                                      .is_in_snapshot = true};
+        follow(now, vote().term, {});
+    }
+    return true;
 }
 
 void consensus::installed(net::monotonic_time now, const member_id& from, std::uint64_t session,

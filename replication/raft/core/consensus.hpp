@@ -53,6 +53,8 @@ struct contradiction {
     net::monotonic_time since;
     /// True once the leader has stayed in office without this member. A majority then follows the other log.
     bool is_confirmed = false;
+    /// True if it was found in a snapshot. The leader's requests cannot refute it then, since they name later entries.
+    bool is_in_snapshot = false;
 };
 
 class consensus {
@@ -105,6 +107,9 @@ public:
     /// Marks this member as unfit to lead, because its state is incomplete or it cannot apply entries. An unfit member
     /// campaigns only after a long time without a leader, and hands over leadership as soon as it can.
     void set_unfit(bool is_unfit) noexcept { is_unfit_ = is_unfit; }
+
+    /// Returns true if a snapshot from last_leader() contradicts committed entries. It must not be installed then.
+    [[nodiscard]] bool disputes(net::monotonic_time now, const snapshot_point& point);
 
     /// Reports that a snapshot from the leader `from` is durable here. `session` is snapshot_task::session.
     void installed(net::monotonic_time now, const member_id& from, std::uint64_t session,

@@ -140,7 +140,19 @@ void entry_log::commit(log_index index) {
 
 snapshot_point entry_log::point_at(log_index index) const {
     const entry& last = at(index);
-    return {index, last.term, last.time, members_at(index)};
+    std::vector<term_start> terms = snapshot_.terms;
+    const auto end = entries_.begin() + static_cast<std::ptrdiff_t>(index.value - base_.value);
+    for (term latest = snapshot_.term; latest < last.term;) {
+        const auto first = std::partition_point(
+            entries_.begin(), end, [&](const stored_entry& each) { return each.value.term <= latest; });
+        latest = first->value.term;
+        if (terms.size() == snapshot_point::terms_max) {
+            terms.erase(terms.begin());
+        }
+        terms.push_back(
+            {log_index(base_.value + 1 + static_cast<std::uint64_t>(first - entries_.begin())), latest});
+    }
+    return {index, last.term, last.time, members_at(index), std::move(terms)};
 }
 
 index_range entry_log::take_applicable(std::size_t bytes_max) noexcept {

@@ -23,6 +23,12 @@
 
 namespace phoenix::replication::raft {
 
+/// The first entry of a term.
+struct term_start {
+    log_index index;
+    raft::term term;
+};
+
 /// The position in the log up to which a snapshot covers the state. Index 0 is the empty state of a new group.
 struct snapshot_point {
     log_index index;
@@ -32,6 +38,10 @@ struct snapshot_point {
     std::chrono::microseconds time{0};
     /// The members at `index`.
     configuration members;
+    /// The latest terms up to `index`, oldest first. They show a receiver whether the snapshot continues its own log.
+    std::vector<term_start> terms = {};
+
+    static constexpr std::size_t terms_max = 256;
 };
 
 /// The entries from `first` to `last`. Empty if `last` is before `first`.

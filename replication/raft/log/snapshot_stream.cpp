@@ -30,6 +30,10 @@ constexpr std::size_t piece_bytes_max = 64UL * 1024 - record_header_bytes;
 std::vector<std::byte> first_snapshot_record(const snapshot_point& point) {
     crdt::byte_writer out;
     write_point(out, point);
+    for (const term_start& each : point.terms) {
+        out.write_varint(each.index.value);
+        out.write_varint(each.term.value);
+    }
     return make_record(point_record, 0, out.bytes());
 }
 
@@ -70,6 +74,11 @@ std::optional<std::span<const std::byte>> snapshot_decoder::take(std::span<const
     crdt::byte_reader in(next.payload);
     if (next.kind == point_record) {
         point_ = read_point(in);
+        while (in.remaining() > 0 && point_.terms.size() < snapshot_point::terms_max) {
+            point_.terms.push_back(
+                {log_index(in.read_varint(point_.index.value, "the first index of a term")),
+                 term(in.read_varint(point_.term.value, "a term"))});
+        }
         return std::nullopt;
     }
     if (next.kind == hash_record) {

@@ -371,9 +371,10 @@ BOOST_AUTO_TEST_CASE(a_member_that_fails_alone_cannot_split_its_group_by_a_recov
 // --- A disk that was rolled back.
 
 BOOST_AUTO_TEST_CASE(raft_volume_rolled_back) {
-    for (const std::string_view variant : {"killed", "stopped", "cut off", "compacted", "same term"}) {
+    for (const std::string_view variant :
+         {"killed", "stopped", "cut off", "compacted", "leader compacted", "same term"}) {
         BOOST_TEST_INFO_SCOPE(variant);
-        service_lab here({.snapshot_after = variant == "compacted" ? 20U : 0U});
+        service_lab here({.snapshot_after = variant.ends_with("compacted") ? 20U : 0U});
         here.write(1, "tea");
         here.all.run_for(1s);
         const disk_image earlier = here.copy_disk(2);
@@ -389,7 +390,7 @@ BOOST_AUTO_TEST_CASE(raft_volume_rolled_back) {
         here.restart(2, earlier);
         here.restart(3);
         here.all.run_for(2s);
-        here.write(2, "milk");
+        here.write(2, "milk", variant == "leader compacted" ? 50 : 1);
         if (variant != "cut off") {
             here.restart(1);
         }

@@ -135,6 +135,10 @@ BOOST_AUTO_TEST_CASE(trap_corrupt_middle) {
         BOOST_TEST_REQUIRE(!files_in(disk, kind).empty(), kind);
         for (const std::string& name : files_in(disk, kind)) {
             disk[name].at(std::min<std::size_t>(disk[name].size() - 1, 400)) ^= std::byte(1);
+            // The first records of a segment may precede the checkpoint, so damage later commands, too.
+            for (std::size_t at = 800; kind == "segment-" && at < disk[name].size(); at += 400) {
+                disk[name][at] ^= std::byte(disk[name][at] == std::byte('x') ? 1 : 0);
+            }
         }
         here->restart(3, disk);
         BOOST_TEST(here->state(3).all().empty(), kind);

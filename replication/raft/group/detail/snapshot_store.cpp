@@ -258,10 +258,8 @@ net::task<> snapshot_store::install(partial_snapshot* arrived, member_id from, s
                     "node " + std::to_string(from.node) + " belongs to a different group of the same name");
     }
     const auto is_needed = [&] {
-        // If the snapshot contradicts committed entries, so does the leader's next request, which raises the alarm.
-        const log_index committed = core.log().ever_committed();
-        return point.index > committed && !core.log().rules_out(point.index, point.term, committed) &&
-               core.leading() == nullptr;
+        return point.index > core.log().ever_committed() && core.leading() == nullptr &&
+               !core.disputes(group_.context().loop.now(), point);
     };
     if (!is_needed()) {
         co_return;
