@@ -20,6 +20,10 @@ std::string raft_safety::check(std::span<const member> running) {
     bool has_changed = false;
     for (const member each : running) {
         const raft::entry_log& log = each->log();
+        if (each->contradicted()) {
+            return "a leader contradicts entry " + std::to_string(each->contradicted()->index.value) +
+                   " of " + node_of(each);
+        }
         // A sole voter leads before its term is durable, so it may reuse the term after a crash. Skip such a voter.
         if (each->leading() != nullptr && log.term_at(log.durable()) != each->vote().term &&
             log.members().has_quorum([&](const raft::member_id& id) { return id == each->self(); })) {
