@@ -291,7 +291,7 @@ net::task<> tiers_clients::use_value(process* own, number_field* target, value_l
                                               : luck == 1 ? target->update(assign, own->timeout())
                                                           : target->invalidate(own->timeout());
     const tiers::update_result result = co_await std::move(writing);
-    ledger->end_write(value, result.outcome, own->cluster_time());
+    ledger->end_write(value, result.outcome, own->cluster_time(), own->self.base().is_time_provisional());
     end_update(*own, ledger->name() + (luck == 2 ? ": invalidation " : ": write ") + std::to_string(value),
                result, kind);
 }

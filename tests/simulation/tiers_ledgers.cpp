@@ -171,13 +171,16 @@ std::uint64_t value_ledger::begin_write(const field_call& call) {
     return writes_.size();
 }
 
-void value_ledger::end_write(std::uint64_t value, update_outcome outcome, net::nanoseconds cluster_time) {
+void value_ledger::end_write(std::uint64_t value, update_outcome outcome, net::nanoseconds cluster_time,
+                             bool is_provisional) {
     write& ended = writes_[value - 1];
     ended.call.end = witness_.now();
     ended.outcome = outcome;
     if (outcome == update_outcome::done) {
         ended.applied_by = std::min(ended.applied_by, ended.call.end);
-        written_at_ = std::max(written_at_, cluster_time);
+        // A deadline moves when a provisional time is corrected. Skews and jumps set two clocks up to 28 s apart.
+        const net::nanoseconds correction_max = are_clocks_close_ ? 1s : 30s;
+        written_at_ = std::max(written_at_, is_provisional ? cluster_time + correction_max : cluster_time);
     } else if (outcome == update_outcome::rejected && ended.applied_by != field_call::never) {
         witness_.blame(name_ + ": the value " + std::to_string(value) + " was read, and then rejected");
     }

@@ -148,7 +148,7 @@ public:
 
     /// `cluster_time` is the node's cluster time at the end of the call.
     void end_write(std::uint64_t value, replication::state::update_outcome outcome,
-                   net::nanoseconds cluster_time);
+                   net::nanoseconds cluster_time, bool is_provisional);
     void check_read(const field_call& call, std::uint64_t value, net::nanoseconds cluster_time);
 
     /// Returns an empty string if all nodes have read the same since `since`. With a TTL, the field must be empty.
