@@ -140,18 +140,26 @@ frame encode(const welcome& message, const limits& bounds) {
     check_welcome(message.software, message.frame_bytes_max, message.window_bytes, types, bounds);
     detail::require_types("welcome.type_ids", message.type_ids, bounds);
     check_packing(message.compressions, message.packing_window_bytes);
-    message_builder out(welcome::kind, bounds,
-                        message.software.size() + names.size() + 12 * message.types.size() +
-                            8 * message.type_ids.size());
+    const admission_terms& terms = message.terms;
+    detail::require_types("welcome.written_type_ids", terms.written_types, bounds);
+    detail::require_types("welcome.shared_type_ids", terms.shared.types, bounds);
+    message_builder out(
+        welcome::kind, bounds,
+        message.software.size() + names.size() + 12 * message.types.size() +
+            8 * (message.type_ids.size() + terms.written_types.size() + terms.shared.types.size()));
     const auto software = out.text(message.software);
     const auto flat_names = out.column(types.names);
     const auto flat_ends = out.column(types.name_ends);
     const auto flat_fingerprints = out.column(types.fingerprints);
     const auto type_ids = out.column(std::span<const std::uint64_t>(message.type_ids));
+    const auto written = out.column(std::span<const std::uint64_t>(terms.written_types));
+    const auto shared = out.column(std::span<const std::uint64_t>(terms.shared.types));
     return out.finish(wire::CreateWelcome(
         out.flat(), software, message.features, message.frame_bytes_max, message.window_bytes, flat_names,
         flat_ends, flat_fingerprints, message.entries_max, message.key_bytes_max, message.object_bytes_max,
-        type_ids, message.compressions, message.packing_window_bytes));
+        type_ids, message.compressions, message.packing_window_bytes, terms.flags, written, shared,
+        terms.shared.object_bytes_max, terms.shared.frame_bytes_max, terms.shared.entries_max,
+        terms.shared.key_bytes_max));
 }
 
 template <>
@@ -175,6 +183,17 @@ welcome decode<welcome>(std::span<const std::byte> payload, const limits& bounds
                     .type_ids = {type_ids.begin(), type_ids.end()},
                     .compressions = flat.compressions(),
                     .packing_window_bytes = flat.packing_window_bytes()};
+    const auto written = column("welcome.written_type_ids", flat.written_type_ids());
+    detail::require_types("welcome.written_type_ids", written, bounds);
+    const auto shared = column("welcome.shared_type_ids", flat.shared_type_ids());
+    detail::require_types("welcome.shared_type_ids", shared, bounds);
+    message.terms = {.flags = flat.admission(),
+                     .written_types = {written.begin(), written.end()},
+                     .shared = {.types = {shared.begin(), shared.end()},
+                                .object_bytes_max = flat.shared_object_bytes_max(),
+                                .frame_bytes_max = flat.shared_frame_bytes_max(),
+                                .entries_max = flat.shared_entries_max(),
+                                .key_bytes_max = flat.shared_key_bytes_max()}};
     message.types.reserve(types.fingerprints.size());
     for (std::size_t i = 0; i < types.fingerprints.size(); ++i) {
         message.types.push_back({std::string(types.name(i)), types.fingerprints[i]});

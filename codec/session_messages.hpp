@@ -95,6 +95,43 @@ inline constexpr std::uint64_t conflicts = 32768;
 
 } // namespace feature
 
+/// The types that one or more nodes can read, and their limits. A limit of 0 is unknown.
+struct abilities {
+    /// Ascending ids.
+    std::vector<std::uint64_t> types = {};
+    std::uint64_t object_bytes_max = 0;
+    std::uint32_t frame_bytes_max = 0;
+    std::uint32_t entries_max = 0;
+    std::uint32_t key_bytes_max = 0;
+
+    friend bool operator==(const abilities&, const abilities&) = default;
+};
+
+/// The conditions on which the sender of a `welcome` links with its receiver (WIRE.md, "Admission"). By default, there
+/// are none.
+struct admission_terms {
+    /// The receiver is not a member, and must not restrict the types and limits of the sender's cluster.
+    static constexpr std::uint32_t checks_receiver = 1;
+    /// The sender has the receiver's id in its member list, as a present or former member.
+    static constexpr std::uint32_t knows_receiver = 2;
+    /// The sender is part of a running cluster, or has restored one from its disk.
+    static constexpr std::uint32_t is_established = 4;
+    /// The sender has no cluster yet, and expects to find one on this connection.
+    static constexpr std::uint32_t seeks_cluster = 8;
+    /// An established node has refused the sender, and none has admitted it since.
+    static constexpr std::uint32_t was_refused = 16;
+
+    std::uint32_t flags = 0;
+    /// The ascending ids of the type versions that the sender writes; empty if it admits nodes that lack them.
+    std::vector<std::uint64_t> written_types = {};
+    /// The abilities that the sender shares with all of its members.
+    abilities shared = {};
+
+    [[nodiscard]] bool has(std::uint32_t flag) const noexcept { return (flags & flag) != 0; }
+
+    friend bool operator==(const admission_terms&, const admission_terms&) = default;
+};
+
 /// The types, optional features and limits of the sender.
 struct welcome {
     static constexpr frame_kind kind = frame_kind::welcome;
@@ -114,6 +151,7 @@ struct welcome {
     std::uint32_t compressions = 0;
     /// The largest compression window that the sender accepts. At least 4 KiB, unless `compressions` is 0.
     std::uint32_t packing_window_bytes = 0;
+    admission_terms terms = {};
 
     friend bool operator==(const welcome&, const welcome&) = default;
 };

@@ -137,6 +137,9 @@ struct node_options {
     std::size_t updates_kept = 1000;
     /// Name and version of the program, shown in the status of peers.
     std::string software = "phoenix";
+    /// Admits newcomers that lack a type that all members have, or that have lower limits. Such a node restricts the
+    /// writes of all members until it is upgraded or forgotten (BEHAVIOUR.md, "Newcomers").
+    bool admits_restrictive_nodes = false;
 
     session_options session = {};
     store_options store = {};
@@ -278,7 +281,7 @@ public:
     [[nodiscard]] std::optional<net::endpoint> local_endpoint() const;
 
     /// Sends all local changes without further delay, and returns a mark that identifies them. If one of the changes is
-    /// larger than a member accepts, an error is logged, and no other node ever acknowledges the mark.
+    /// withheld (BEHAVIOUR.md, "Withheld changes"), no other node and no disk ever acknowledges the mark.
     [[nodiscard]] write_mark mark();
 
     /// Returns the members that are known to have all writes up to `mark`. Include level.hpp. Copies lost in a restart
@@ -300,7 +303,8 @@ public:
 
     /// Returns a token for everything that was written or could be read on this node so far. Include causal_token.hpp.
     /// It covers only ordinary objects: no placed objects, causal operations, presence or Raft groups.
-    /// Never call it within change_together(). Throws errc::limit_exceeded while a change is too large to be sent.
+    /// Never call it within change_together(). Throws errc::limit_exceeded while a change is too large to be sent,
+    /// and errc::unsupported_type while one needs a version of its type that a member lacks.
     [[nodiscard]] causal_token token();
 
     /// True if this node has everything that `token` names. Throws errc::invalid_token if it is from another cluster.
@@ -313,6 +317,7 @@ public:
     /// Waits until all changes made here so far would survive a crash of this process and a loss of power. Concurrent
     /// callers share one disk sync. Throws errc::not_durable if the disk is full or fails, and errc::invalid_options if
     /// node_options::directory is empty. In both cases, the changes stay in memory and are sent to the peers.
+    /// Also throws errc::not_durable while a change is withheld (BEHAVIOUR.md, "Withheld changes").
     [[nodiscard]] net::task<> until_durable();
 
     /// True while changes are made faster than the disk can write them. Await until_durable() before making more. Once

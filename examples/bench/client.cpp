@@ -4,6 +4,7 @@
 #include <phoenix/net/when_any.hpp>
 #include <phoenix/net/with_scope.hpp>
 
+#include <algorithm>
 #include <array>
 #include <chrono>
 #include <cmath>
@@ -106,6 +107,8 @@ net::task<> measure(measurement* test) {
         co_await net::when_any(net::sleep_until(began + nanoseconds_of(end_s)), is_enough.wait());
         if (test->order.work.traits().receives_objects) {
             co_await until_complete(&test->run);
+            // A slow group can arrive after the test's time is up. Another interval would wait for a further group.
+            end_s = std::max(end_s, std::chrono::duration<double>(test->run.now() - began).count());
         }
         const activity now = co_await test->sample_both();
         test->add(now);

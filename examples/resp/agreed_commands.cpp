@@ -346,7 +346,8 @@ void agreed_ping(const agreed_call& c) {
 }
 
 void agreed_select(const agreed_call& c) {
-    integer_argument(c[1]) == 0 ? c.reply.ok() : c.reply.error("ERR DB index is out of range");
+    // The executor has refused all other databases than 0.
+    c.reply.ok();
 }
 
 struct agreed_command {

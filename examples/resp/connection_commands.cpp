@@ -158,6 +158,7 @@ void run_readwrite(call& c) {
 }
 
 void run_reset(call& c) {
+    c.client.has_wrong_database = false;
     c.client.allows_stale_reads = false;
     c.client.name.clear();
     c.client.block = nullptr;
@@ -170,9 +171,8 @@ void run_reset(call& c) {
 }
 
 void run_select(call& c) {
-    if (integer_argument(c[1]) != 0) {
-        refuse("ERR DB index is out of range");
-    }
+    // The executor has refused all other databases than 0.
+    c.client.has_wrong_database = false;
     c.reply.ok();
 }
 

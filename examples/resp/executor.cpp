@@ -284,6 +284,21 @@ namespace {
     return is_agreed ? key_kind::agreed : key_kind::ordinary;
 }
 
+/// Refuses SELECT of another database than 0, and the commands on keys that follow it. SELECT is refused before it is
+/// queued, since the rest of its block would otherwise run in database 0.
+void check_database(const client_state& client, const command& what,
+                    std::span<const std::string_view> request) {
+    if (what.handler == run_select && integer_argument(request[1]) != 0) {
+        refuse("ERR DB index is out of range");
+    }
+    if (client.has_wrong_database &&
+        (what.first_key != 0 || what.has(flag::read_only) || what.has(flag::write))) {
+        refuse(
+            "ERR this connection's last SELECT was refused, since the only database is 0: send SELECT 0 to "
+            "use its keys");
+    }
+}
+
 [[noreturn, gnu::noinline]] void refuse_loading(const cluster& peers) {
     refuse("LOADING " + peers.describe_loading());
 }
@@ -390,6 +405,9 @@ outcome executor::refuse_request(client_state& client, std::span<const std::stri
         closed.what = outcome::kind::foreign;
         return closed;
     }
+    if (equals_nocase(request[0], "select") && request.size() > 1 && request[1] != "0") {
+        client.has_wrong_database = true;
+    }
     if (equals_nocase(request[0], "exec")) {
         client.block = nullptr;
         client.watched.clear();
@@ -422,6 +440,7 @@ outcome executor::execute(client_state& client, std::span<const std::string_view
         if (needs_authorization(client, *found)) [[unlikely]] {
             authorize(client, *found, request);
         }
+        check_database(client, *found, request);
         keys = kind_of_keys(*found, request);
         // Agreed keys are served even during loading, since the Raft group brings this peer up to date first.
         if (keys != key_kind::agreed) {
@@ -456,6 +475,43 @@ outcome executor::execute(client_state& client, std::span<const std::string_view
     return run(client, *found, request, reply);
 }
 
+std::uint64_t executor::estimate_delta(const command& what, std::span<const std::string_view> request) const {
+    // Room for the dots, timestamps and lengths of a change, and for those of each of its elements.
+    constexpr std::uint64_t change_overhead = 256;
+    constexpr std::uint64_t element_overhead = 32;
+    if (!what.has(command_flag::deny_oom)) {
+        return 0;
+    }
+    const bool has_one_key = what.last_key == what.first_key;
+    std::uint64_t bytes = 0;
+    for (const std::string_view each : request.subspan(2)) {
+        const std::uint64_t element = each.size() + element_overhead;
+        bytes = has_one_key ? bytes + element : std::max(bytes, element);
+    }
+    // APPEND writes the whole value.
+    const redis_value* const found = what.handler == run_append ? keys_.find(request[1]) : nullptr;
+    if (found != nullptr && found->visible() == redis_value::type::string) {
+        scalar::digits room;
+        bytes += found->string().text(room).size();
+    }
+    return bytes + change_overhead;
+}
+
+void executor::reserve_delta(std::uint64_t bytes, std::string_view code) {
+    const std::uint64_t limit = keys_.delta_bytes_max();
+    if (bytes > limit) [[unlikely]] {
+        refuse(std::string(code) + " expected a write of at most " + std::to_string(limit) +
+               " bytes (the lowest object_bytes_max of all members), found about " + std::to_string(bytes) +
+               ": write less at once, or upgrade or forget the member with that limit");
+    }
+    reserved_bytes_ += bytes;
+    if (reserved_bytes_ > limit) [[unlikely]] {
+        // The unsent changes of a key are joined, so small writes could add up to one that is too large.
+        static_cast<void>(peers_.mark());
+        reserved_bytes_ = bytes;
+    }
+}
+
 template <class Act>
 outcome executor::reply_from(std::size_t begin, reply_writer& reply, Act&& act) {
     try {
@@ -482,6 +538,9 @@ outcome executor::run(client_state& client, const command& what, std::span<const
     return reply_from(begin, reply, [&] {
         ++executed_;
         client.last = &what;
+        if (what.has(command_flag::deny_oom) && !client.runs_block) {
+            reserve_delta(estimate_delta(what, request), "ERR");
+        }
         client.has_written = client.has_written || what.has(command_flag::write);
         call under_way{*this, client, request, reply, {}};
         const replication::operation_label label(updates_, what.name);

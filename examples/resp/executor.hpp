@@ -126,6 +126,8 @@ struct client_state {
     watched_keys watched;
     /// True after READONLY: reads of keys that begin with "raft:" may be stale.
     bool allows_stale_reads = false;
+    /// True from a refused SELECT until SELECT 0 or RESET. The client may believe that it uses another database.
+    bool has_wrong_database = false;
     /// A block of requests on "raft:" keys. It is kept here from EXEC until agreement::answer() takes it.
     std::unique_ptr<transaction> agreed_block;
     /// A command that has paused, and the offset of its reply in the reply buffer.
@@ -237,6 +239,14 @@ public:
 
     [[nodiscard]] std::uint64_t executed() const noexcept { return executed_; }
 
+    /// Estimates, from above, the number of bytes that a request adds to the unsent change of any one key.
+    [[nodiscard]] std::uint64_t estimate_delta(const command& what,
+                                               std::span<const std::string_view> request) const;
+
+    /// Makes room for a change of this size, by sending earlier changes if necessary. Throws command_error with the
+    /// error code `code` if the change is larger than a peer accepts.
+    void reserve_delta(std::uint64_t bytes, std::string_view code);
+
 private:
     /// Returns the command that a request names. Throws command_error if there is none, or if the number of
     /// arguments is wrong.
@@ -258,6 +268,8 @@ private:
     cluster& peers_;
     replication::update_log& updates_;
     const executor_options options_;
+    /// The sum of the estimates since reserve_delta() last sent the pending changes.
+    std::uint64_t reserved_bytes_ = 0;
     std::map<std::uint64_t, client_state*> clients_;
     std::uint64_t connections_ = 0;
     std::uint64_t executed_ = 0;

@@ -115,6 +115,7 @@ phoenix::replication::node_options peer_options::to_node_options() const {
     how.listen = listen;
     how.peers = peers;
     how.members = members;
+    how.admits_restrictive_nodes = admits_restrictive_nodes;
     how.software = "phoenix-peer " PHOENIX_VERSION_STRING;
     how.session.compression = compression;
     how.repair.interval = repair_interval;
@@ -188,6 +189,10 @@ parsed_options parse_options(int argc, char** argv) {
         "The id of a member of the cluster; repeat this option for each member, including this node. By "
         "default, every node that this one has heard of is a member, until PHOENIX.FORGET removes it",
         node_id_format);
+    app.add_flag(
+        "--admit-restrictive-nodes", made.admits_restrictive_nodes,
+        "Admit new nodes that lack a type or have lower limits, although they restrict the writes of "
+        "all peers");
     bool is_agreed = false;
     phoenix::replication::member_options listed;
     CLI::Option* const agreed =

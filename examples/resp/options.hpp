@@ -25,6 +25,7 @@ struct peer_options {
     std::optional<phoenix::net::endpoint> metrics;
     std::vector<std::string> peers;
     std::vector<std::uint64_t> members;
+    bool admits_restrictive_nodes = false;
     /// Set by --agreed-members.
     std::optional<phoenix::replication::member_options> agreed_members;
     phoenix::net::driver_kind driver = phoenix::net::driver_kind::automatic;

@@ -70,6 +70,11 @@ void run_exec(call& c) {
     if (block->keys() == key_kind::ordinary && c.owner.is_loading()) {
         refuse("EXECABORT Transaction discarded because of: Redis is loading the dataset in memory");
     }
+    std::uint64_t bytes = 0;
+    block->for_each([&](std::span<const std::string_view> request) {
+        bytes += c.owner.estimate_delta(*find_command(request[0]), request);
+    });
+    c.owner.reserve_delta(bytes, "EXECABORT");
     c.reply.array(block->size());
     c.client.runs_block = true;
     block->for_each(

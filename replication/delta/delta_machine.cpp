@@ -168,6 +168,9 @@ void delta_machine::tick(net::monotonic_time now, protocol_output& out) {
         wake_at(now);
     }
     wake_at(uncovered_.serve(now, incoming_.is_active(), is_under_way(uncovered_.last_batch())));
+    if (own_.has_truncated() && !uncovered_.has_unnumbered() && !uncovered_.has_refused()) [[unlikely]] {
+        own_.unsent_published();
+    }
     const bool is_publishing = !uncovered_.last_batch().empty() && is_under_way(uncovered_.last_batch());
     wake_at(own_.close_if_due(now, own_in_flight()));
     wake_at(incoming_.serve(now));

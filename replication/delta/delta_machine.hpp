@@ -112,6 +112,14 @@ public:
     /// True if some changes are not sent because they are larger than a member accepts.
     [[nodiscard]] bool has_unsendable_changes() const noexcept { return own_.has_set_aside(); }
 
+    /// True if some changes were sent only in part, because a member needs the previous version of their type.
+    [[nodiscard]] bool has_truncated_changes() const noexcept { return own_.has_truncated(); }
+
+    /// True if the closed batches lack local changes. Holding these batches then does not mean holding all writes.
+    [[nodiscard]] bool has_withheld_changes() const noexcept {
+        return has_unsendable_changes() || has_truncated_changes();
+    }
+
     /// True if some objects were not published (uncovered_objects.hpp) because they are larger than a member accepts.
     [[nodiscard]] bool has_unpublished_state() const noexcept { return uncovered_.has_refused(); }
 

@@ -104,6 +104,9 @@ void own_batches::add(net::monotonic_time now, closing& run, std::size_t place) 
         delta_.clear();
         return;
     }
+    if (type != object.type().id()) [[unlikely]] {
+        check_truncation(object);
+    }
     bool fits = writer_.fits(key.size(), delta_.size());
     if (!fits && !writer_.empty()) {
         end_batch(now, run, place);
@@ -115,6 +118,30 @@ void own_batches::add(net::monotonic_time now, closing& run, std::size_t place) 
     } else {
         add_large(now, run, type, place);
     }
+}
+
+void own_batches::check_truncation(const stored_object& object) {
+    const object_type& type = object.type();
+    if (std::ranges::count(truncated_, &type) > 0) {
+        return;
+    }
+    crdt::byte_writer encoded;
+    object.write_pending(encoded);
+    const std::unique_ptr<stored_object> delta = type.create(object.key());
+    delta->join(encoded.bytes(), nullptr);
+    if (!type.fits_previous(*delta)) {
+        truncated_.push_back(&type);
+        with_.out.log(
+            net::log_level::warning, "change_truncated",
+            "a change needs version " + std::to_string(type.version()) + " of the type \"" + type.name() +
+                "\", which a member lacks: this node confirms no writes until all members are upgraded",
+            {{"key", std::string(object.key())}, {"type", type.name()}});
+    }
+}
+
+void own_batches::unsent_published() {
+    std::erase_if(truncated_,
+                  [this](const object_type* each) { return with_.objects.is_current_everywhere(*each); });
 }
 
 void own_batches::end_batch(net::monotonic_time now, closing& run, std::size_t end) {

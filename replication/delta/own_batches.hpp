@@ -69,6 +69,12 @@ public:
     /// True if there are changes that were not sent because they are too large.
     [[nodiscard]] bool has_set_aside() const noexcept { return !set_aside_.empty(); }
 
+    /// True if batches lack parts of changes, because the previous version of their type cannot express them.
+    [[nodiscard]] bool has_truncated() const noexcept { return !truncated_.empty(); }
+
+    /// Must be called once the objects that object_store::find_unsent() has found are published.
+    void unsent_published();
+
 private:
     /// A batch of a group, not numbered yet. It holds either one frame's worth of changes, or one larger change.
     struct group_member {
@@ -94,6 +100,8 @@ private:
     };
 
     void add(net::monotonic_time now, closing& run, std::size_t place);
+    /// Adds the object's type to `truncated_` if its previous version cannot express the pending delta.
+    void check_truncation(const stored_object& object);
     /// Ends the batch that `writer_` holds. The next batch begins with the change at index `end` of closing::all.
     void end_batch(net::monotonic_time now, closing& run, std::size_t end);
     /// Makes a multi-part batch for a single change that does not fit into one frame.
@@ -127,6 +135,8 @@ private:
     std::vector<std::weak_ptr<large_batch>> unchecked_;
     /// Store indexes of the objects whose changes were set aside because they were too large.
     std::set<std::size_t> set_aside_;
+    /// The types that make has_truncated() true.
+    std::vector<const object_type*> truncated_;
     /// The time at which the first of the pending changes was seen.
     net::monotonic_time open_since_ = net::no_deadline;
     net::monotonic_time last_made_{};

@@ -73,10 +73,12 @@ public:
     /// Stops tracking all objects. Call it after this node has dropped its state.
     void reset();
 
+    /// True if objects may have data that is in no batch of any node, and that has yet to be published.
+    [[nodiscard]] bool has_unnumbered() const;
+
 private:
     /// Returns the latest time for the next call.
     net::monotonic_time retry_refused(net::monotonic_time now);
-    [[nodiscard]] bool has_unnumbered() const;
     void publish_unnumbered();
     /// Removes objects from the end of `places`, and publishes them. Stops after delta_options::batch_changes_max
     /// objects, or after about as many bytes as fit into the send window of a link.

@@ -89,7 +89,7 @@ node_impl::node_impl(net::loop& owner, type_registry types, const node_options& 
           [this, timeout = how.presence.timeout] { mesh_.limit_recovery_time(timeout); })),
       protocols_(owner, how.id), subscribers_(owner, objects_, protocols_), next_tick_(owner, work_),
       reads_(owner, delta_, barriers_, quorum_, work_), memory_(memory_shares_of(how)),
-      updates_(how.updates_kept) {
+      updates_(how.updates_kept), admits_restrictive_nodes_(how.admits_restrictive_nodes) {
     objects_.set_wall_clock([this] { return cluster_time(); });
     delta_.reports().set_expects_peers([this] { return expects_peers(); });
     delta_.set_corruption_check(
@@ -166,7 +166,9 @@ void node_impl::publish_abilities() {
 void node_impl::members_changed() {
     const member_list& members = delta_.reports().members();
     objects_.select_versions([&](std::uint64_t type) { return members.find_without(type); });
-    objects_.limit_keys(members.lowest_limits(delta_.options().frames).key_bytes_max);
+    const codec::limits lowest = members.lowest_limits(delta_.options().frames);
+    objects_.limit_keys(lowest.key_bytes_max);
+    objects_.set_delta_bytes_max(lowest.object_bytes_max);
     forgetter_.members_changed();
     work_.set();
 }
@@ -199,6 +201,8 @@ net::task<> node_impl::recover() {
         (PHOENIX_PLANTED(old_incarnation_continued) && highest > 0)) {
         overtake(highest);
     }
+    has_past_ =
+        others().members().rows().size() > 1 || (highest != 0 && highest != objects_.self().incarnation);
     const auto took = std::chrono::duration_cast<std::chrono::milliseconds>(loop_.now() - began);
     loop_.log(net::log_level::info, node_component, "restored",
               "restored " + std::to_string(objects_.size()) + " objects from disk in " +
@@ -326,6 +330,10 @@ void node_impl::advance_life() {
             named.push_back({each.node, each.is_linked && !is_held_back(each.node)});
         }
     }
+    if (is_handing_over_) {
+        // The peers send a stale node nothing before it has dropped its state.
+        life_.record_progress(0);
+    }
     const bool was_blocked = life_.is_blocked();
     if (!life_.advance(loop_.now(), named, needs_open_peer())) {
         if (life_.is_blocked() && !was_blocked) {
@@ -336,7 +344,11 @@ void node_impl::advance_life() {
     work_.set();
     if (!life_.is_over()) {
         has_loaded_.set();
-        const std::string missing = describe_missing(targets);
+        log_stalled_peers();
+        std::string missing = describe_missing(targets);
+        for (const auto& [node, fault] : life_.skipped_peers()) {
+            missing += (missing.empty() ? "node " : ", node ") + std::to_string(node);
+        }
         const bool is_complete = missing.empty();
         loop_.log(is_complete ? net::log_level::info : net::log_level::warning, node_component, "caught_up",
                   is_complete
@@ -358,6 +370,12 @@ void node_impl::advance_life() {
             net::log_level::warning, node_component, "undelivered_too_large",
             "stopping with changes that are larger than a member accepts: they may be lost with this node",
             {{"node", objects_.self().node}});
+    }
+    if (delta_.has_truncated_changes()) {
+        loop_.log(net::log_level::warning, node_component, "undelivered_version",
+                  "stopping with changes that a member's version of their type cannot express: they may be "
+                  "lost with this node",
+                  {{"node", objects_.self().node}});
     }
     is_over_.set();
 }

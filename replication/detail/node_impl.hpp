@@ -165,6 +165,9 @@ private:
 
     void tick();
     void advance_life();
+    /// Counts a frame as progress of loading if it has continued a transfer or a large batch.
+    void record_loading_progress(const session& from, codec::frame_kind kind);
+    void log_stalled_peers();
     /// If this node is stale, makes it reload its data (membership/watermarks.hpp).
     void advance_reload();
     void begin_handover(std::uint64_t to);
@@ -189,6 +192,10 @@ private:
     void session_down(session& gone, const std::string& why) noexcept override;
     void overtaken(std::uint64_t highest) override;
     [[nodiscard]] std::uint64_t kept_time() const override;
+
+    [[nodiscard]] codec::admission_terms terms_for(std::uint64_t node, handshake::side side) const override;
+    /// See codec::admission_terms::is_established.
+    [[nodiscard]] bool is_established() const noexcept;
 
     void targets_changed() noexcept override { work_.set(); }
 
@@ -293,6 +300,9 @@ private:
     /// The share of each buffer. The `used` fields stay 0: status() fills them in.
     memory_status memory_;
     update_log updates_;
+    const bool admits_restrictive_nodes_;
+    /// True if the disk had members or changes of an earlier process.
+    bool has_past_ = false;
     std::uint64_t reloads_ = 0;
     /// Null unless the member list is agreed.
     member_source* source_ = nullptr;

@@ -43,6 +43,9 @@ void node_impl::received(session& from, const codec::received_frame& frame) {
         check_overtaken();
         throw;
     }
+    if (is_loading()) [[unlikely]] {
+        record_loading_progress(from, frame.kind());
+    }
     if (objects_.skipped_types().size() != skipped_types_) {
         publish_abilities();
     }

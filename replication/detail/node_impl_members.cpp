@@ -109,7 +109,7 @@ std::optional<crdt::version_vector> node_impl::refuse_writes() {
         return std::nullopt;
     }
     delta_.close_batch(loop_.now());
-    if (!delta_.try_publish_leftovers(loop_.now()) || delta_.has_unsendable_changes() ||
+    if (!delta_.try_publish_leftovers(loop_.now()) || delta_.has_withheld_changes() ||
         delta_.has_unpublished_state()) {
         return std::nullopt;
     }

@@ -15,7 +15,7 @@ write_mark write_tracker::mark() {
     const std::uint64_t number = delta_.close_batch(loop_.now());
     delta_.request_reports();
     written_.advance(delta_.self(), number);
-    return {delta_.self(), delta_.has_unsendable_changes() ? unsendable_batch : number};
+    return {delta_.self(), delta_.has_withheld_changes() ? unsendable_batch : number};
 }
 
 acknowledgements write_tracker::acknowledged(const write_mark& mark, level wanted,

@@ -182,6 +182,7 @@ void persistence::commit() {
     journal_->commit();
     if (open_group_) {
         open_group_->record = journal_->last();
+        open_group_->is_incomplete = delta_.has_withheld_changes();
         groups_.push_back(std::exchange(open_group_, nullptr));
         journal_progressed();
     }
@@ -205,7 +206,8 @@ net::task<> persistence::until_durable() {
         throw_error(errc::not_durable, is_closed_ ? "the node has ended"
                                                   : "the disk with " + directory_ + " is full or has failed");
     }
-    if (journal_ && objects_.pending() == 0 && journal_->durable() == journal_->last()) {
+    if (journal_ && objects_.pending() == 0 && !delta_.has_withheld_changes() &&
+        journal_->durable() == journal_->last()) {
         co_return;
     }
     if (!open_group_) {
@@ -217,6 +219,11 @@ net::task<> persistence::until_durable() {
     if (group->has_failed) {
         throw_error(errc::not_durable,
                     "the disk with " + directory_ + " failed while changes were written to it");
+    }
+    if (group->is_incomplete) {
+        throw_error(errc::not_durable,
+                    "expected changes that all members accept, found one that is too large or needs a later "
+                    "version of its type, so it is not in the journal: the log names its key");
     }
 }
 

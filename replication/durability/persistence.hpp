@@ -69,7 +69,7 @@ public:
     void tick();
 
     /// Waits until all changes made here so far are durable. Throws errc::not_durable if the journal is interrupted
-    /// during the wait, or was interrupted since the last snapshot.
+    /// during the wait, or was interrupted since the last snapshot, or if changes are withheld from the batches.
     [[nodiscard]] net::task<> until_durable();
 
     /// Makes the batches joined so far durable as soon as possible, instead of within journal_options::sync_interval.
@@ -129,6 +129,8 @@ private:
     struct commit_group {
         std::uint64_t record = 0;
         bool has_failed = false;
+        /// True if changes were withheld from the batches up to `record`.
+        bool is_incomplete = false;
         net::event done;
     };
 

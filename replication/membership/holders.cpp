@@ -9,20 +9,17 @@
 
 namespace phoenix::replication {
 
-bool knows_types(const member_list& members, std::uint64_t node, const type_registry& types) noexcept {
+bool has_skipped_none(const member_list& members, std::uint64_t node, const type_registry& types) noexcept {
     const auto found = members.rows().find(node);
     return found == members.rows().end() ||
-           std::ranges::none_of(found->second.skipped, [&](std::uint64_t skipped) {
-               const object_type* const type = types.find(skipped);
-               return type != nullptr && !std::ranges::binary_search(found->second.types, type->id()) &&
-                      !std::ranges::binary_search(found->second.types, type->previous_id());
-           });
+           std::ranges::none_of(found->second.skipped,
+                                [&](std::uint64_t skipped) { return types.find(skipped) != nullptr; });
 }
 
 std::size_t count_holders(const peer_table& peers, const member_list& members, const type_registry& types,
                           const crdt::version_vector& batches) noexcept {
     return static_cast<std::size_t>(std::ranges::count_if(peers.all(), [&](const auto& each) {
-        return batches.leq(each.second.has.entries()) && knows_types(members, each.first, types);
+        return batches.leq(each.second.has.entries()) && has_skipped_none(members, each.first, types);
     }));
 }
 

@@ -13,11 +13,11 @@
 
 namespace phoenix::replication {
 
-/// False if `node` has skipped changes of a type in `types`, and knows no version of that type.
-[[nodiscard]] bool knows_types(const member_list& members, std::uint64_t node,
-                               const type_registry& types) noexcept;
+/// False if `node` has skipped changes of a type in `types`: it lacks the type, or a state transfer left data out.
+[[nodiscard]] bool has_skipped_none(const member_list& members, std::uint64_t node,
+                                    const type_registry& types) noexcept;
 
-/// Returns the number of nodes that have joined all of `batches`, and for which knows_types() is true.
+/// Returns the number of nodes that have joined all of `batches`, and for which has_skipped_none() is true.
 [[nodiscard]] std::size_t count_holders(const peer_table& peers, const member_list& members,
                                         const type_registry& types,
                                         const crdt::version_vector& batches) noexcept;

@@ -91,6 +91,7 @@ void life_cycle::link_down(link_id link) {
 
 bool life_cycle::advance(net::monotonic_time now, const named_peers& named, bool needs_open_peer) {
     if (loading_ && loading_->is_done(now, named, needs_open_peer)) {
+        skipped_peers_ = loading_->stalls().stalled();
         open();
     } else if (handover_ && !is_over_ && handover_->is_done(now, named)) {
         is_over_ = true;

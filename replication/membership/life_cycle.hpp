@@ -71,6 +71,16 @@ public:
 
     [[nodiscard]] codec::node_phase phase() const noexcept { return reports_.phase(); }
 
+    /// Calls stall_watch::record_progress() if the node is loading.
+    void record_progress(std::uint64_t node) noexcept {
+        if (loading_) {
+            loading_->stalls().record_progress(node);
+        }
+    }
+
+    /// The linked peers without which the node last finished loading.
+    [[nodiscard]] const stalled_peers& skipped_peers() const noexcept { return skipped_peers_; }
+
     /// Returns loading::is_blocked(); false in other phases.
     [[nodiscard]] bool is_blocked() const noexcept { return loading_ && loading_->is_blocked(); }
 
@@ -99,6 +109,7 @@ private:
     std::set<std::uint64_t> met_;
     std::optional<loading> loading_;
     std::optional<handover> handover_;
+    stalled_peers skipped_peers_;
     bool is_over_ = false;
 };
 

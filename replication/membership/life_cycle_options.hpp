@@ -12,6 +12,12 @@ struct loading_options {
     net::nanoseconds links_max = std::chrono::seconds(10);
     /// Used instead of `links_max` if a linked peer is open (not loading or stopping), or if no peers are configured.
     net::nanoseconds links_max_beside_open = std::chrono::seconds(3);
+    /// Maximum time to wait for a linked peer that makes no progress: it sends no report, no answer, or none of the
+    /// batches that it has reported.
+    net::nanoseconds stall_max = std::chrono::seconds(10);
+    /// Used instead of `stall_max` for a peer that has reported, as long as no open peer has delivered its data. Keep
+    /// it above twice delta_options::stall_max, which a transfer can take to start.
+    net::nanoseconds stall_max_of_source = std::chrono::seconds(30);
 
     /// Throws errc::invalid_options with the name of the invalid field.
     void validate() const;

@@ -20,6 +20,8 @@ void loading_options::validate() const {
     constexpr options_check expect("loading_options");
     expect(links_max >= net::nanoseconds(0), "links_max", "no less than zero");
     expect(links_max_beside_open >= net::nanoseconds(0), "links_max_beside_open", "no less than zero");
+    expect(stall_max > net::nanoseconds(0), "stall_max", "more than zero");
+    expect(stall_max_of_source >= stall_max, "stall_max_of_source", "at least stall_max");
 }
 
 bool loading::is_beside_open() const noexcept {
@@ -34,7 +36,7 @@ net::monotonic_time loading::links_due(const named_peers& named) const noexcept 
 }
 
 void loading::link_down(const peer_link& gone) {
-    if (++breaks_[gone.peer] <= breaks_max) {
+    if (++breaks_[gone.peer] <= breaks_max && !stalls_.is_stalled(gone.peer.node)) {
         promised_.merge(gone.has);
         may_wait_again_ = true;
     }
@@ -78,7 +80,6 @@ void loading::update_links(net::monotonic_time now, const named_peers& named) {
 }
 
 bool loading::is_done(net::monotonic_time now, const named_peers& named, bool needs_open_peer) {
-    next_ = net::no_deadline;
     const bool must_wait = needs_open_peer && !is_beside_open();
     if (is_blocked_ && !must_wait) {
         // The first link has just come up, so the other peers get time to follow.
@@ -86,25 +87,34 @@ bool loading::is_done(net::monotonic_time now, const named_peers& named, bool ne
         waited_ = false;
     }
     update_links(now, named);
+    if (stalls_.update(now)) {
+        wanted_.reset();
+    }
+    next_ = stalls_.next();
     is_blocked_ = must_wait && waited_;
     if (is_blocked_) {
         return false;
     }
     const bool is_linked = !reports_.links().empty() && std::ranges::all_of(named, &named_peer::is_linked);
     if ((!is_linked || is_interrupted_ || must_wait) && !waited_) {
-        next_ = links_due(named);
+        next_ = std::min(next_, links_due(named));
         return false;
     }
     if (PHOENIX_PLANTED(open_while_empty)) {
         return true;
     }
-    if (!reports_.is_answered()) {
+    const auto owes_answer = [this](const auto& each) {
+        return !each.second.has_answered() && !stalls_.is_stalled(each.second.peer.node);
+    };
+    if (std::ranges::any_of(reports_.links(), owes_answer)) {
         return false;
     }
     if (!wanted_) {
         wanted_.emplace();
         for (const auto& [id, link] : reports_.links()) {
-            wanted_->merge(link.has);
+            if (!stalls_.is_stalled(link.peer.node)) {
+                wanted_->merge(link.has);
+            }
         }
     }
     return wanted_->leq(reports_.joined());

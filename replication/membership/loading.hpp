@@ -7,7 +7,8 @@
 // the last link came up. Peers that are still loading count as well, so nodes that start together finish loading at
 // about the same time. The wait is limited if a peer is unreachable, or if a link breaks before this node has joined
 // everything that the peer had. A node without configured peers waits for an incoming link, with a shorter timeout.
-// The wait has no limit while the node must not open alone. Not thread-safe.
+// The wait has no limit while the node must not open alone. A linked peer that makes no progress is skipped
+// (stall_watch.hpp). Not thread-safe.
 #pragma once
 
 #include <phoenix/crdt/replica.hpp>
@@ -16,6 +17,7 @@
 #include <phoenix/replication/membership/life_cycle_options.hpp>
 #include <phoenix/replication/membership/named_peers.hpp>
 #include <phoenix/replication/membership/report_exchange.hpp>
+#include <phoenix/replication/membership/stall_watch.hpp>
 
 #include <cstddef>
 #include <cstdint>
@@ -28,7 +30,7 @@ class loading {
 public:
     /// `reports` must outlive this object.
     loading(report_exchange& reports, const loading_options& how, net::monotonic_time now) noexcept
-        : reports_(reports), options_(how), began_(now) {}
+        : reports_(reports), options_(how), stalls_(reports, how, now), began_(now) {}
 
     /// While `needs_open_peer` is true, loading ends only if a linked peer is open.
     [[nodiscard]] bool is_done(net::monotonic_time now, const named_peers& named,
@@ -38,6 +40,8 @@ public:
     [[nodiscard]] bool is_blocked() const noexcept { return is_blocked_; }
 
     void link_down(const peer_link& gone);
+
+    [[nodiscard]] stall_watch& stalls() noexcept { return stalls_; }
 
     /// The time at which to call is_done() again if no event occurs earlier.
     [[nodiscard]] net::monotonic_time next() const noexcept { return next_; }
@@ -55,6 +59,7 @@ private:
 
     report_exchange& reports_;
     loading_options options_;
+    stall_watch stalls_;
     /// When the wait for links began.
     net::monotonic_time began_;
     net::monotonic_time next_{};

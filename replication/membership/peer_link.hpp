@@ -85,6 +85,11 @@ struct peer_link {
     question_log questions;
     /// The number of the last question that report_exchange::ask_all() asked on this link.
     std::uint64_t last_of_all = 0;
+
+    /// True if the peer has answered that question, and has reported all nodes that it knows.
+    [[nodiscard]] bool has_answered() const noexcept {
+        return has_reported && !has_more && questions.is_answered(last_of_all);
+    }
 };
 
 } // namespace phoenix::replication

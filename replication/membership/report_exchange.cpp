@@ -78,13 +78,6 @@ void report_exchange::ask_all() noexcept {
     schedule({});
 }
 
-bool report_exchange::is_answered() const noexcept {
-    return std::ranges::all_of(links_, [](const auto& each) {
-        const peer_link& link = each.second;
-        return link.has_reported && !link.has_more && link.questions.is_answered(link.last_of_all);
-    });
-}
-
 std::optional<std::chrono::microseconds> report_exchange::take_clock_ahead(link_id link) {
     const auto found = links_.find(link);
     if (found == links_.end() || found->second.phase == codec::node_phase::loading) {

@@ -136,10 +136,6 @@ public:
     /// Asks every linked peer to report everything that it has.
     void ask_all() noexcept;
 
-    /// True if every linked peer has answered the last ask_all(): it has reported all batches that it had
-    /// then, and all nodes that it knows.
-    [[nodiscard]] bool is_answered() const noexcept;
-
     /// Returns and clears peer_link::clock_ahead. Returns nothing for a loading peer, which lacks the cluster time.
     [[nodiscard]] std::optional<std::chrono::microseconds> take_clock_ahead(link_id link);
 
@@ -166,9 +162,9 @@ public:
 
     [[nodiscard]] std::size_t holders(const crdt::version_vector& batches) const noexcept override;
 
-    /// False if `node` has skipped changes of a type that is unknown to it but known here.
+    /// False if `node` has skipped changes or objects of a type that is known here.
     [[nodiscard]] bool has_applied_all(std::uint64_t node) const noexcept {
-        return knows_types(members_, node, objects_.types());
+        return has_skipped_none(members_, node, objects_.types());
     }
 
     /// True if this node has links, and all members and linked processes have reported this batch.

@@ -42,6 +42,8 @@ std::string to_text(close_reason reason) {
         return "data was altered on its way";
     case close_reason::too_many_visitors:
         return "too many visitors";
+    case close_reason::restrictive:
+        return "missing types or lower limits";
     }
     return "unknown reason";
 }

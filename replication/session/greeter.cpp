@@ -121,6 +121,7 @@ net::task<greeting> greeter::greet(frame_stream& frames, handshake::side side, s
     if (with.state) {
         met.peer = with.state->peer().replica;
         met.is_proven = with.state->is_authenticated();
+        was_refused_ = with.state->is_refused_by_cluster().value_or(was_refused_);
     }
     met.refusal = failure_as<handshake_refused>(met.failure);
     met.is_self = met.refusal && met.refusal->reason() == close_reason::own_node &&
@@ -173,6 +174,11 @@ net::task<> greeter::exchange_frames(attempt& with) {
     at.time_us = view_.kept_time();
     at.secret = with.secret;
     at.channel = frames.connection().channel();
+    at.terms_for = [this, side = with.side](std::uint64_t node) {
+        codec::admission_terms terms = view_.terms_for(node, side);
+        terms.flags |= was_refused_ ? codec::admission_terms::was_refused : 0;
+        return terms;
+    };
     loop_.random_bytes(at.nonce);
     with.incarnation = who_.self.incarnation;
     handshake& state = with.state.emplace(

@@ -42,6 +42,12 @@ public:
 
     /// Returns the cluster time in microseconds since 1970; 0 until the node has caught up with its peers.
     [[nodiscard]] virtual std::uint64_t kept_time() const = 0;
+
+    /// Returns the conditions for a link with a node (admission.hpp). `side` is the local node's side.
+    [[nodiscard]] virtual codec::admission_terms terms_for(std::uint64_t /*node*/,
+                                                           handshake::side /*side*/) const {
+        return {};
+    }
 };
 
 struct greeting {
@@ -127,6 +133,8 @@ private:
     const link_credentials* credentials_;
     /// Oldest first; at most session_options::strangers_max.
     std::list<stranger*> strangers_;
+    /// See codec::admission_terms::was_refused.
+    bool was_refused_ = false;
 };
 
 } // namespace phoenix::replication

@@ -5,6 +5,7 @@
 #include <phoenix/config.hpp>
 #include <phoenix/replication/core/options_check.hpp>
 #include <phoenix/replication/core/type_id.hpp>
+#include <phoenix/replication/session/admission.hpp>
 
 #include <algorithm>
 #include <string_view>
@@ -191,6 +192,9 @@ std::vector<codec::frame> handshake::take_proof(const codec::frame& frame) {
     if (admit_) {
         admit_(peer_.replica);
     }
+    if (at_.terms_for) {
+        terms_ = at_.terms_for(peer_.replica.node);
+    }
     std::vector<codec::frame> answers;
     if (side_ == side::acceptor) {
         has_proved_ = true;
@@ -199,7 +203,7 @@ std::vector<codec::frame> handshake::take_proof(const codec::frame& frame) {
     // A peer of the previous release accepts a welcome only if it lists exactly that peer's types. So this node waits
     // for the peer's welcome, and replies with the same types.
     if (!is_previous_release()) {
-        answers.push_back(welcome(how_.types));
+        answers.push_back(codec::encode(welcome(how_.types), how_.frames));
     }
     return answers;
 }
@@ -226,6 +230,7 @@ std::vector<codec::frame> handshake::take_welcome(const codec::frame& frame) {
         }
         std::ranges::sort(theirs.type_ids);
     }
+    check_admission(theirs);
     peer_.software = std::move(theirs.software);
     peer_.features = theirs.features;
     peer_.window_bytes = theirs.window_bytes;
@@ -240,9 +245,28 @@ std::vector<codec::frame> handshake::take_welcome(const codec::frame& frame) {
                        .types = std::move(theirs.type_ids)};
     expected_ = expected::nothing;
     if (is_previous_release()) {
-        return {welcome(theirs.types)};
+        return {codec::encode(welcome(theirs.types), how_.frames)};
     }
     return {};
+}
+
+void handshake::check_admission(const codec::welcome& theirs) {
+    if (how_.is_visitor || (theirs.features & codec::feature::visitor) != 0) {
+        return;
+    }
+    const codec::welcome mine = welcome(how_.types);
+    const admission_party local{how_.self.node, side_ == side::dialer, mine};
+    const admission_party remote{peer_.replica.node, side_ != side::dialer, theirs};
+    std::string objection = find_objection(local, remote);
+    if (objection.empty()) {
+        objection = find_objection(remote, local);
+        if (theirs.terms.has(codec::admission_terms::is_established)) {
+            is_refused_by_cluster_ = !objection.empty();
+        }
+    }
+    if (!objection.empty()) {
+        throw handshake_refused(close_reason::restrictive, objection);
+    }
 }
 
 void handshake::check_types(const std::vector<codec::type_entry>& theirs) const {
@@ -268,7 +292,7 @@ void handshake::check_types(const std::vector<codec::type_entry>& theirs) const 
     }
 }
 
-codec::frame handshake::welcome(const std::vector<codec::type_entry>& types) const {
+codec::welcome handshake::welcome(const std::vector<codec::type_entry>& types) const {
     codec::welcome mine;
     mine.software = how_.software;
     mine.frame_bytes_max = how_.frames.frame_bytes_max;
@@ -295,7 +319,8 @@ codec::frame handshake::welcome(const std::vector<codec::type_entry>& types) con
     mine.object_bytes_max = how_.frames.object_bytes_max;
     mine.compressions = how_.compressions;
     mine.packing_window_bytes = how_.packing_window_bytes;
-    return codec::encode(mine, how_.frames);
+    mine.terms = terms_;
+    return mine;
 }
 
 } // namespace phoenix::replication

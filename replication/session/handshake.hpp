@@ -111,6 +111,8 @@ public:
         std::size_t secret = 0;
         /// Null without TLS. Must outlive the handshake.
         const certified_channel* channel = nullptr;
+        /// Returns the conditions for a link with an authenticated node (admission.hpp). If empty, there are none.
+        std::function<codec::admission_terms(std::uint64_t node)> terms_for = {};
     };
 
     /// `highest_incarnation_of(node)` returns the latest known incarnation of a node, or 0. `admit(peer)` may
@@ -150,6 +152,12 @@ public:
     /// The peer's identity is trustworthy once is_authenticated(). The other fields are empty until is_complete().
     [[nodiscard]] const session_peer& peer() const noexcept { return peer_; }
 
+    /// True if an established peer has refused this node's types or limits, and false if it has admitted this node.
+    /// Empty in all other cases.
+    [[nodiscard]] std::optional<bool> is_refused_by_cluster() const noexcept {
+        return is_refused_by_cluster_;
+    }
+
 private:
     enum class expected : std::uint8_t { hello, proof, welcome, nothing };
 
@@ -164,6 +172,7 @@ private:
     /// These throw handshake_refused.
     void check_certificate(const codec::hello& theirs) const;
     void agree_on_protection(const codec::hello& theirs);
+    void check_admission(const codec::welcome& theirs);
     /// Checks the types of a peer that runs the previous release. Throws handshake_refused if one is incompatible.
     void check_types(const std::vector<codec::type_entry>& theirs) const;
 
@@ -176,8 +185,8 @@ private:
     [[nodiscard]] digest256 mac_of(side which, std::size_t secret) const;
     /// Returns true if the peer's proof is valid. An acceptor then adopts the secret that the peer used.
     [[nodiscard]] bool accept_mac(const digest256& theirs);
-    /// Returns the welcome frame. A peer that runs the previous release compares `types` with its own list.
-    [[nodiscard]] codec::frame welcome(const std::vector<codec::type_entry>& types) const;
+    /// Returns this side's welcome. A peer that runs the previous release compares `types` with its own list.
+    [[nodiscard]] codec::welcome welcome(const std::vector<codec::type_entry>& types) const;
 
     side side_;
     const handshake_options& how_;
@@ -198,6 +207,8 @@ private:
     /// False if one side has no secret. The proofs then use an empty key.
     bool uses_secret_ = true;
     session_peer peer_;
+    codec::admission_terms terms_;
+    std::optional<bool> is_refused_by_cluster_;
 };
 
 } // namespace phoenix::replication

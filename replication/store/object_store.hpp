@@ -149,6 +149,12 @@ public:
     /// Makes local changes throw errc::limit_exceeded if the object's key is longer than `bytes`.
     void limit_keys(std::size_t bytes) noexcept { key_bytes_max_ = std::min(bytes, options_.key_bytes_max); }
 
+    /// The size of the largest encoded delta that all members accept, in bytes. The store learns a delta's size only
+    /// after the change, so a program that takes values of any size must refuse larger ones itself.
+    [[nodiscard]] std::uint64_t delta_bytes_max() const noexcept { return delta_bytes_max_; }
+
+    void set_delta_bytes_max(std::uint64_t bytes) noexcept { delta_bytes_max_ = bytes; }
+
     /// Writes the object's pending delta in the selected version (select_versions), and returns that version's id.
     std::uint64_t write_pending(const stored_object& object, crdt::byte_writer& out) const;
 
@@ -384,6 +390,7 @@ private:
     bool has_strict_changes_ = false;
     /// The maximum key length that is acceptable to this node and to all members.
     std::size_t key_bytes_max_;
+    std::uint64_t delta_bytes_max_ = UINT64_MAX;
     wire_versions versions_;
     std::vector<std::uint64_t> skipped_types_;
     /// The types whose objects find_unsent() checks, and the place from which it continues.

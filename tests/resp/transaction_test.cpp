@@ -141,6 +141,49 @@ BOOST_AUTO_TEST_CASE(tokens_are_neither_made_nor_awaited_in_a_block) {
                                 "-ERR PHOENIX.REACH is not allowed in a block: send it before MULTI\r\n");
 }
 
+BOOST_AUTO_TEST_CASE(database_one_flushes_zero) {
+    bench run;
+    BOOST_TEST(run({"SET", "a", "1"}) == ok);
+    for (const char* const database : {"1", "cache"}) {
+        BOOST_TEST(run({"SELECT", database}).starts_with("-ERR"));
+        for (const std::string& reply : {run({"FLUSHDB"}), run({"GET", "a"}), run({"SCAN", "0"}),
+                                         run({"DEL", "raft:a"}), run({"WATCH", "raft:a"})}) {
+            BOOST_TEST(reply.starts_with("-ERR this connection's last SELECT was refused"));
+        }
+        BOOST_TEST(run({"PING"}) == "+PONG\r\n");
+        BOOST_TEST(run({"SELECT", "0"}) == ok);
+        BOOST_TEST(run({"EXISTS", "a"}) == ":1\r\n");
+    }
+    BOOST_TEST(run({"MULTI"}) == ok);
+    BOOST_TEST(run({"SELECT", "1"}).starts_with("-ERR"));
+    BOOST_TEST(run({"FLUSHDB"}).starts_with("-ERR"));
+    BOOST_TEST(run({"EXEC"}) == aborted);
+    BOOST_TEST(run({"FLUSHDB"}).starts_with("-ERR"));
+    BOOST_TEST(run({"RESET"}) == "+RESET\r\n");
+    BOOST_TEST(run({"EXISTS", "a"}) == ":1\r\n");
+}
+
+BOOST_AUTO_TEST_CASE(writes_and_blocks_that_are_too_large_for_a_member_are_refused) {
+    bench run;
+    run.objects.set_delta_bytes_max(4096);
+    const std::string part(2500, 'x');
+    const std::string refused = "-ERR expected a write of at most 4096 bytes";
+    BOOST_TEST(run({"SET", "a", part + part}).starts_with(refused));
+    BOOST_TEST(run({"HSET", "a", "f", part, "g", part}).starts_with(refused));
+    BOOST_TEST(run({"MULTI"}) == ok);
+    BOOST_TEST(run({"HSET", "a", "f", part}) == queued);
+    BOOST_TEST(run({"HSET", "a", "g", part}) == queued);
+    BOOST_TEST(run({"EXEC"}).starts_with("-EXECABORT expected a write of at most 4096 bytes"));
+    BOOST_TEST(run({"EXISTS", "a"}) == ":0\r\n");
+    // Separate commands succeed, since the first change is sent before the second is made.
+    BOOST_TEST(run({"HSET", "a", "f", part}) == ":1\r\n");
+    BOOST_TEST(run.around.marks == 0U);
+    BOOST_TEST(run({"HSET", "a", "g", part}) == ":1\r\n");
+    BOOST_TEST(run.around.marks == 1U);
+    BOOST_TEST(run({"MSET", "b", part, "c", part}) == ok);
+    BOOST_TEST(run({"APPEND", "b", part}).starts_with(refused));
+}
+
 BOOST_AUTO_TEST_SUITE_END()
 
 } // namespace resp

@@ -132,6 +132,7 @@ private:
         made.how.life.handover_max = 100ms;
         made.how.life.loading.links_max_beside_open = 500ms;
         made.how.delta.frames.frame_bytes_max = random_.below(2) == 0 ? 8192 : 65536;
+        made.how.admits_restrictive_nodes = true;
         made.how.store.key_bytes_max = made.how.delta.frames.key_bytes_max = 64;
         made.makes_entries = random_.below(3) == 0;
         const std::size_t parent = random_.below(2) == 0 ? place - 1 : random_.below(place);

@@ -249,7 +249,7 @@ bool key_group::is_handed_over(net::monotonic_time now) {
             confirmed.insert(peer.node);
         }
     }
-    return !holders_.empty() && std::ranges::includes(confirmed, holders_) && !delta.has_unsendable_changes();
+    return !holders_.empty() && std::ranges::includes(confirmed, holders_) && !delta.has_withheld_changes();
 }
 
 bool key_group::is_handing_over() const noexcept {

@@ -126,7 +126,7 @@ codec::placement_reply request_server::count(net::monotonic_time now, open_reque
         open.batches = open.has_own_delta ? delta.joined() : delta.covered();
         // No node ever reports the highest number, so a change that cannot be sent is never acknowledged.
         open.batches->advance(
-            delta.self(), delta.has_unsendable_changes() ? std::numeric_limits<std::uint64_t>::max() : last);
+            delta.self(), delta.has_withheld_changes() ? std::numeric_limits<std::uint64_t>::max() : last);
         delta.request_reports();
     }
     const auto has_acknowledged = [&](link_id link, const group_peer& peer) {

@@ -77,11 +77,11 @@ BOOST_AUTO_TEST_CASE(a_peer_that_is_asked_reports_all_batches_that_it_has) {
     two_nodes nodes;
     nodes.second.joined.vector.advance({2, 1}, 3);
     nodes.first.reports.ask_all();
-    BOOST_TEST(!nodes.first.reports.is_answered());
+    BOOST_TEST(!nodes.at_first.has_answered());
     nodes.deliver_first();
-    BOOST_TEST(!nodes.first.reports.is_answered());
+    BOOST_TEST(!nodes.at_first.has_answered());
     nodes.deliver_second();
-    BOOST_TEST(nodes.first.reports.is_answered());
+    BOOST_TEST(nodes.at_first.has_answered());
     BOOST_TEST(nodes.at_first.has.at({2, 1}) == 3U);
 }
 

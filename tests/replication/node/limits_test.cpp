@@ -13,7 +13,7 @@ BOOST_AUTO_TEST_SUITE(limits_test)
 namespace {
 
 net::task<> join_with_lower_limits(node_lab& here, node_log& /*log*/) {
-    test_node& first = here.start(options_of_node(1));
+    test_node& first = here.start(options_of_tolerant_node(1));
     first.count(5);
     first.add(std::string(20'000, 'x'));
     static_cast<void>(first->mark());

@@ -49,7 +49,7 @@ net::task<> begin_another_incarnation(node_lab& here, node_log& /*log*/) {
 }
 
 net::task<> write_too_much(node_lab& here, node_log& log) {
-    test_node& one = here.start(1);
+    test_node& one = here.start(options_of_tolerant_node(1));
     node_options how = options_of_node(2);
     how.peers = {one.address()};
     how.delta.frames.object_bytes_max = 4096;

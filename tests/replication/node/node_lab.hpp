@@ -53,6 +53,13 @@ inline node_options options_of_node(std::uint64_t id) {
     return how;
 }
 
+/// Like options_of_node(), for a node that admits newcomers with fewer types or lower limits.
+inline node_options options_of_tolerant_node(std::uint64_t id) {
+    node_options how = options_of_node(id);
+    how.admits_restrictive_nodes = true;
+    return how;
+}
+
 /// A node that runs in a scope of its own, until stop().
 class test_node {
 public:

@@ -34,6 +34,8 @@ public:
     node_options how;
     /// An optional function that registers further types at each start.
     void (*add_types)(type_registry&) = nullptr;
+    /// If false, the node has only the types of `add_types`.
+    bool has_usual_types = true;
     /// An optional protocol that is added to the node at each start.
     protocol* own_protocol = nullptr;
     /// The log lines of this machine's processes, from level info on.
@@ -87,9 +89,11 @@ private:
 
     [[nodiscard]] static net::task<> run(net::sim::node& machine, sim_peer& peer) {
         type_registry types;
-        types.add<crdt::grow_counter>("counter");
-        types.add<crdt::or_set<std::string>>("set");
-        types.add<crdt::pn_counter>("note", 1, durability::memory);
+        if (peer.has_usual_types) {
+            types.add<crdt::grow_counter>("counter");
+            types.add<crdt::or_set<std::string>>("set");
+            types.add<crdt::pn_counter>("note", 1, durability::memory);
+        }
         if (peer.add_types != nullptr) {
             peer.add_types(types);
         }

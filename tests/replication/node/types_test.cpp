@@ -172,7 +172,7 @@ net::task<> change_a_type(node_lab& here, node_log& /*log*/) {
 }
 
 net::task<> join_without_the_type(node_lab& here, node_log& log) {
-    test_node& only = here.start(options_of_node(1));
+    test_node& only = here.start(options_of_tolerant_node(1));
     only.add("ann");
     const write_mark mark = only->mark();
     test_node& foreign = here.start(dialing(2, only), only_counters());

@@ -507,6 +507,7 @@ BOOST_AUTO_TEST_CASE(a_move_survives_the_death_of_its_source) {
 
 BOOST_AUTO_TEST_CASE(a_newcomer_that_lacks_a_type_does_not_take_a_group_over) {
     placement_lab here(1, 1);
+    here.peer(1).how.admits_restrictive_nodes = true;
     here.peer(1).add_types = [](type_registry& types) {
         types.add<crdt::or_set<std::int64_t>>("numbers");
     };

@@ -364,6 +364,11 @@ BOOST_FIXTURE_TEST_CASE(a_restarted_node_stays_idle_if_no_entry_is_left, line_of
 }
 
 BOOST_FIXTURE_TEST_CASE(a_node_without_support_for_presence_is_left_alone, line_of_three) {
+    one.how.admits_restrictive_nodes = true;
+    all.lose_power(one.machine());
+    all.run_for(1s);
+    all.start(one.machine());
+    all.run_for(5s);
     node_options how = options(4, {"10.0.0.1:7000"});
     how.delta.frames.frame_bytes_max = 4096;
     how.store.key_bytes_max = how.delta.frames.key_bytes_max = 64;

@@ -275,6 +275,7 @@ BOOST_FIXTURE_TEST_CASE(a_batch_of_a_third_node_waits_for_the_forward_delay, two
 }
 
 BOOST_FIXTURE_TEST_CASE(a_change_too_large_for_a_member_is_given_as_the_reason, two_nodes) {
+    one.how.admits_restrictive_nodes = true;
     two.how.delta.frames.object_bytes_max = two.how.delta.frames.frame_bytes_max;
     link();
     write(1, two.how.delta.frames.object_bytes_max + 1);
