@@ -12,8 +12,12 @@ namespace phoenix::replication {
 bool has_skipped_none(const member_list& members, std::uint64_t node, const type_registry& types) noexcept {
     const auto found = members.rows().find(node);
     return found == members.rows().end() ||
-           std::ranges::none_of(found->second.skipped,
-                                [&](std::uint64_t skipped) { return types.find(skipped) != nullptr; });
+           std::ranges::none_of(found->second.skipped, [&](std::uint64_t skipped) {
+               const object_type* const type = types.find(skipped);
+               const std::vector<std::uint64_t>& known = found->second.types;
+               return type != nullptr && (std::ranges::binary_search(known, skipped) ||
+                                          !std::ranges::binary_search(known, type->previous_id()));
+           });
 }
 
 std::size_t count_holders(const peer_table& peers, const member_list& members, const type_registry& types,

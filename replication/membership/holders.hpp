@@ -14,6 +14,7 @@
 namespace phoenix::replication {
 
 /// False if `node` has skipped changes of a type in `types`: it lacks the type, or a state transfer left data out.
+/// The fields that its previous version of a type lacks do not count, since their writer confirms nothing.
 [[nodiscard]] bool has_skipped_none(const member_list& members, std::uint64_t node,
                                     const type_registry& types) noexcept;
 

@@ -116,7 +116,7 @@ BOOST_AUTO_TEST_CASE(a_node_that_lacks_an_object_does_not_transfer_its_state_if_
     BOOST_TEST(bench.set(2, "large").size() == 1U);
 }
 
-BOOST_AUTO_TEST_CASE(a_node_that_lacks_an_object_still_acknowledges_other_writes) {
+BOOST_AUTO_TEST_CASE(a_node_that_lacks_an_object_gets_other_writes_but_is_no_holder) {
     lab bench(2, small_buffers());
     add(bench, 0, "large", std::string(5000, 'x'));
     fill(bench, 0, 10);
@@ -130,7 +130,9 @@ BOOST_AUTO_TEST_CASE(a_node_that_lacks_an_object_still_acknowledges_other_writes
     add(bench, 0, "small", "tea");
     const std::uint64_t written = bench.machine(0).close_batch(bench.now());
     bench.settle();
-    BOOST_TEST(bench.holders(0, written) == 1U);
+    BOOST_TEST(bench.set(1, "small").size() == 1U);
+    // The batches up to `written` include the one with the large object.
+    BOOST_TEST(bench.holders(0, written) == 0U);
 }
 
 BOOST_AUTO_TEST_CASE(a_change_whose_key_is_too_long_for_a_member_does_not_delay_other_changes) {

@@ -517,6 +517,7 @@ BOOST_AUTO_TEST_CASE(no_node_reloads_when_a_standalone_node_joins_after_forgetti
     add(here[1], "gone");
     here[1]->open<names>("gone").remove();
     sim_peer& alone = here.add(here.options(4));
+    alone.add_types = here[1].add_types;
     here.all.run_for(4s);
     add(alone, "kept");
     add(alone, "gone too");

@@ -272,6 +272,7 @@ BOOST_AUTO_TEST_CASE(nodes_that_leave_at_once_wait_for_the_disk_of_the_one_that_
 
 BOOST_AUTO_TEST_CASE(a_member_that_lacks_a_type_cannot_take_over_the_objects_of_a_leaving_node) {
     lab here;
+    here.admits_restrictive_nodes = true;
     here.found({});
     const host& leaving = here[1];
     leaving.hits().edit([](auto hits) { hits.increment(); });

@@ -58,6 +58,7 @@ net::task<> run_host(net::loop& here, host* own) {
                          .listen = net::endpoint::any_v4(own->port),
                          .peers = own->peers,
                          .delta = own->delta};
+    options.admits_restrictive_nodes = own->admits_restrictive_nodes;
     if (own->has == equipment::disk_with_data) {
         options.directory = own->directory + "-data";
         options.durability.journal.segment_bytes = 32UL * 1024;

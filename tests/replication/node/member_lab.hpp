@@ -52,6 +52,7 @@ struct host {
     std::uint32_t factor = 0;
     /// If false, the node does not know the type of hits().
     bool can_count = true;
+    bool admits_restrictive_nodes = false;
     net::sim::node* machine = nullptr;
     node* self = nullptr;
     member_service* members = nullptr;
@@ -107,6 +108,7 @@ struct lab {
         added.delta = delta;
         added.factor = factor;
         added.can_count = can_count;
+        added.admits_restrictive_nodes = admits_restrictive_nodes;
         if (through != nullptr) {
             added.peers = {through->address()};
         }
@@ -149,6 +151,7 @@ struct lab {
     delta_options delta;
     std::uint32_t factor = 0;
     bool can_count = true;
+    bool admits_restrictive_nodes = false;
     std::deque<host> hosts;
     net::sim::world all;
 };
