@@ -169,6 +169,9 @@ private:
 
     void tick();
     void advance_life();
+    /// Counts a frame as progress of loading if it has continued a transfer or a large batch.
+    void record_loading_progress(const session& from, codec::frame_kind kind);
+    void log_stalled_peers();
     /// If this node is stale, makes it reload its data (membership/watermarks.hpp).
     void advance_reload();
     void begin_handover(std::uint64_t to);
@@ -201,6 +204,10 @@ private:
     void session_down(session& gone, const std::string& why) noexcept override;
     void overtaken(std::uint64_t highest) override;
     [[nodiscard]] std::uint64_t kept_time() const override;
+
+    [[nodiscard]] codec::admission_terms terms_for(std::uint64_t node, handshake::side side) const override;
+    /// See codec::admission_terms::is_established.
+    [[nodiscard]] bool is_established() const noexcept;
 
     void targets_changed() noexcept override {
         have_targets_changed_ = true;
@@ -312,6 +319,9 @@ private:
     memory_status memory_;
     update_log updates_;
     identity_watch identity_{delta_.options().reports.repeat_interval};
+    const bool admits_restrictive_nodes_;
+    /// True if the disk had members or changes of an earlier process.
+    bool has_past_ = false;
     std::uint64_t reloads_ = 0;
     /// Null unless the member list is agreed.
     member_source* source_ = nullptr;

@@ -79,13 +79,6 @@ void report_exchange::ask_all() noexcept {
     schedule({});
 }
 
-bool report_exchange::is_answered() const noexcept {
-    return std::ranges::all_of(links_, [](const auto& each) {
-        const peer_link& link = each.second;
-        return link.has_reported && !link.has_more && link.questions.is_answered(link.last_of_all);
-    });
-}
-
 void report_exchange::time_stepped_back() {
     peers_.forget_times_after(objects_.wall_time());
     for (auto& [id, link] : links_) {

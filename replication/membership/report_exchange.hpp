@@ -144,10 +144,6 @@ public:
     /// Asks every linked peer to report everything that it has.
     void ask_all() noexcept;
 
-    /// True if every linked peer has answered the last ask_all(): it has reported all batches that it had
-    /// then, and all nodes that it knows.
-    [[nodiscard]] bool is_answered() const noexcept;
-
     /// Forgets the reported times that lie in the future after the cluster time was set back.
     void time_stepped_back();
 
@@ -174,9 +170,9 @@ public:
 
     [[nodiscard]] std::size_t holders(const crdt::version_vector& batches) const noexcept override;
 
-    /// False if `node` has skipped changes of a type that is unknown to it but known here.
+    /// False if `node` has skipped changes or objects of a type that is known here.
     [[nodiscard]] bool has_applied_all(std::uint64_t node) const noexcept {
-        return knows_types(members_, node, objects_.types());
+        return has_skipped_none(members_, node, objects_.types());
     }
 
     /// True if this node has links, and all members and linked processes have reported this batch.
