@@ -88,6 +88,8 @@ std::string_view to_text(frame_kind kind) noexcept {
         return "list_request";
     case frame_kind::raft_hello:
         return "raft_hello";
+    case frame_kind::raft_survey:
+        return "raft_survey";
     case frame_kind::raft_steps:
         return "raft_steps";
     case frame_kind::raft_snapshot:

@@ -67,6 +67,7 @@ enum class frame_kind : std::uint8_t {
     short_batch = 146,
     short_report = 147,
     batch_trace = 148,
+    raft_survey = 149,
     causal_report = 150,
     causal_operations = 151,
     causal_fetch = 152,

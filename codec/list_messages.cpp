@@ -109,7 +109,8 @@ frame encode(const list_request& message, const limits& bounds) {
     const flat_list_row row = flatten(message.row);
     const auto address = out.text(message.row.address);
     return out.finish(wire::CreateListRequest(out.flat(), message.founding, row.node, row.revision,
-                                              row.listing, row.flags, address, message.is_relayed));
+                                              row.listing, row.flags, address, message.is_relayed,
+                                              message.row.disks));
 }
 
 template <>
@@ -117,6 +118,7 @@ list_request decode<list_request>(std::span<const std::byte> payload, const limi
     const auto& flat = detail::verified<wire::ListRequest>(list_request::kind, payload, bounds);
     const flat_list_row row{flat.node(), flat.revision(), flat.listing(), flat.flags()};
     list_request message{flat.founding(), expand(row, detail::text(flat.address())), flat.is_relayed()};
+    message.row.disks = flat.disks();
     check_list_rows("list_request.node", {&message.row, 1}, bounds);
     return message;
 }

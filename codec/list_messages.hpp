@@ -30,6 +30,9 @@ struct list_row {
     bool is_dismissed = false;
     /// True if the node keeps its objects on disk. In a list, only the rows of members have this flag.
     bool keeps_data = false;
+    /// Only in the request of a leaving node with `keeps_data`: a hash of the other members with that flag, at the time
+    /// of its handover.
+    std::uint64_t disks = 0;
 
     [[nodiscard]] bool is_member() const noexcept { return listing % 2 == 0; }
 

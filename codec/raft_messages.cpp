@@ -51,14 +51,38 @@ void check_steps(const raft_steps& message) {
 
 frame encode(const raft_hello& message, const limits& bounds) {
     message_builder out(raft_hello::kind, bounds, 0);
-    return out.finish(
-        wire::CreateRaftHello(out.flat(), message.disk, message.entry_kind_max, message.doubted));
+    return out.finish(wire::CreateRaftHello(out.flat(), message.disk, message.entry_kind_max, message.doubted,
+                                            message.has_directory, message.is_leaving));
 }
 
 template <>
 raft_hello decode<raft_hello>(std::span<const std::byte> payload, const limits& bounds) {
     const auto& flat = verified<wire::RaftHello>(raft_hello::kind, payload, bounds);
-    return {flat.disk(), flat.entry_kind_max(), flat.doubted()};
+    return {flat.disk(), flat.entry_kind_max(), flat.doubted(), flat.has_directory(), flat.is_leaving()};
+}
+
+frame encode(const raft_survey& message, const limits& bounds) {
+    message_builder out(raft_survey::kind, bounds, 0);
+    return out.finish(wire::CreateRaftSurvey(out.flat(), message.group, message.number, message.disk,
+                                             message.founding, message.founders, message.proposed,
+                                             message.promised, message.is_answer, message.has_group,
+                                             message.is_founding, message.has_damaged_files));
+}
+
+template <>
+raft_survey decode<raft_survey>(std::span<const std::byte> payload, const limits& bounds) {
+    const auto& flat = verified<wire::RaftSurvey>(raft_survey::kind, payload, bounds);
+    return {.group = flat.group(),
+            .number = flat.number(),
+            .disk = flat.disk(),
+            .founding = flat.founding(),
+            .founders = flat.founders(),
+            .proposed = flat.proposed(),
+            .promised = flat.promised(),
+            .is_answer = flat.is_answer(),
+            .has_group = flat.has_group(),
+            .is_founding = flat.is_founding(),
+            .has_damaged_files = flat.has_damaged_files()};
 }
 
 frame encode(const raft_steps& message, const limits& bounds) {

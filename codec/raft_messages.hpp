@@ -28,8 +28,38 @@ struct raft_hello {
     /// Normally 0. If the receiver has lost log entries that it had reported as durable, this field is the receiver's
     /// disk id. The receiver must then join its groups again, with a new disk id.
     std::uint64_t doubted = 0;
+    /// True if the sender keeps its groups on disk.
+    bool has_directory = false;
+    /// True if the sender is about to leave the cluster, and wants to give up its votes.
+    bool is_leaving = false;
 
     friend bool operator==(const raft_hello&, const raft_hello&) = default;
+};
+
+/// Asks whether the receiver has a group, or answers that question. Needs feature::raft_survey.
+struct raft_survey {
+    static constexpr frame_kind kind = frame_kind::raft_survey;
+
+    std::uint64_t group = 0;
+    /// Chosen by the asking node, and repeated in the answer. A question with 0 gets no answer: it comes from a member
+    /// without a leader, and makes the leader send its log if that member was removed.
+    std::uint64_t number = 0;
+    /// The sender's directory, and the founding id of its group; 0 if unknown.
+    std::uint64_t disk = 0;
+    std::uint64_t founding = 0;
+    /// The number of nodes that found groups automatically, by the sender's options.
+    std::uint64_t founders = 0;
+    /// The founding id that follows from the founders' disks as the sender sees them, and the one that the sender has
+    /// promised; 0 if there is none.
+    std::uint64_t proposed = 0;
+    std::uint64_t promised = 0;
+    bool is_answer = false;
+    bool has_group = false;
+    /// True if the sender is about to found the group at an operator's request.
+    bool is_founding = false;
+    bool has_damaged_files = false;
+
+    friend bool operator==(const raft_survey&, const raft_survey&) = default;
 };
 
 enum class raft_kind : std::uint8_t {
@@ -118,12 +148,15 @@ struct raft_snapshot_ack {
 
 /// encode() throws errc::limit_exceeded if the message is larger than limits::frame_bytes_max.
 [[nodiscard]] frame encode(const raft_hello& message, const limits& bounds = {});
+[[nodiscard]] frame encode(const raft_survey& message, const limits& bounds = {});
 [[nodiscard]] frame encode(const raft_steps& message, const limits& bounds = {});
 [[nodiscard]] frame encode(const raft_snapshot& message, const limits& bounds = {});
 [[nodiscard]] frame encode(const raft_snapshot_ack& message, const limits& bounds = {});
 
 template <>
 [[nodiscard]] raft_hello decode<raft_hello>(std::span<const std::byte> payload, const limits& bounds);
+template <>
+[[nodiscard]] raft_survey decode<raft_survey>(std::span<const std::byte> payload, const limits& bounds);
 template <>
 [[nodiscard]] raft_steps decode<raft_steps>(std::span<const std::byte> payload, const limits& bounds);
 template <>

@@ -92,6 +92,8 @@ inline constexpr std::uint64_t presence = 2048;
 inline constexpr std::uint64_t partial_meshes = 8192;
 /// The sender answers a visitor's `conflict_request` (state_messages.hpp).
 inline constexpr std::uint64_t conflicts = 32768;
+/// The sender has a Raft service, which answers each `raft_survey` once it has started.
+inline constexpr std::uint64_t raft_survey = 1048576;
 
 } // namespace feature
 

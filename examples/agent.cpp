@@ -106,7 +106,7 @@ net::task<> until_all_vote(replication::raft::group group) {
 
 net::task<> partition(server* one, server* three) {
     std::cout << "Three nodes start." << std::endl;
-    co_await one->self.found(); // once in the life of a cluster, on one node
+    co_await one->self.found(); // or set state_options::raft.bootstrap_expect
     co_await move_to(&three->worker, "north");
     co_await cache_prices(&one->worker, "tea 3");
     co_await work(&one->worker, "brew");

@@ -1,5 +1,5 @@
 // A lock on which three nodes agree. In three terminals:
-//   `lock-service 2 bob`, `lock-service 3 carol`, and then `lock-service 1 alice found`, which creates the group.
+//   `lock-service 1 alice`, `lock-service 2 bob` and `lock-service 3 carol`. They create the group within a few seconds.
 // Each process asks for the lock twice per second. The winner holds it for three seconds. If you kill one process, the
 // others continue. Each new holder gets a higher number (a fencing token), so the protected resource can refuse
 // requests from former holders.
@@ -41,13 +41,7 @@ class lock_state final : public raft::state_machine {
     raft::lease_table leases_;
 };
 
-net::task<> take_locks(raft::group locks, std::string name, bool founds) {
-    co_await net::sleep_for(1s); // gives the leader of an existing group time to readmit this node
-    if (founds && locks.status().members.voters.empty()) {
-        co_await locks.found();
-        co_await locks.add_member(2);
-        co_await locks.add_member(3);
-    }
+net::task<> take_locks(raft::group locks, std::string name) {
     for (const std::vector<std::byte> command;;) {
         const raft::outcome asked = co_await locks.propose(command);
         if (!asked.is_committed()) {
@@ -62,7 +56,7 @@ net::task<> take_locks(raft::group locks, std::string name, bool founds) {
 int main(int count, char** arguments) {
     const auto id = net::try_parse_number<std::uint64_t>(count < 3 ? "" : arguments[1]);
     if (!id || *id < 1 || *id > 3) {
-        std::cerr << "usage: lock-service 1|2|3 NAME [found]\n";
+        std::cerr << "usage: lock-service 1|2|3 NAME\n";
         return 2;
     }
     replication::node_options how;
@@ -73,9 +67,10 @@ int main(int count, char** arguments) {
     how.peers = {"127.0.0.1:7901", "127.0.0.1:7902", "127.0.0.1:7903"};
     net::loop here;
     lock_state state;
-    raft::raft_service service(here, how.id, {}); // with a directory, the lock would survive a full restart
+    // With a directory, the lock would survive a restart of all nodes.
+    raft::raft_service service(here, how.id, {.bootstrap_expect = 3});
     replication::node self(here, {}, how);
     self.add(service);
-    net::task<> client = take_locks(service.open("locks", state), arguments[2], count > 3);
+    net::task<> client = take_locks(service.open("locks", state), arguments[2]);
     here.run(net::when_any(net::until_signal(), self.run(), service.run(), std::move(client)));
 }

@@ -51,7 +51,6 @@ void member_options::validate() const {
     constexpr options_check expect("member_options");
     expect(is_member_address(address), "address",
            "empty, or HOST:PORT at which other nodes can dial this one (no wildcard, and not port 0)");
-    expect(voters_max >= 3 && voters_max <= 7, "voters_max", "from 3 to 7");
     expect(founding_delay >= net::nanoseconds(0), "founding_delay", "no less than zero");
 }
 
@@ -61,12 +60,13 @@ public:
     using condition = std::function<std::optional<list_outcome>()>;
 
     parts(net::loop& owner, const member_options& how, raft::raft_service* voting)
-        : loop(owner), options(how), exchange(how.address, voting != nullptr, [this] { changed(); }) {
+        : loop(owner), options(how), groups(voting),
+          exchange(how.address, can_vote(), founders(), [this] { changed(); }) {
         how.validate();
-        if (voting != nullptr) {
+        if (can_vote()) {
             constexpr options_check expect("member_options");
             expect(!how.directory.empty(), "directory", "set on a node that can vote");
-            keeper = std::make_unique<detail::list_keeper>(owner, *voting, exchange, how.voters_max);
+            keeper = std::make_unique<detail::list_keeper>(owner, *voting, exchange);
         }
     }
 
@@ -79,8 +79,18 @@ public:
     /// Runs list_keeper::found() or recover(), and waits until this node has adopted the list.
     [[nodiscard]] net::task<list_outcome> establish(bool recovers, net::nanoseconds timeout);
 
+    [[nodiscard]] bool can_vote() const noexcept {
+        return groups != nullptr && !groups->options().directory.empty();
+    }
+
+    [[nodiscard]] std::uint64_t founders() const noexcept {
+        return groups != nullptr ? groups->options().bootstrap_expect : 0;
+    }
+
     net::loop& loop;
     const member_options options;
+    /// May be null.
+    raft::raft_service* const groups;
     list_exchange exchange;
     /// Null unless this node can vote.
     std::unique_ptr<detail::list_keeper> keeper;
@@ -117,6 +127,9 @@ void member_service::parts::changed() {
 
 // NOLINTNEXTLINE(cppcoreguidelines-avoid-reference-coroutine-parameters): with_scope() keeps the scope alive
 net::task<> member_service::parts::serve(net::scope& children, parts* self) {
+    constexpr options_check expect("service_options");
+    expect(self->can_vote() || !self->exchange.is_founder(), "directory",
+           "set on the nodes that found the member list");
     self->founding_due_ = net::later(self->loop.now(), self->options.founding_delay);
     self->progress_.notify();
     if (self->options.directory.empty()) {
@@ -195,6 +208,10 @@ std::string member_service::parts::diagnose() const {
     if (exchange.latest().number > list.number) {
         return "this node has not saved the latest list yet";
     }
+    if (list.number == 0 && founders() != 0) {
+        return "no linked peer has a member list: check that the nodes 1 to " + std::to_string(founders()) +
+               " run, and see their logs";
+    }
     if (list.number == 0) {
         return "no linked peer has a member list: found one, or check the peers of this node";
     }
@@ -204,7 +221,7 @@ std::string member_service::parts::diagnose() const {
             missing += (missing.empty() ? "; no link to node " : ", ") + std::to_string(each.node);
         }
     }
-    if (exchange.is_leaving() && !exchange.has_handed_over()) {
+    if (exchange.is_handing_over()) {
         return exchange.handover_obstacle() + missing;
     }
     if (missing.empty() || !has_member(list, exchange.self())) {
@@ -289,7 +306,7 @@ net::task<> member_service::run() {
 }
 
 net::task<list_outcome> member_service::found(net::nanoseconds timeout) {
-    return parts_->establish(false, timeout);
+    return parts_->founders() != 0 ? until_joined(timeout) : parts_->establish(false, timeout);
 }
 
 net::task<list_outcome> member_service::recover(net::nanoseconds timeout) {
@@ -320,11 +337,15 @@ net::task<list_outcome> member_service::leave(net::nanoseconds timeout) {
     list_exchange& lists = parts_->exchange;
     const net::monotonic_time deadline = net::later(parts_->loop.now(), timeout);
     if (!lists.is_leaving() && has_other_voter(lists.current(), lists.self())) {
+        std::string obstacle;
         if (parts_->options.before_leaving) {
-            std::string obstacle = co_await parts_->options.before_leaving(timeout);
-            if (!obstacle.empty()) {
-                co_return list_outcome::rejected(std::move(obstacle));
-            }
+            obstacle = co_await parts_->options.before_leaving(timeout);
+        }
+        if (obstacle.empty() && parts_->groups != nullptr) {
+            obstacle = co_await parts_->groups->give_up_votes(deadline - parts_->loop.now());
+        }
+        if (!obstacle.empty()) {
+            co_return list_outcome::rejected(std::move(obstacle));
         }
         lists.leave();
     }
@@ -334,7 +355,7 @@ net::task<list_outcome> member_service::leave(net::nanoseconds timeout) {
                                               ? "this node has no member list"
                                               : "no other member can vote: add one with a disk first");
         }
-        if (lists.has_handed_over() && !has_member(lists.current(), lists.self())) {
+        if (lists.has_left()) {
             list_outcome left = list_outcome::committed(lists.current().number);
             left.reason = lists.has_left_with_last_disk() ? list_exchange::last_disk_warning : "";
             return left;

@@ -8,7 +8,7 @@
 //   children.spawn(agreed.run());
 //   children.spawn(members.run());
 //   children.spawn(self.run());
-//   const list_outcome first = co_await members.found();    // once, on one node of the cluster
+//   const list_outcome first = co_await members.found();    // not needed with raft_options.bootstrap_expect
 //
 // A running node that is not in the list joins by itself, and is loading until it has joined. MEMBERS.md describes the
 // rules. Use the service only on the loop's thread, and only while its node runs. It must outlive the node.
@@ -19,7 +19,6 @@
 #include <phoenix/replication/membership/departure.hpp>
 
 #include <chrono>
-#include <cstddef>
 #include <cstdint>
 #include <functional>
 #include <memory>
@@ -47,10 +46,8 @@ struct member_options {
     /// Without a directory, the node gets the list from its peers after each start.
     std::string directory = {};
     /// If set, leave() first awaits this function with its timeout, so that other services can hand over their duties,
-    /// such as votes in their own Raft groups. A result that is not empty rejects the call. A state_node sets this.
+    /// such as votes in Raft groups that do not follow the members. A result that is not empty rejects the call.
     std::function<net::task<std::string>(net::nanoseconds)> before_leaving = {};
-    /// The leader promotes members to voters until there are this many voters: 3 to 7. Use the same value on all nodes.
-    std::size_t voters_max = 5;
     /// A node founds no list for this long after its start. If it is a member that has lost its disk, the other members
     /// dial it meanwhile. The delay must exceed the time between their attempts (session_options::longest_pause plus
     /// connect_deadline). The timeout of found() begins after this delay.
@@ -110,9 +107,9 @@ class member_service {
 public:
     static constexpr net::nanoseconds default_timeout = std::chrono::seconds(10);
 
-    /// With `voting`, this node can become a voter; both `voting` and `how` then need a directory. The constructor
-    /// opens a Raft group in `voting`. So construct this object before raft_service::run(), and keep it until that task
-    /// has ended. Throws errc::invalid_options.
+    /// If `voting` has a directory, this node can become a voter; `how` then needs a directory, too. The constructor opens
+    /// a Raft group in `voting`. So construct this object before raft_service::run(), and keep it until that task has
+    /// ended. The options `voters_max` and `bootstrap_expect` of `voting` apply to the list. Throws errc::invalid_options.
     member_service(net::loop& owner, const member_options& how, raft::raft_service* voting = nullptr);
 
     member_service(const member_service&) = delete;
@@ -123,13 +120,14 @@ public:
     [[nodiscard]] protocol& exchange() noexcept;
 
     /// Reads the list from disk. Then saves new lists and serves as a voter until the task is cancelled. The node
-    /// exchanges no data before this task runs. Throws the errors of net::file if the list cannot be read. Call once.
+    /// exchanges no data before this task runs. Throws the errors of net::file if the list cannot be read, and
+    /// errc::invalid_options if this node is a founder (`bootstrap_expect`) that cannot vote. Call once.
     [[nodiscard]] net::task<> run();
 
     /// Creates the first list from this node's present members. Rejected if this node cannot vote, or if there is a
     /// list already. Also rejected unless all members and dialled peers are linked to this node and have a
     /// member_service. Of the members that can vote, only the one with the lowest id may found the list. Waits until
-    /// member_options::founding_delay has passed since run() began.
+    /// member_options::founding_delay has passed since run() began. With `bootstrap_expect`, only waits for the list.
     [[nodiscard]] net::task<list_outcome> found(net::nanoseconds timeout = default_timeout);
 
     /// Waits until the list contains this node with its present address. Rejected if the node has left, or if the list
@@ -140,7 +138,8 @@ public:
     /// good. Key groups move to their new holders; placed writes are forwarded, not refused. All other objects must reach
     /// every linked member, and a majority of the other members. If this node keeps data on disk, the same rule applies
     /// to the disks of the other members that keep data on disk. If there is no such member, the node leaves only
-    /// departure::for_now, and the outcome has a warning.
+    /// departure::for_now, and the outcome has a warning. First of all, the node gives up its votes in the groups that
+    /// follow the members (raft_service::give_up_votes); the call is rejected if that fails.
     ///
     /// Rejected if no other member can vote, even if the last one leaves during the call; the node then accepts writes
     /// again. If the outcome is unknown, the node still refuses writes and goes on leaving; call again to wait. A

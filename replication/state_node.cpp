@@ -57,11 +57,10 @@ public:
         }
         if (more.members) {
             member_options list = *more.members;
-            list.directory = list.directory.empty() ? how.directory : list.directory;
-            list.before_leaving = [this](net::nanoseconds timeout) {
-                return fields.give_up_vote(timeout);
-            };
-            self.add(members.emplace(owner, list, how.directory.empty() ? nullptr : &agreement).exchange());
+            if (list.directory.empty()) {
+                list.directory = how.directory.empty() ? more.raft.directory : how.directory;
+            }
+            self.add(members.emplace(owner, list, &agreement).exchange());
         }
         metrics_ = self.metrics().add_collector(
             [this](telemetry::metric_writer& out) { fields.write_metrics(out); });
@@ -113,8 +112,6 @@ private:
 
     [[nodiscard]] bool is_loading() const noexcept override { return self.is_loading(); }
 
-    [[nodiscard]] bool is_leaving() const override { return members && members->status().is_leaving; }
-
     [[nodiscard]] net::task<> caught_up() override { return self.caught_up(); }
 
     [[nodiscard]] net::task<acknowledgements> read_barrier(const level& wanted,
@@ -165,7 +162,7 @@ state_node::open_slots(const state::schema::kind& kind, std::size_t count, std::
 }
 
 net::task<> state_node::found(net::nanoseconds timeout) {
-    return parts_->fields.found(timeout);
+    return group().found_if_missing(timeout);
 }
 
 net::task<std::vector<state::field_conflict>> state_node::conflicts() {

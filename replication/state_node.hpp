@@ -9,7 +9,8 @@
 //   loop.run(net::when_any(self.run(), work(worker)));
 //
 // A state_node consists of a node, a Raft service and a cache. Give all nodes of a cluster the same schema. Before
-// fields can use the tier `consensus` or move between tiers, one node must call found(), once in the cluster's life.
+// fields can use the tier `consensus` or move between tiers, their Raft group must exist: set
+// `state_options::raft.bootstrap_expect`, or call found().
 //
 // Use the node only on its loop's thread. Destroy it after its agents and after run() has ended, but before the loop.
 #pragma once
@@ -72,9 +73,9 @@ public:
                 open_slots(found, state::detail::member_count<State>(), id)};
     }
 
-    /// Founds the fields' Raft group; its leader then adds the other members. Call this on one node of a new cluster.
-    /// It does nothing if this node is in the group already. Never call it on a node that has lost its data while other
-    /// nodes still have the group. Throws errc::unavailable if run() is not active.
+    /// Founds the fields' Raft group, unless some node has it; its leader then adds the other members. Any number of nodes
+    /// may call this, at any time. Throws errc::unavailable if run() is not active, or if a peer or a member does not
+    /// confirm in time that it lacks the group.
     [[nodiscard]] net::task<> found(net::nanoseconds timeout = state::default_timeout);
 
     /// Returns the unresolved conflicts of all agents, open or not, sorted by field and agent. Throws like

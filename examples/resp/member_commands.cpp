@@ -87,7 +87,7 @@ net::task<> answer_members(replication::member_service* members, const replicati
         reply_members(members->status(), self.brief_status().forgetting, reply);
         co_return;
     }
-    if (request.size() == 2 && equals_nocase(request[1], "leave")) {
+    if (request.size() == 2 && equals_nocase(request[1], "leave") && !keys.follows_members()) {
         co_await refuse_if_voter(keys);
     }
     const replication::list_outcome found = co_await change_members(*members, request);

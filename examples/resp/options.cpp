@@ -86,6 +86,11 @@ void validate_node_flags(const peer_options& options) {
 
 phoenix::replication::member_options complete_member_options(phoenix::replication::member_options given,
                                                              const peer_options& of) {
+    if (of.groups.is_founder(of.id) && of.data.empty()) {
+        throw std::runtime_error("--bootstrap-expect: expected --data on the peers 1 to " +
+                                 std::to_string(of.groups.bootstrap_expect) +
+                                 ", which must remember that they have created the cluster");
+    }
     given.directory = of.data;
     if (given.address.empty() && !of.listen.empty()) {
         given.address = of.listen.front().to_string();
@@ -190,19 +195,23 @@ parsed_options parse_options(int argc, char** argv) {
         node_id_format);
     bool is_agreed = false;
     phoenix::replication::member_options listed;
-    CLI::Option* const agreed =
-        app.add_flag("--agreed-members", is_agreed,
-                     "Take part in a member list on which the peers agree. PHOENIX.MEMBERS FOUND creates "
-                     "the list; later peers need only one --peer");
-    app.add_option(
-           "--advertise", listed.address,
-           "HOST:PORT at which the other members dial this peer; by default, the first --listen address")
-        ->needs(agreed);
-    bind_number(app, "--voters", listed.voters_max,
-                "Maximum number of peers with --data that vote on the member list, 3 to 7",
-                whole_number{3, 7})
-        ->capture_default_str()
-        ->needs(agreed);
+    app.add_flag("--agreed-members", is_agreed,
+                 "Take part in a member list on which the peers agree. PHOENIX.MEMBERS FOUND creates "
+                 "the list; later peers need only one --peer");
+    bind_number(app, "--bootstrap-expect", made.groups.bootstrap_expect,
+                "The peers with the ids 1 to this number create the member list and the group of the raft: "
+                "keys, once, when they are all linked. They need --data. Give all peers the same value. "
+                "Implies --agreed-members",
+                whole_number{1, 32});
+    const CLI::Option* const advertise = app.add_option(
+        "--advertise", listed.address,
+        "HOST:PORT at which the other members dial this peer; by default, the first --listen address");
+    const CLI::Option* const voters =
+        bind_number(app, "--voters", made.groups.voters_max,
+                    "Maximum number of peers with --data that vote on the member list, 3 to 7; with "
+                    "--bootstrap-expect, also on the raft: keys",
+                    whole_number{3, 7})
+            ->capture_default_str();
     app.add_option("--driver", driver, "auto, uring or asio")
         ->check(CLI::IsMember(drivers))
         ->capture_default_str();
@@ -322,8 +331,11 @@ parsed_options parse_options(int argc, char** argv) {
         for (const std::string& each : made.peers) {
             check_peer(each);
         }
-        if (is_agreed) {
+        if (is_agreed || made.groups.bootstrap_expect != 0) {
             made.agreed_members = complete_member_options(std::move(listed), made);
+        } else if (const CLI::Option* const given = voters->empty() ? advertise : voters; !given->empty()) {
+            throw std::invalid_argument(given->get_name() +
+                                        " requires --agreed-members or --bootstrap-expect");
         }
         if (made.memory_max != 0) {
             if (made.memory_max < std::size_t{16} << 20 || made.memory_max > std::size_t{1} << 60) {

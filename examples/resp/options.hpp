@@ -5,6 +5,7 @@
 #include <phoenix/net/loop_options.hpp>
 #include <phoenix/replication/member_service.hpp>
 #include <phoenix/replication/node.hpp>
+#include <phoenix/replication/raft/group/service_options.hpp>
 
 #include "client_ports.hpp"
 #include "server.hpp"
@@ -25,8 +26,10 @@ struct peer_options {
     std::optional<phoenix::net::endpoint> metrics;
     std::vector<std::string> peers;
     std::vector<std::uint64_t> members;
-    /// Set by --agreed-members.
+    /// Set by --agreed-members and by --bootstrap-expect.
     std::optional<phoenix::replication::member_options> agreed_members;
+    /// Without the directory.
+    phoenix::replication::raft::service_options groups;
     phoenix::net::driver_kind driver = phoenix::net::driver_kind::automatic;
     /// See net::loop_options.
     std::chrono::microseconds busy_poll{0};

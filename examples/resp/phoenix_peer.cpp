@@ -197,8 +197,7 @@ net::task<> serve_metrics(net::loop* here, replication::node* self, const peer_o
 }
 
 /// Creates the directory `data`, and in it the directory of the Raft groups. An empty `data` means no disk.
-raft::service_options prepare_raft(const std::string& data) {
-    raft::service_options how;
+raft::service_options prepare_raft(raft::service_options how, const std::string& data) {
     if (!data.empty()) {
         how.directory = data + "/raft";
         std::filesystem::create_directories(how.directory);
@@ -223,10 +222,10 @@ net::task<> peer(net::loop& here, peer_options options, net::cpu_set cpus) {
     add_redis_value(types, options.durability);
     // The node refers to its protocols, so they are made first.
     agreed_keys agreed_values;
-    raft::raft_service service(here, options.id, prepare_raft(options.data));
+    raft::raft_service service(here, options.id, prepare_raft(options.groups, options.data));
     std::optional<replication::member_service> members;
     if (options.agreed_members) {
-        members.emplace(here, *options.agreed_members, options.data.empty() ? nullptr : &service);
+        members.emplace(here, *options.agreed_members, &service);
     }
     std::optional<replication::node> opened;
     client_ports doors(options.ports);

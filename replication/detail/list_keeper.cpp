@@ -4,10 +4,10 @@
 #include <phoenix/replication/core/scope_exit.hpp>
 #include <phoenix/replication/detail/protocol_host.hpp>
 #include <phoenix/replication/membership/list_rules.hpp>
+#include <phoenix/replication/raft/group/member_plan.hpp>
 
 #include <algorithm>
 #include <chrono>
-#include <set>
 #include <system_error>
 #include <utility>
 
@@ -33,10 +33,11 @@ codec::agreed_list read_list(std::span<const std::byte> payload) {
     return codec::decode<codec::agreed_list>(aligned.payload(), {});
 }
 
-list_keeper::list_keeper(net::loop& owner, raft::raft_service& service, list_exchange& exchange,
-                         std::size_t voters_max)
-    : loop_(owner), exchange_(exchange), voters_max_(voters_max),
-      group_(service.open("phoenix.members", *this)) {}
+list_keeper::list_keeper(net::loop& owner, raft::raft_service& service, list_exchange& exchange)
+    : loop_(owner), exchange_(exchange), options_(service.options()),
+      group_(service.open("phoenix.members", *this)) {
+    group_.follow_members(0); // serve() does that, in step with the changes of the list
+}
 
 // --- The state.
 
@@ -91,7 +92,8 @@ net::task<list_outcome> list_keeper::found(net::nanoseconds timeout) {
     if (obstacle.empty()) {
         // The group exists already if an earlier founding was interrupted.
         if (status().members.voters.empty()) {
-            co_await group_.found();
+            // All peers and members have said that they have no list. They may have the remains of a lost group.
+            co_await group_.force_found();
         }
         co_await group_.catch_up(timeout);
         obstacle = exchange_.founding_obstacle();
@@ -99,7 +101,32 @@ net::task<list_outcome> list_keeper::found(net::nanoseconds timeout) {
     if (!obstacle.empty()) {
         co_return list_outcome::rejected(obstacle);
     }
+    co_return co_await commit_first(timeout);
+}
+
+net::task<> list_keeper::finish_bootstrap() {
+    const bool is_up_to_date = co_await attempt(group_.catch_up(keeper_timeout));
+    if (is_up_to_date && exchange_.latest().number == 0) {
+        const list_outcome made = co_await commit_first(keeper_timeout);
+        if (!made.is_committed()) {
+            log_delay(made.reason, net::log_level::warning);
+        }
+    }
+}
+
+net::task<list_outcome> list_keeper::commit_first(net::nanoseconds timeout) {
     codec::agreed_list first = exchange_.draft_first();
+    // The other founders must keep their votes until they have sent their own rows.
+    for (const raft::member& each : status().members.all()) {
+        if (each.id.node != exchange_.self()) {
+            put_row(first, joining_row(first, {.node = each.id.node, .can_vote = true}));
+        }
+    }
+    if (first.rows.size() > list_rows_max || count_members(first) > list_members_max) {
+        co_return list_outcome::rejected("expected at most " + std::to_string(list_members_max) +
+                                         " members, and " + std::to_string(list_rows_max) +
+                                         " nodes with the former members");
+    }
     first.founding = first.group = status().members.founding;
     first.number = 1;
     co_return co_await commit(std::move(first), timeout);
@@ -155,23 +182,28 @@ bool list_keeper::can_vote(std::uint64_t node) const noexcept {
 }
 
 std::uint64_t list_keeper::find_misplaced() const {
-    std::set<std::uint64_t> in_group;
-    for (const raft::member& each : status().members.all()) {
-        if (!can_vote(each.id.node)) {
-            return each.id.node;
-        }
-        in_group.insert(each.id.node);
-    }
+    raft::wanted_members wanted{.voters_max = options_.voters_max, .adds_learners = false};
+    wanted.is_former = [this](std::uint64_t node) {
+        return !can_vote(node);
+    };
     for (const codec::list_row& each : exchange_.latest().rows) {
-        if (in_group.size() < voters_max_ && can_vote(each.node) && !in_group.contains(each.node) &&
-            exchange_.list_at(each.node)) {
-            return each.node;
+        if (can_vote(each.node) && (each.node == exchange_.self() || exchange_.list_at(each.node))) {
+            wanted.linked.push_back({each.node});
         }
     }
-    return 0;
+    const std::vector<raft::member_change> changes = plan_member_changes(status(), wanted);
+    // A node that is off the list may stop at any time, so its removal comes first.
+    const auto removal = std::ranges::find_if(changes, [](const auto& each) { return !each.kind; });
+    if (removal != changes.end()) {
+        return removal->node;
+    }
+    return changes.empty() ? 0 : changes.front().node;
 }
 
 net::task<> list_keeper::serve() {
+    if (options_.bootstrap_expect != 0 && exchange_.latest().number == 0 && status().is_leader()) {
+        co_await finish_bootstrap();
+    }
     // This node may be left with another group: from a founding that failed, or from before a recovery.
     group_.prefer_founding(is_recovering() ? 0 : exchange_.latest().group);
     list_exchange::requests wanted = exchange_.take_requests();

@@ -25,9 +25,8 @@ namespace phoenix::replication::detail {
 
 class list_keeper final : private raft::state_machine {
 public:
-    /// Opens the group. The first three arguments must outlive the keeper.
-    list_keeper(net::loop& owner, raft::raft_service& service, list_exchange& exchange,
-                std::size_t voters_max);
+    /// Opens the group. The arguments must outlive the keeper.
+    list_keeper(net::loop& owner, raft::raft_service& service, list_exchange& exchange);
 
     /// If this node leads the group, commits the requests that have arrived, and then adds or removes at most one
     /// voter. Failures are logged; the next call tries again.
@@ -45,6 +44,9 @@ private:
     void snapshot(crdt::byte_writer& out) const override;
     void restore(crdt::byte_reader& in) override;
 
+    [[nodiscard]] net::task<list_outcome> commit_first(net::nanoseconds timeout);
+    /// Commits the first list of a group that was founded automatically, unless the group has one.
+    [[nodiscard]] net::task<> finish_bootstrap();
     /// Discards the data of a group that has neither a list nor a majority, so that a new one can be founded.
     [[nodiscard]] net::task<> discard_lost_group(net::nanoseconds timeout);
     /// True if this node has recovered the group, and may not have committed a list in it yet.
@@ -69,7 +71,7 @@ private:
 
     net::loop& loop_;
     list_exchange& exchange_;
-    const std::size_t voters_max_;
+    const raft::service_options& options_;
     /// The number, the field `group` and the encoding of the list in the group's state.
     std::uint64_t number_ = 0;
     std::uint64_t committed_by_ = 0;

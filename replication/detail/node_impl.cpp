@@ -137,6 +137,10 @@ void node_impl::add(protocol& added) {
     if (auto* const client = dynamic_cast<membership_client*>(&added)) {
         client->attach(objects_.self(), others());
         client->attach_detector(detector_);
+        client->attach_dialler([this] { return missing_peers(); });
+    }
+    if (std::ranges::count(added.kinds(), codec::frame_kind::raft_survey) > 0) {
+        mesh_.announce_feature(codec::feature::raft_survey);
     }
     if (std::ranges::count(added.kinds(), codec::frame_kind::conflict_request) > 0) {
         mesh_.announce_feature(codec::feature::conflicts);

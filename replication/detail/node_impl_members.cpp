@@ -53,7 +53,8 @@ bool node_impl::needs_open_peer() const {
         return refused_by_ != 0;
     }
     const member_list& members = others().members();
-    if (members.number() != 0 || reloads_ > 0) {
+    // A supervisor may start the other founders only once this one has opened.
+    if (members.number() != 0 || reloads_ > 0 || source_->is_founder()) {
         return false;
     }
     // The peers may have a list. This node cannot tell, unless it has met one of them, now or before a restart.

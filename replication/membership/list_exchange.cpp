@@ -45,8 +45,9 @@ void check_list(const codec::agreed_list& list) {
 
 } // namespace
 
-list_exchange::list_exchange(std::string address, bool can_vote, std::function<void()> changed)
-    : address_(std::move(address)), can_vote_(can_vote), changed_(std::move(changed)) {}
+list_exchange::list_exchange(std::string address, bool can_vote, std::uint64_t founders,
+                             std::function<void()> changed)
+    : address_(std::move(address)), can_vote_(can_vote), founders_(founders), changed_(std::move(changed)) {}
 
 std::span<const codec::frame_kind> list_exchange::kinds() const noexcept {
     static constexpr std::array all{codec::frame_kind::agreed_list, codec::frame_kind::list_status,
@@ -80,6 +81,9 @@ void list_exchange::use(codec::agreed_list list) {
 
 void list_exchange::adopt(codec::agreed_list list, protocol_output& out) {
     const bool was_member = has_member(current_, self_);
+    if (is_in_second_round_ && node_->keeps_data() && other_members_with_data(list, self_) != other_disks()) {
+        to_hand_over_.reset(); // a node that has left may have handed its data to this one
+    }
     current_ = std::move(list);
     has_adopted_ = is_unsettled_ = true;
     retry_due_ = {};
@@ -159,11 +163,6 @@ std::string list_exchange::founding_obstacle() const {
     if (founder != self_) {
         return "only node " + std::to_string(founder) +
                " can found the list, since it has the lowest id among the members that can vote";
-    }
-    const codec::agreed_list first = draft_first();
-    if (first.rows.size() > list_rows_max || count_members(first) > list_members_max) {
-        return "expected at most " + std::to_string(list_members_max) + " members, and " +
-               std::to_string(list_rows_max) + " nodes with the former members";
     }
     return {};
 }
@@ -263,6 +262,8 @@ void list_exchange::tick(net::monotonic_time now, protocol_output& out) {
     }
     if (is_leaving_ && !has_handed_over_) {
         advance_leaving();
+    } else if (is_handing_over()) {
+        repeat_handover();
     }
     if (retry_due_ <= now) {
         const std::optional<codec::list_row> wanted = own_request();

@@ -1,6 +1,6 @@
 // Spreads an agreed member list, opens links between its members, and carries requests for changes to the voters.
 //
-//   list_exchange exchange(address, can_vote, [] { ... });
+//   list_exchange exchange(address, can_vote, 0, [] { ... });
 //   self.add(exchange);
 //   exchange.offer(committed);                      // from the Raft group, or from disk
 //   exchange.use(exchange.latest());                // once it is on disk
@@ -52,8 +52,8 @@ public:
         "and pinned objects are not forgotten, until this node returns or is removed for good";
 
     /// `address` and `can_vote` are the values for this node's row. `changed` is called after a list or a request has
-    /// arrived, and after a list was adopted.
-    list_exchange(std::string address, bool can_vote, std::function<void()> changed);
+    /// arrived, and after a list was adopted. `founders` is raft::service_options::bootstrap_expect.
+    list_exchange(std::string address, bool can_vote, std::uint64_t founders, std::function<void()> changed);
 
     // --- Lists.
 
@@ -89,6 +89,14 @@ public:
     // --- The node. The functions below require that the exchange was added to a node that still exists.
 
     [[nodiscard]] std::uint64_t self() const noexcept { return self_; }
+
+    [[nodiscard]] bool is_founder() const noexcept override { return self_ <= founders_; }
+
+    /// True if this node is leaving, and waits for other members to take its data.
+    [[nodiscard]] bool is_handing_over() const;
+
+    /// True if this node has handed over its data, and the list shows the departure that the node has asked for.
+    [[nodiscard]] bool has_left() const noexcept;
 
     /// Returns the number of the list that a node uses. Returns nothing if there is no open link to that node, or if
     /// the node does not support lists.
@@ -156,6 +164,10 @@ private:
     [[nodiscard]] codec::list_row own_row(const codec::agreed_list& in) const;
     [[nodiscard]] std::optional<codec::list_row> own_request() const;
     void advance_leaving();
+    /// Returns true, and decides on the departure, if enough disks have `to_hand_over_`.
+    bool try_confirm_disks();
+    /// Repeats the last round of the handover, after the members with data on disk have changed.
+    void repeat_handover();
     /// Sets `to_hand_over_` if it is missing. Returns true once enough members have these batches.
     [[nodiscard]] bool try_hand_over();
     /// True if all linked nodes among `members` pass the test, and so does a majority of `members`.
@@ -171,6 +183,7 @@ private:
 
     const std::string address_;
     const bool can_vote_;
+    const std::uint64_t founders_;
     const std::function<void()> changed_;
     std::uint64_t self_ = 0;
     /// Both are null until the exchange is added to a node.
@@ -202,6 +215,8 @@ private:
     bool has_handed_over_ = false;
     /// Decided when the handover ends.
     departure departure_ = departure::for_good;
+    /// The value of hash_other_disks() at that time.
+    std::uint64_t confirmed_disks_ = 0;
     /// False as long as no link or list has changed since the last tick().
     bool is_unsettled_ = false;
 };

@@ -26,11 +26,12 @@ std::optional<codec::list_row> list_exchange::own_request() const {
                                    own->keeps_data == node_->keeps_data();
         return is_up_to_date ? std::nullopt : std::optional(own_row(current_));
     }
-    if (!is_member) {
+    if (has_left() || is_handing_over()) {
         return std::nullopt;
     }
     codec::list_row removed = removing_row(*own, departure_);
     removed.keeps_data = node_->keeps_data();
+    removed.disks = confirmed_disks_;
     return removed;
 }
 
@@ -118,18 +119,48 @@ void list_exchange::advance_leaving() {
         is_in_second_round_ = true;
         to_hand_over_.reset();
     }
-    if (!is_in_second_round_ || !try_hand_over()) {
-        return;
+    if (is_in_second_round_ && try_hand_over() && try_confirm_disks()) {
+        has_handed_over_ = true;
+        node_->set_leaving(leaving_step::done);
     }
+}
+
+void list_exchange::repeat_handover() {
+    if (!has_member(current_, self_)) {
+        // An operator has removed this node. Only members exchange data, so it joins again.
+        is_in_second_round_ = has_handed_over_ = false;
+        retry_due_ = {};
+        node_->set_leaving(leaving_step::handing_over);
+    } else if (try_hand_over()) {
+        try_confirm_disks();
+    }
+}
+
+bool list_exchange::try_confirm_disks() {
     // If the data stayed only in the memory of the others, their crash would lose durable writes. This node could then
     // also return with changes that no member has. So without another disk, the members must expect its return.
     const std::vector<std::uint64_t> disks = other_disks();
-    if (disks.empty() || is_held_by(disks, [this](std::uint64_t node) { return is_on_disk_of(node); })) {
-        departure_ = node_->keeps_data() && disks.empty() ? departure::for_now : departure::for_good;
-        has_handed_over_ = true;
-        retry_due_ = {};
-        node_->set_leaving(leaving_step::done);
+    if (!disks.empty() && !is_held_by(disks, [this](std::uint64_t node) { return is_on_disk_of(node); })) {
+        return false;
     }
+    departure_ = node_->keeps_data() && disks.empty() ? departure::for_now : departure::for_good;
+    confirmed_disks_ = hash_other_disks(current_, self_);
+    retry_due_ = {};
+    return true;
+}
+
+bool list_exchange::is_handing_over() const {
+    if (!has_handed_over_) {
+        return is_leaving_;
+    }
+    return !has_left() && node_->keeps_data() && confirmed_disks_ != hash_other_disks(current_, self_);
+}
+
+bool list_exchange::has_left() const noexcept {
+    // A recovered list may lack the row.
+    const codec::list_row* const own = find_row(current_, self_);
+    return has_handed_over_ &&
+           (own == nullptr || (!own->is_member() && (own->is_dismissed || departure_ == departure::for_now)));
 }
 
 bool list_exchange::try_hand_over() {
@@ -192,8 +223,7 @@ std::string list_exchange::handover_obstacle() const {
 
 bool list_exchange::has_left_with_last_disk() const {
     const codec::list_row* const own = find_row(current_, self_);
-    return has_handed_over_ && own != nullptr && !own->is_member() && !own->is_dismissed &&
-           node_->keeps_data() && (departure_ == departure::for_now || other_disks().empty());
+    return has_left() && own != nullptr && !own->is_dismissed;
 }
 
 void list_exchange::cancel_leaving(protocol_output& out) {

@@ -1,5 +1,6 @@
 #include <phoenix/replication/membership/list_rules.hpp>
 
+#include <phoenix/crdt/bytes.hpp>
 #include <phoenix/net/connect.hpp>
 #include <phoenix/replication/core/error.hpp>
 #include <phoenix/replication/core/number_max.hpp>
@@ -47,6 +48,10 @@ std::vector<std::uint64_t> other_members_with_data(const codec::agreed_list& in,
     return found;
 }
 
+std::uint64_t hash_other_disks(const codec::agreed_list& in, std::uint64_t node) {
+    return crdt::bytes_hash(other_members_with_data(in, node));
+}
+
 codec::list_row joining_row(const codec::agreed_list& in, codec::list_row wanted) {
     const codec::list_row* const present = find_row(in, wanted.node);
     wanted.revision = present != nullptr ? present->revision + 1 : 1;
@@ -61,7 +66,10 @@ codec::list_row removing_row(const codec::list_row& present, departure how) {
             .is_dismissed = how == departure::for_good};
 }
 
-bool is_applicable(const codec::agreed_list& to, const codec::list_row& request) noexcept {
+bool is_applicable(const codec::agreed_list& to, const codec::list_row& request) {
+    if (!request.is_member() && request.keeps_data && request.disks != hash_other_disks(to, request.node)) {
+        return false;
+    }
     const codec::list_row* const present = find_row(to, request.node);
     return request.revision == (present != nullptr ? present->revision : 0) + 1 &&
            request.listing - (present != nullptr ? present->listing : 0) <= 1 &&
@@ -69,9 +77,8 @@ bool is_applicable(const codec::agreed_list& to, const codec::list_row& request)
 }
 
 void put_row(codec::agreed_list& into, codec::list_row row) {
-    if (!row.is_member() && std::exchange(row.keeps_data, false)) {
-        row.is_dismissed = row.is_dismissed && !other_members_with_data(into, row.node).empty();
-    }
+    row.keeps_data = row.keeps_data && row.is_member();
+    row.disks = 0;
     const auto place = std::ranges::lower_bound(into.rows, row.node, {}, &codec::list_row::node);
     if (place != into.rows.end() && place->node == row.node) {
         *place = std::move(row);

@@ -41,17 +41,20 @@ inline constexpr std::size_t list_rows_max = codec::limits().peers_max;
 [[nodiscard]] std::vector<std::uint64_t> other_members_with_data(const codec::agreed_list& in,
                                                                  std::uint64_t node);
 
+/// Returns the value of codec::list_row::disks for a node that leaves this list.
+[[nodiscard]] std::uint64_t hash_other_disks(const codec::agreed_list& in, std::uint64_t node);
+
 /// Returns the request that adds a node, or updates its row: `wanted` with the next revision and a member's listing.
 [[nodiscard]] codec::list_row joining_row(const codec::agreed_list& in, codec::list_row wanted);
 
 /// Returns the request that removes the node of the row `present`.
 [[nodiscard]] codec::list_row removing_row(const codec::list_row& present, departure how);
 
-[[nodiscard]] bool is_applicable(const codec::agreed_list& to, const codec::list_row& request) noexcept;
+/// A removal with `keeps_data` is the request of a leaving node. It applies only if the other members with data on disk are
+/// the same as during its handover: the nodes that have taken the data may have left since.
+[[nodiscard]] bool is_applicable(const codec::agreed_list& to, const codec::list_row& request);
 
-/// Adds a row, or replaces the row of the same node. A removal with `keeps_data` is the request of a leaving node. It
-/// counts as departure::for_good only if another member keeps its objects on disk: two nodes may have handed their data
-/// to each other.
+/// Adds a row, or replaces the row of the same node.
 void put_row(codec::agreed_list& into, codec::list_row row);
 
 /// Returns a list of the members and former members that a node knows. The list has no number and no addresses.

@@ -8,6 +8,9 @@
 
 #include <phoenix/crdt/replica.hpp>
 
+#include <functional>
+#include <string>
+
 namespace phoenix::replication {
 
 class failure_detector;
@@ -23,6 +26,10 @@ public:
 
     /// Called once, after attach(), with the node's failure detector. Like `others`, it belongs to the node.
     virtual void attach_detector(const failure_detector& /*detector*/) {}
+
+    /// Called once, after attach(). The function returns a text that names the dialled addresses without a link; empty if
+    /// there are none. It belongs to the node, too.
+    virtual void attach_dialler(const std::function<std::string()>& /*missing_peers*/) {}
 };
 
 } // namespace phoenix::replication

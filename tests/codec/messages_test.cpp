@@ -95,6 +95,7 @@ BOOST_AUTO_TEST_CASE(every_message_survives_encoding_and_decoding) {
     expect_same_after_decoding<object_request>(from);
     expect_same_after_decoding<object_offer>(from);
     expect_same_after_decoding<raft_hello>(from);
+    expect_same_after_decoding<raft_survey>(from);
     expect_same_after_decoding<raft_snapshot>(from);
     expect_same_after_decoding<raft_snapshot_ack>(from);
 }

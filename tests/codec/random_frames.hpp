@@ -252,7 +252,9 @@ inline list_status some(random_frames& from) {
 
 template <>
 inline list_request some(random_frames& from) {
-    return {from.number(), some_list_row(from, from.number() | 1), from.coin()};
+    list_request made{from.number(), some_list_row(from, from.number() | 1), from.coin()};
+    made.row.disks = from.number();
+    return made;
 }
 
 template <>
@@ -569,7 +571,14 @@ inline object_offer some(random_frames& from) {
 
 template <>
 inline raft_hello some(random_frames& from) {
-    return {from.number(), static_cast<std::uint8_t>(from.below(256)), from.number()};
+    return {from.number(), static_cast<std::uint8_t>(from.below(256)), from.number(), from.coin(),
+            from.coin()};
+}
+
+template <>
+inline raft_survey some(random_frames& from) {
+    return {from.number(), from.number(), from.number(), from.number(), from.number(), from.number(),
+            from.number(), from.coin(),   from.coin(),   from.coin(),   from.coin()};
 }
 
 [[nodiscard]] inline frame some_raft_steps(random_frames& from) {
@@ -690,7 +699,7 @@ inline raft_snapshot_ack some(random_frames& from) {
     case 22:
         return encode(some<durable_batches>(from));
     case 23:
-        return encode(some<raft_hello>(from));
+        return from.coin() ? encode(some<raft_hello>(from)) : encode(some<raft_survey>(from));
     case 24:
         return some_raft_steps(from);
     case 25:

@@ -114,16 +114,6 @@ def check_wait_after_writes_without_effect(one, two, three):
         ask(three, "PHOENIX.LINK", "UP", other)
 
 
-def tries_to_remove_itself(peer, other):
-    """Returns False if the removal fails or the peer misses it, as after a change of leader. The peer is then added again."""
-    try:
-        return ask(peer, "PHOENIX.RAFT", "REMOVE", peer.number)
-    except ReplyError as error:
-        judge.say(f"repeating the removal after: {error}")
-        until_served(other, "PHOENIX.RAFT", "ADD", peer.number)
-        return False
-
-
 def check_leave_of_a_voter(one, two, three):
     ask(one, "PHOENIX.RAFT", "FOUND")
     expect_error(one, "after PHOENIX.RAFT ADD", "PHOENIX.MEMBERS", "LEAVE")
@@ -131,7 +121,7 @@ def check_leave_of_a_voter(one, two, three):
     until(lambda: ask(three, "EXISTS", "new") == 1 and "unknown" not in str(list_of(one)), "peer 3 to be linked again")
     until_served(one, "PHOENIX.RAFT", "ADD", 3)
     expect_error(three, "Run PHOENIX.RAFT REMOVE 3 first", "PHOENIX.MEMBERS", "LEAVE")
-    until(lambda: tries_to_remove_itself(three, one), "peer 3 to learn of its removal")
+    ask(three, "PHOENIX.RAFT", "REMOVE", 3)
     ask(three, "PHOENIX.MEMBERS", "LEAVE")
 
 

@@ -72,15 +72,12 @@ struct member_machine {
 struct member_process {
     member_process(net::loop& here, const member_machine& own, const replication::node_options& how,
                    std::size_t voters_max, members_judge& judge)
-        : voting(own.can_vote
-                     ? std::make_unique<replication::raft::raft_service>(here, own.id, raft_options())
-                     : nullptr),
+        : voting(own.can_vote ? std::make_unique<replication::raft::raft_service>(here, own.id,
+                                                                                  raft_options(voters_max))
+                              : nullptr),
           // The founder never loses its disk, so it needs no delay.
           members(here,
-                  {.address = own.address(),
-                   .directory = own.has_disk() ? "/" : "",
-                   .voters_max = voters_max,
-                   .founding_delay = 0s},
+                  {.address = own.address(), .directory = own.has_disk() ? "/" : "", .founding_delay = 0s},
                   voting.get()),
           watch(judge, members), peer(here, ledger::types(), how) {
         if (voting) {
@@ -90,8 +87,9 @@ struct member_process {
         peer.add(watch);
     }
 
-    [[nodiscard]] static replication::raft::service_options raft_options() {
-        replication::raft::service_options how{.directory = "/raft", .snapshot_after_entries = 20};
+    [[nodiscard]] static replication::raft::service_options raft_options(std::size_t voters_max) {
+        replication::raft::service_options how{
+            .directory = "/raft", .snapshot_after_entries = 20, .voters_max = voters_max};
         how.log.journal.segment_bytes = 16UL * 1024;
         how.group.trailing_entries = 5;
         return how;

@@ -191,7 +191,7 @@ private:
         children.spawn(all->clients_.run(own->node, own->running));
         if (own == &all->machines_.front() && !all->is_founded_) {
             co_await net::yield();
-            co_await own->running->found();
+            co_await own->running->found(recovery_max);
             all->is_founded_ = true;
         }
         while (!own->running->base().is_overtaken()) {

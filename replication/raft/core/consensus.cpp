@@ -305,6 +305,12 @@ void consensus::lost(net::monotonic_time now, const member_id& peer) {
     }
 }
 
+void consensus::tell_if_removed(net::monotonic_time now, const member_id& peer) {
+    if (leading_) {
+        leading_->tell_if_removed(now, peer);
+    }
+}
+
 // --- Output.
 
 net::monotonic_time consensus::next_tick() const noexcept {

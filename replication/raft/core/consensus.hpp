@@ -103,6 +103,9 @@ public:
     /// Reports that the connection to a member was lost.
     void lost(net::monotonic_time now, const member_id& peer);
 
+    /// Reports that `peer` waits for a leader. If it was removed, the leader sends it the log up to its removal.
+    void tell_if_removed(net::monotonic_time now, const member_id& peer);
+
     // --- Output.
 
     /// Handles timeouts, and replaces `out` with the work that is due.

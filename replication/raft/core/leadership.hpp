@@ -48,6 +48,8 @@ public:
     void wake(net::monotonic_time now) noexcept;
     /// Reports that messages to a member may have been lost.
     void lost(net::monotonic_time now, const member_id& peer);
+    /// Replicates to a former member until it knows of its removal. Does nothing for a member.
+    void tell_if_removed(net::monotonic_time now, const member_id& peer);
 
     /// Sends everything that is due. Returns false if this member must step down.
     [[nodiscard]] bool flush(net::monotonic_time now);

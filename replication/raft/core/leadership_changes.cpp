@@ -16,6 +16,13 @@ void leadership::add_peers(log_index next) {
     }
 }
 
+void leadership::tell_if_removed(net::monotonic_time now, const member_id& peer) {
+    if (peer.node != out_.self().node && find(peer) == nullptr) {
+        wake(now);
+        peers_.emplace_back(peer, log_.last().next()).heard_at = now;
+    }
+}
+
 void leadership::drop_former_peers(net::monotonic_time now) {
     // A member that has removed itself waits for the commit. So it is kept until then, even if it is slow.
     if (log_.committed() < log_.members_since()) {
@@ -26,9 +33,10 @@ void leadership::drop_former_peers(net::monotonic_time now) {
         each.kept_until = log_.members().has(each.id) ? net::no_deadline : std::min(each.kept_until, limit);
     }
     std::erase_if(peers_, [&](const replica_progress& each) {
-        return !log_.members().has(each.id) &&
-               (each.told_commit >= log_.members_since() || each.kept_until <= now || is_silent(each, now) ||
-                each.state() == replication_state::unreliable);
+        const bool is_told = each.state() == replication_state::replicating &&
+                             each.next() > log_.members_since() && each.told_commit >= log_.members_since();
+        return !log_.members().has(each.id) && (is_told || each.kept_until <= now || is_silent(each, now) ||
+                                                each.state() == replication_state::unreliable);
     });
 }
 

@@ -78,8 +78,25 @@ raft::watch group::watch(log_index from) {
     return {*hosted_, std::max(from, log_index(1))};
 }
 
-net::task<> group::found(std::string backup) {
-    return found_group(hosted_, std::move(backup));
+net::task<> group::found(std::string backup, net::nanoseconds timeout) {
+    return found_group(hosted_, std::move(backup), false, timeout);
+}
+
+net::task<> group::found_if_missing(net::nanoseconds timeout) {
+    return found_group(hosted_, {}, true, timeout);
+}
+
+net::task<> group::force_found(std::string backup) {
+    return found_without_asking(hosted_, std::move(backup));
+}
+
+void group::follow_members(std::size_t voters_max) noexcept {
+    PHOENIX_ASSERT(!hosted_->is_running(), "follow_members() is called before run()", hosted_->name());
+    hosted_->voters_wanted = std::min(voters_max, configuration::members_max);
+}
+
+bool group::follows_members() const noexcept {
+    return hosted_->voters_wanted != 0;
 }
 
 net::task<> group::add_member(std::uint64_t node, member_kind kind, std::uint32_t priority,

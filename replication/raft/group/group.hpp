@@ -83,12 +83,26 @@ public:
     // --- Administration. These functions throw errc::invalid_request if they are refused, and errc::unavailable if
     // they do not complete in time. A change that has timed out may still complete.
 
-    /// Creates the group, with this node as its only member. Do this once for each group, on one node. Refused if this
-    /// node already belongs to the group.
+    /// Creates the group, with this node as its only member. First waits, for at most `timeout`, until all of the node's
+    /// peers and members are linked, and have confirmed that they do not have the group. Refused if any node has it. If
+    /// several nodes call this at once, one succeeds. Not needed with service_options::bootstrap_expect.
     ///
     /// If `backup` is the path of a backup, the group starts from the saved state, and continues after the backup's
     /// last index. In that case, found() also throws errc::unreadable_data and the errors of net::file.
-    [[nodiscard]] net::task<> found(std::string backup = {});
+    [[nodiscard]] net::task<> found(std::string backup = {}, net::nanoseconds timeout = default_timeout);
+
+    /// Like found(), but does nothing if the group exists.
+    [[nodiscard]] net::task<> found_if_missing(net::nanoseconds timeout = default_timeout);
+
+    /// Like found(), but asks no other node. The caller must know that no other group of this name can still commit.
+    [[nodiscard]] net::task<> force_found(std::string backup = {});
+
+    /// Makes the leader add all members of the cluster, let up to `voters_max` of them vote, and remove former members
+    /// (member_plan.hpp). It undoes manual changes that contradict this. 0 turns it off, which is the default without
+    /// service_options::bootstrap_expect. Call this on all nodes, before raft_service::run().
+    void follow_members(std::size_t voters_max) noexcept;
+
+    [[nodiscard]] bool follows_members() const noexcept;
 
     /// Adds a node, or changes its kind or priority. A new voter first receives the state as a learner. Among the
     /// voters with an up-to-date log, one with the highest priority becomes the leader.

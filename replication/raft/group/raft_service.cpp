@@ -3,15 +3,18 @@
 #include <phoenix/codec/raft_messages.hpp>
 #include <phoenix/config.hpp>
 #include <phoenix/net/error.hpp>
+#include <phoenix/net/sleep.hpp>
 #include <phoenix/replication/core/error.hpp>
 #include <phoenix/replication/core/scope_exit.hpp>
 #include <phoenix/replication/durability/data_directory.hpp>
 #include <phoenix/replication/raft/group/detail/group_metrics.hpp>
 #include <phoenix/replication/raft/group/detail/group_runner.hpp>
+#include <phoenix/replication/raft/group/detail/member_changes.hpp>
 #include <phoenix/replication/raft/log/disk_id.hpp>
 
 #include <algorithm>
 #include <array>
+#include <chrono>
 #include <optional>
 #include <system_error>
 #include <utility>
@@ -74,6 +77,7 @@ raft_service::~raft_service() {
 group raft_service::open(const std::string& name, state_machine& machine) {
     PHOENIX_ASSERT(!has_begun_, "groups are opened before run()", name);
     auto made = std::make_unique<hosted_group>(*context_, name, machine);
+    made->voters_wanted = options().bootstrap_expect != 0 ? options().voters_max : 0;
     const auto [place, is_new] = groups_.try_emplace(made->id(), std::move(made));
     if (!is_new) {
         throw_error(errc::invalid_options, "opening a Raft group: \"" + name + "\" is already open");
@@ -83,6 +87,10 @@ group raft_service::open(const std::string& name, state_machine& machine) {
 
 bool raft_service::is_running() const noexcept {
     return runner_ != nullptr && runner_->is_running();
+}
+
+const service_options& raft_service::options() const noexcept {
+    return context_->options;
 }
 
 void raft_service::write_metrics(telemetry::metric_writer& out) const {
@@ -141,17 +149,66 @@ net::task<std::string> raft_service::run_as_member(std::string doubt) {
     co_return co_await runner.run();
 }
 
+// --- Leaving.
+
+net::task<std::string> raft_service::give_up_votes(net::nanoseconds timeout) {
+    constexpr net::nanoseconds poll_interval = std::chrono::milliseconds(10);
+    const net::monotonic_time deadline = net::later(context_->loop.now(), timeout);
+    ++giving_up_;
+    const scope_exit guard([this] {
+        --giving_up_;
+        announce_leaving();
+    });
+    announce_leaving();
+    for (;;) {
+        const auto needed = std::ranges::find_if(groups_, [](const auto& each) {
+            return each.second->voters_wanted != 0 && may_be_voter(*each.second);
+        });
+        if (needed == groups_.end()) {
+            co_return std::string();
+        }
+        if (context_->loop.now() >= deadline) {
+            co_return "the Raft group " + needed->second->name() +
+                " still needs this node's vote: check that its other voters are up, and that a member with a "
+                "disk can take over";
+        }
+        co_await net::sleep_for(poll_interval);
+    }
+}
+
+void raft_service::set_leaving(leaving_step step) {
+    is_leaving_ = step != leaving_step::none;
+    announce_leaving();
+}
+
+void raft_service::announce_leaving() {
+    context_->links.set_leaving(is_leaving_ || giving_up_ > 0);
+}
+
 // --- The protocol.
+
+void raft_service::attach(const crdt::replica_id& /*self*/, const membership& others) {
+    context_->cluster.attach(others);
+}
+
+void raft_service::attach_dialler(const std::function<std::string()>& missing_peers) {
+    context_->cluster.attach_dialler(missing_peers);
+}
 
 std::span<const codec::frame_kind> raft_service::kinds() const noexcept {
     static constexpr std::array all{codec::frame_kind::raft_hello, codec::frame_kind::raft_steps,
-                                    codec::frame_kind::raft_snapshot, codec::frame_kind::raft_snapshot_ack};
+                                    codec::frame_kind::raft_snapshot, codec::frame_kind::raft_snapshot_ack,
+                                    codec::frame_kind::raft_survey};
     return all;
 }
 
 void raft_service::link_up(net::monotonic_time /*now*/, link_id link, const link_peer& peer) {
     const std::uint64_t node = peer.replica.node;
-    if (const codec::limits needed; peer.abilities.frame_bytes_max < needed.frame_bytes_max) {
+    const codec::limits needed;
+    const bool has_small_frames = peer.abilities.frame_bytes_max < needed.frame_bytes_max;
+    context_->cluster.link_up(link, node,
+                              !has_small_frames && (peer.features & codec::feature::raft_survey) != 0);
+    if (has_small_frames) {
         context_->loop.log(net::log_level::error, raft_component, "raft_frames_too_small",
                            "node " + std::to_string(node) +
                                " cannot take part in Raft groups: expected it to accept frames of " +
@@ -167,6 +224,7 @@ void raft_service::link_up(net::monotonic_time /*now*/, link_id link, const link
 }
 
 void raft_service::link_down(net::monotonic_time /*now*/, link_id link) noexcept {
+    context_->cluster.link_down(link);
     const std::optional<std::uint64_t> node = context_->links.remove(link);
     if (node && is_running()) {
         runner_->reset_peer(*node);
@@ -189,6 +247,8 @@ void raft_service::receive(net::monotonic_time /*now*/, link_id link, const code
         return;
     } else if (frame.kind() == codec::frame_kind::raft_steps) {
         runner_->receive(*node, codec::decode<codec::raft_steps>(frame, bounds));
+    } else if (frame.kind() == codec::frame_kind::raft_survey) {
+        runner_->receive(*node, codec::decode<codec::raft_survey>(frame, bounds));
     } else if (frame.kind() == codec::frame_kind::raft_snapshot) {
         runner_->receive(*node, codec::decode<codec::raft_snapshot>(frame, bounds));
     } else {
@@ -200,6 +260,7 @@ void raft_service::tick(net::monotonic_time now, protocol_output& out) {
     if (is_running()) {
         runner_->tick(now);
     }
+    context_->cluster.tick();
     context_->links.flush(out);
 }
 

@@ -2,14 +2,15 @@
 //
 //   raft::service_options how;
 //   how.directory = "/var/lib/tea/raft";
+//   how.bootstrap_expect = 3;                      // nodes 1 to 3 found the groups
 //   raft::raft_service agreed(here, 1, how);       // node 1
 //   raft::group stock = agreed.open("stock", machine);
 //   self.add(agreed);                              // a replication::node with the same id, before its run()
 //   children.spawn(agreed.run());
 //   children.spawn(self.run());
 //
-// Each node opens the same groups. A new group is founded once, on one node: `co_await stock.found()`. Then the others
-// are added: `co_await stock.add_member(2)`.
+// Each node opens the same groups. Without `bootstrap_expect`, one node founds a group, and adds the others:
+// `co_await stock.found()`, then `co_await stock.add_member(2)`.
 //
 // A member of a group is a node together with its data directory. If the directory was emptied or is a copy, the node
 // automatically rejoins as a new member. A node without a directory does so at every start.
@@ -18,12 +19,15 @@
 #include <phoenix/net/loop.hpp>
 #include <phoenix/net/task.hpp>
 #include <phoenix/replication/core/protocol.hpp>
+#include <phoenix/replication/membership/membership_client.hpp>
 #include <phoenix/replication/raft/group/group.hpp>
 #include <phoenix/replication/raft/group/service_options.hpp>
 #include <phoenix/replication/raft/group/state_machine.hpp>
 #include <phoenix/replication/telemetry/metric_writer.hpp>
 
+#include <cstddef>
 #include <cstdint>
+#include <functional>
 #include <map>
 #include <memory>
 #include <span>
@@ -34,7 +38,7 @@ namespace phoenix::replication::raft {
 class group_runner;
 class service_context;
 
-class raft_service final : public protocol, public telemetry::metric_source {
+class raft_service final : public protocol, public membership_client, public telemetry::metric_source {
 public:
     /// `node` is the id of the node that will carry the messages. `owner` must outlive the service. Throws
     /// errc::invalid_options.
@@ -53,6 +57,13 @@ public:
     /// True once the data on disk has been loaded.
     [[nodiscard]] bool is_running() const noexcept;
 
+    [[nodiscard]] const service_options& options() const noexcept;
+
+    /// Waits until no group that follows the members needs this node's vote. Returns the reason if the time is up,
+    /// otherwise an empty string. The node can become a voter again afterwards, unless it is leaving the cluster by then.
+    /// member_service::leave() calls this.
+    [[nodiscard]] net::task<std::string> give_up_votes(net::nanoseconds timeout);
+
 private:
     [[nodiscard]] std::string_view name() const noexcept override { return "raft"; }
 
@@ -66,7 +77,12 @@ private:
     void tick(net::monotonic_time now, protocol_output& out) override;
     [[nodiscard]] net::monotonic_time next_tick() const noexcept override;
     [[nodiscard]] bool delays_stop() const noexcept override;
+    void set_leaving(leaving_step step) override;
+    void attach(const crdt::replica_id& self, const membership& others) override;
+    void attach_dialler(const std::function<std::string()>& missing_peers) override;
     void write_metrics(telemetry::metric_writer& out) const override;
+
+    void announce_leaving();
 
     /// Runs the groups under one member id. If `doubt` is not empty, it says why the old data must be dropped first.
     /// Returns such a reason if the node must rejoin as a new member, otherwise an empty string.
@@ -77,6 +93,9 @@ private:
     /// Null unless run() has read the directory.
     group_runner* runner_ = nullptr;
     bool has_begun_ = false;
+    bool is_leaving_ = false;
+    /// The number of active calls of give_up_votes().
+    std::size_t giving_up_ = 0;
 };
 
 } // namespace phoenix::replication::raft

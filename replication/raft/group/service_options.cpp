@@ -1,6 +1,7 @@
 #include <phoenix/replication/raft/group/service_options.hpp>
 
 #include <phoenix/replication/core/options_check.hpp>
+#include <phoenix/replication/raft/core/configuration.hpp>
 
 namespace phoenix::replication::raft {
 
@@ -14,6 +15,9 @@ void service_options::validate() const {
     expect(snapshot_after_entries > 0, "snapshot_after_entries", "at least 1");
     expect(snapshot_after_bytes > 0, "snapshot_after_bytes", "at least 1");
     expect(snapshot_bytes_per_second > 0, "snapshot_bytes_per_second", "at least 1");
+    expect(bootstrap_expect <= configuration::members_max, "bootstrap_expect", "at most 32");
+    expect(bootstrap_delay >= net::nanoseconds(0), "bootstrap_delay", "no less than zero");
+    expect(voters_max >= 3 && voters_max <= 7, "voters_max", "from 3 to 7");
 }
 
 } // namespace phoenix::replication::raft

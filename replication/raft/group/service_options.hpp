@@ -4,6 +4,8 @@
 #include <phoenix/replication/raft/core/raft_options.hpp>
 #include <phoenix/replication/raft/log/log_options.hpp>
 
+#include <chrono>
+#include <cstddef>
 #include <cstdint>
 #include <string>
 
@@ -27,6 +29,21 @@ struct service_options {
     /// The number of groups that get metrics of their own, with the label `group`. Up to the same number of failed or
     /// leaderless groups get such metrics, too. Totals always cover all groups.
     std::size_t metrics_groups_max = 16;
+
+    /// If not 0, the nodes with the ids 1 to this number (at most 32) found every group, and the list of a
+    /// member_service, as soon as they are all linked to each other. They never found a group again while one of them
+    /// keeps its directory. The groups then follow the members (group::follow_members). Use the same value on all nodes.
+    std::size_t bootstrap_expect = 0;
+    /// The founders wait this long after their start. If all of them have lost their disks, the other members of the group
+    /// dial them meanwhile. Must exceed the time between their attempts (session_options::longest_pause).
+    net::nanoseconds bootstrap_delay = std::chrono::seconds(5);
+    /// The number of voters, 3 to 7, for the list of a member_service, and for all groups if `bootstrap_expect` is set.
+    /// Use the same value on all nodes.
+    std::size_t voters_max = 5;
+
+    [[nodiscard]] bool is_founder(std::uint64_t node) const noexcept {
+        return node != 0 && node <= bootstrap_expect;
+    }
 
     /// Throws errc::invalid_options with the name of an invalid field.
     void validate() const;

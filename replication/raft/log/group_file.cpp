@@ -8,7 +8,8 @@ namespace phoenix::replication::raft {
 namespace {
 
 /// Indexed by group_file::kind.
-constexpr std::array<std::string_view, 4> file_prefixes{"snapshot-", "incoming-", "entries-", "discarded-"};
+constexpr std::array<std::string_view, 5> file_prefixes{"snapshot-", "incoming-", "entries-", "discarded-",
+                                                        "promise-"};
 constexpr std::size_t name_digits = 16;
 
 [[nodiscard]] std::string padded_hex(std::uint64_t number) {
@@ -31,7 +32,7 @@ std::string group_file::path_in(const std::string& folder) const {
 }
 
 std::optional<group_file> group_file::parse(std::string_view name) {
-    for (const kind each : {kind::snapshot, kind::incoming, kind::segment, kind::discarded}) {
+    for (const kind each : {kind::snapshot, kind::incoming, kind::segment, kind::discarded, kind::promise}) {
         const std::string_view prefix = file_prefixes.at(static_cast<std::size_t>(each));
         if (!name.starts_with(prefix)) {
             continue;

@@ -19,6 +19,7 @@ struct group_file {
         incoming,  ///< the part received so far of another member's snapshot at `index`
         segment,   ///< committed entries up to `index` that were moved out of the shared log
         discarded, ///< an empty file: all other data of the group is void, and is being removed; `index` is 0
+        promise,   ///< the first configuration that this node has promised as a founder; `index` is 0
     };
 
     kind what;

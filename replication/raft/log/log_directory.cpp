@@ -29,6 +29,20 @@ constexpr std::string_view damaged_prefix = "damaged-";
     co_return crdt::byte_reader(open_record(only, 0).payload).read_fixed64();
 }
 
+[[nodiscard]] net::task<configuration> read_promise(std::string path) {
+    file_records from = co_await file_records::open(std::move(path));
+    const std::span<const std::byte> only = co_await from.next();
+    crdt::byte_reader in(open_record(only, 0).payload);
+    co_return configuration::read(in);
+}
+
+[[nodiscard]] net::task<> write_single_record(std::string path, std::vector<std::byte> payload) {
+    const std::vector<std::byte> only = make_record(log_record_kind, 0, payload);
+    record_writer file = co_await record_writer::create(path + std::string(unfinished_ending));
+    co_await file.add(only);
+    co_await file.commit(path);
+}
+
 [[nodiscard]] net::task<> replay_segment(std::string path, log_replay* to) {
     file_records from = co_await file_records::open(std::move(path));
     for (std::uint64_t number = 0;; ++number) {
@@ -91,6 +105,9 @@ net::task<directory_content> read_directory(std::string folder) {
             co_await replay_segment(each.path_in(folder), &replay);
         } else if (each.what == group_file::kind::discarded) {
             replay.add_snapshot(each.group, {}); // a checkpoint needs at least one group
+        } else if (each.what == group_file::kind::promise) {
+            configuration first = co_await read_promise(each.path_in(folder));
+            found.promises.emplace(each.group, std::move(first));
         }
     }
     const auto visit = [&](const record& each) {
@@ -118,11 +135,14 @@ bool is_damage(const std::system_error& error) noexcept {
 net::task<> write_checkpoint_file(std::string folder, std::uint64_t first_record) {
     crdt::byte_writer number;
     number.write_fixed64(first_record);
-    const std::vector<std::byte> only = make_record(log_record_kind, 0, number.bytes());
-    const std::string path = checkpoint_path(folder);
-    record_writer file = co_await record_writer::create(path + std::string(unfinished_ending));
-    co_await file.add(only);
-    co_await file.commit(path);
+    co_await write_single_record(checkpoint_path(folder), number.take());
+}
+
+net::task<> write_promise(std::string folder, std::uint64_t group, configuration first) {
+    crdt::byte_writer payload;
+    first.write(payload);
+    const group_file file{group_file::kind::promise, group};
+    co_await write_single_record(file.path_in(folder), payload.take());
 }
 
 net::task<> mark_discarded(std::string folder, std::uint64_t group) {

@@ -5,6 +5,7 @@
 //   segment-N        the write-ahead log that all groups share (journal/journal.hpp)
 //   checkpoint       the number of the first record in that log that is still needed
 //   snapshot-GROUP, entries-GROUP-INDEX, incoming-GROUP-INDEX      the files of each group (group_file.hpp)
+//   promise-GROUP    the first configuration of a group, as this node has promised it to the other founders
 //   discarded-GROUP  exists while the data of a group is being removed
 #pragma once
 
@@ -26,6 +27,8 @@ inline constexpr record_kind log_record_kind{1};
 
 struct directory_content {
     std::map<std::uint64_t, saved_state> groups;
+    /// The arguments of write_promise(), by group.
+    std::map<std::uint64_t, configuration> promises;
     /// Sorted by kind, group and index.
     std::vector<group_file> files;
     journal_content journal;
@@ -45,6 +48,9 @@ struct directory_content {
 
 /// Writes the checkpoint file, which states that the write-ahead log is needed only from `first_record` on.
 [[nodiscard]] net::task<> write_checkpoint_file(std::string folder, std::uint64_t first_record);
+
+/// Replaces the configuration that this node has promised for a new group, and waits until it is durable.
+[[nodiscard]] net::task<> write_promise(std::string folder, std::uint64_t group, configuration first);
 
 /// Makes read_directory() ignore all data that a group has, and remove the group's files. shared_log then completes the
 /// removal. Do not call this while a shared_log uses the directory.

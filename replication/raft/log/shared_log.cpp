@@ -65,6 +65,11 @@ saved_state shared_log::take(std::uint64_t group) {
     return found;
 }
 
+bool shared_log::has_entries(std::uint64_t group) const noexcept {
+    const auto found = groups_.find(group);
+    return found != groups_.end() && found->second.log().last() != log_index();
+}
+
 void shared_log::track(std::uint64_t group, const consensus& member) {
     groups_[group].member = &member;
     groups_[group].recovered.reset();

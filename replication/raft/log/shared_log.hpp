@@ -48,6 +48,9 @@ public:
     /// Returns the data that a group had before the restart. The data of a group that is never taken stays on disk.
     [[nodiscard]] saved_state take(std::uint64_t group);
 
+    /// True if the log has entries of a group, even of one that was never taken.
+    [[nodiscard]] bool has_entries(std::uint64_t group) const noexcept;
+
     /// Makes checkpoints include this member's vote and log. The member must live until run() has ended.
     void track(std::uint64_t group, const consensus& member);
 

@@ -12,8 +12,6 @@ public:
     virtual ~field_host() = default;
 
     [[nodiscard]] virtual bool is_loading() const noexcept = 0;
-    /// True if the node is leaving the cluster, or has left it.
-    [[nodiscard]] virtual bool is_leaving() const = 0;
     [[nodiscard]] virtual net::task<> caught_up() = 0;
     [[nodiscard]] virtual net::task<acknowledgements> read_barrier(const level& wanted,
                                                                    net::nanoseconds timeout) = 0;

@@ -4,7 +4,6 @@
 #include <phoenix/net/deadline.hpp>
 #include <phoenix/net/error.hpp>
 #include <phoenix/net/sleep.hpp>
-#include <phoenix/replication/core/scope_exit.hpp>
 #include <phoenix/replication/raft/core/consensus.hpp>
 
 #include <algorithm>
@@ -18,10 +17,9 @@ namespace phoenix::replication::state::detail {
 namespace {
 
 constexpr std::string_view fields_component = "fields";
-/// The interval at which the leader looks for new members, and at which a failed confirmation is repeated.
+/// The interval at which the leader looks for former members, and at which a failed confirmation is repeated.
 constexpr std::chrono::milliseconds upkeep_interval(200);
 constexpr std::chrono::seconds upkeep_timeout(2);
-constexpr std::chrono::milliseconds vote_poll(10);
 constexpr std::size_t cells_per_turn = 256;
 
 [[nodiscard]] std::vector<field_description> describe(const schema& declared) {
@@ -45,30 +43,24 @@ constexpr std::size_t cells_per_turn = 256;
     return highest;
 }
 
-/// Returns true if the node is a learner that follows the leader's log. `group` is the leader's status.
-[[nodiscard]] bool is_ready_to_vote(const raft::group_status& group, std::uint64_t node) noexcept {
-    return raft::find_node(group.members.voters, node) == nullptr &&
-           std::ranges::any_of(group.followers, [node](const raft::group_status::follower& each) {
-               return each.id.node == node && each.state == raft::replication_state::replicating;
-           });
-}
-
 } // namespace
 
 field_service::field_service(net::loop& owner, field_host& host, raft::raft_service& agreement,
                              schema declared, const cache_options& cache, bool has_disk)
-    : schema_(std::move(declared)), voters_(highest_factor(schema_)),
-      agreed_([this](std::string_view key) { note_move(key); }),
+    : schema_(std::move(declared)), agreed_([this](std::string_view key) { note_move(key); }),
       group_(agreement.open("phoenix.fields", agreed_)), cache_(owner, cache),
       announcements_(describe(schema_), true, has_disk), commits_(owner, group_), conflict_server_(*this),
-      context_{owner, host, agreed_, group_, cache_, announcements_, commits_, has_disk} {}
+      context_{owner, host, agreed_, group_, cache_, announcements_, commits_, has_disk} {
+    const std::size_t voters = group_.follows_members() ? agreement.options().voters_max : 0;
+    group_.follow_members(std::max(voters, highest_factor(schema_)));
+}
 
 field_service::~field_service() {
     PHOENIX_ASSERT(context_.slots.empty(), "agents are destroyed before their node", context_.slots.size());
 }
 
 void field_service::start(net::scope& children) {
-    children.spawn(keep_members());
+    children.spawn(watch_members());
     children.spawn(confirm_moves());
     children.spawn(conflict_server_.run());
 }
@@ -101,128 +93,16 @@ std::shared_ptr<field_slot> field_service::open_key(std::string_view key) {
     return field != nullptr ? open(*field, key.substr(slash + 1)) : nullptr;
 }
 
-// --- The members of the group.
+// --- Moves.
 
-net::task<> field_service::found(net::nanoseconds timeout) {
-    co_await group_.allow_stale_read(timeout);
-    if (group_.status().members.voters.empty()) {
-        co_await group_.found();
-    }
-}
-
-bool field_service::may_be_voter() const {
-    if (group_.core() == nullptr) {
-        return true;
-    }
-    const raft::entry_log& log = group_.core()->log();
-    const std::uint64_t self = context_.store->self().node;
-    const raft::member* const learner = raft::find_node(log.members().learners, self);
-    return log.committed() < log.members_since() || log.members().is_joint() ||
-           raft::find_node(log.members().voters, self) != nullptr ||
-           (learner != nullptr && learner->is_joining);
-}
-
-void field_service::set_gives_up_vote(bool gives_up) {
-    gives_up_vote_ = gives_up;
-    announcements_.set_has_group(!gives_up);
-}
-
-net::task<std::string> field_service::give_up_vote(net::nanoseconds timeout) {
-    const net::monotonic_time deadline = net::later(context_.loop.now(), timeout);
-    ++waiting_to_leave_;
-    const scope_exit guard([this] { --waiting_to_leave_; });
-    set_gives_up_vote(true);
-    while (may_be_voter()) {
-        if (context_.loop.now() >= deadline) {
-            co_return "the fields' Raft group still needs this node's vote: check that its other voters are "
-                      "up";
-        }
-        co_await net::sleep_for(vote_poll);
-    }
-    co_return std::string();
-}
-
-bool field_service::leads() const noexcept {
-    return group_.core() != nullptr && group_.core()->role() == raft::role::leader;
-}
-
-net::task<> field_service::keep_members() {
+net::task<> field_service::watch_members() {
     for (;;) {
         co_await net::sleep_for(upkeep_interval);
-        if (gives_up_vote_ && waiting_to_leave_ == 0 && !context_.host.is_leaving()) {
-            set_gives_up_vote(false);
-        }
-        if (!leads()) {
-            continue;
-        }
-        co_await excuse_former_members();
-        const std::vector<member_change> changes =
-            leads() ? plan_member_changes() : std::vector<member_change>();
-        for (auto next = changes.begin(); next != changes.end() && leads(); ++next) {
-            co_await change_member(*next);
+        if (group_.core() != nullptr && group_.core()->role() == raft::role::leader) {
+            co_await excuse_former_members();
         }
     }
 }
-
-std::vector<field_service::member_change> field_service::plan_member_changes() const {
-    const raft::group_status group = group_.status();
-    const std::vector<raft::member> in_group = group.members.all();
-    const std::vector<std::uint64_t> members = announcements_.members();
-    const std::vector<schema_exchange::participant> linked = announcements_.linked();
-    const auto is_former = [&](const raft::member& each) {
-        return announcements_.knows_members() && !std::ranges::binary_search(members, each.id.node);
-    };
-    const auto gives_up_vote = [&](const raft::member& each) {
-        const auto peer = std::ranges::find(linked, each.id.node, &schema_exchange::participant::node);
-        return peer != linked.end() ? !peer->has_group : each.id == group.self && gives_up_vote_;
-    };
-    const auto stays = [&](const raft::member& each) {
-        return !is_former(each) && !gives_up_vote(each);
-    };
-    auto voters = static_cast<std::size_t>(std::ranges::count_if(group.members.voters, stays));
-
-    // New voters come first, since the group may be unable to do without the old ones.
-    std::vector<member_change> changes;
-    for (const schema_exchange::participant& each : linked) {
-        if (!each.has_group || !std::ranges::binary_search(members, each.node)) {
-            continue;
-        }
-        if (raft::find_node(in_group, each.node) == nullptr) {
-            changes.push_back({each.node, raft::member_kind::learner});
-        } else if (voters < voters_ && (each.has_disk || !context_.has_disk) &&
-                   is_ready_to_vote(group, each.node)) {
-            changes.push_back({each.node, raft::member_kind::voter});
-            ++voters;
-        }
-    }
-    for (const raft::member& each : in_group) {
-        if (is_former(each)) {
-            changes.push_back({each.id.node, std::nullopt});
-        } else if (gives_up_vote(each) && (each.is_joining || group.members.is_voter(each.id))) {
-            changes.push_back({each.id.node, raft::member_kind::learner});
-        }
-    }
-    return changes;
-}
-
-net::task<> field_service::change_member(member_change wanted) {
-    try {
-        if (wanted.kind) {
-            co_await group_.add_member(wanted.node, *wanted.kind, 0, upkeep_timeout);
-        } else {
-            co_await group_.remove_member(wanted.node, upkeep_timeout);
-        }
-    } catch (const std::system_error& e) {
-        if (net::is_canceled(e.code())) {
-            throw;
-        }
-        context_.loop.log(net::log_level::warning, fields_component, "field_group_change_delayed",
-                          std::string("a change of the fields' Raft group is delayed: ") + e.what(),
-                          {{"reason", e.what()}});
-    }
-}
-
-// --- Moves.
 
 net::task<> field_service::excuse_former_members() {
     if (agreed_.moving().empty() || !announcements_.knows_members()) {

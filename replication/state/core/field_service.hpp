@@ -13,7 +13,6 @@
 #include <cstddef>
 #include <cstdint>
 #include <memory>
-#include <optional>
 #include <set>
 #include <string>
 #include <string_view>
@@ -36,18 +35,11 @@ public:
     /// Call before any of the functions below. `store` is that of the node.
     void attach(object_store& store) noexcept { context_.store = &store; }
 
-    /// Starts the tasks that keep the group's members up to date, confirm moves, and answer visitors.
+    /// Starts the tasks that confirm moves and answer visitors.
     void start(net::scope& children);
 
     /// Returns the slot of a field, and creates it if the field is not open.
     [[nodiscard]] std::shared_ptr<field_slot> open(const field_definition& field, std::string_view agent);
-
-    /// Founds the group, unless this node is in it already.
-    [[nodiscard]] net::task<> found(net::nanoseconds timeout);
-
-    /// Waits until the group does not need this node's vote. Returns the reason if the time is up, otherwise an empty
-    /// string. The node can become a voter again afterwards, unless field_host::is_leaving() is true by then.
-    [[nodiscard]] net::task<std::string> give_up_vote(net::nanoseconds timeout);
 
     [[nodiscard]] net::task<std::vector<field_conflict>> conflicts() override;
     [[nodiscard]] net::task<update_result> resolve(std::string field, std::string agent, std::uint64_t ticket,
@@ -60,25 +52,12 @@ public:
     [[nodiscard]] const field_context& context() const noexcept { return context_; }
 
 private:
-    struct member_change {
-        std::uint64_t node = 0;
-        /// Empty to remove the node from the group.
-        std::optional<raft::member_kind> kind;
-    };
-
     /// Returns null if the schema has no field of this name.
     [[nodiscard]] const field_definition* find_field(std::string_view name) const noexcept;
     /// Returns null if the schema has no field for this key.
     [[nodiscard]] std::shared_ptr<field_slot> open_key(std::string_view key);
     [[nodiscard]] bool may_have_conflict(const stored_object& object) const;
-    [[nodiscard]] net::task<> keep_members();
-    [[nodiscard]] bool leads() const noexcept;
-    /// True unless a committed configuration shows that this node is no voter, and is not about to become one.
-    [[nodiscard]] bool may_be_voter() const;
-    void set_gives_up_vote(bool gives_up);
-    [[nodiscard]] std::vector<member_change> plan_member_changes() const;
-    /// Logs a failure, so that one node cannot hold up the changes of the others.
-    [[nodiscard]] net::task<> change_member(member_change wanted);
+    [[nodiscard]] net::task<> watch_members();
     [[nodiscard]] net::task<> excuse_former_members();
     void note_move(std::string_view key);
     [[nodiscard]] net::task<> confirm_moves();
@@ -86,12 +65,6 @@ private:
     [[nodiscard]] net::task<bool> confirm_move(std::string key);
 
     const schema schema_;
-    /// The number of voters that the group should have.
-    const std::size_t voters_;
-    /// The number of active calls of give_up_vote().
-    std::size_t waiting_to_leave_ = 0;
-    /// The opposite of the `has_group` that this node has announced.
-    bool gives_up_vote_ = false;
     net::event has_moved_;
     /// The keys of the fields that have moved while they were open, until their local changes are handed over.
     std::set<std::string> moved_slots_;

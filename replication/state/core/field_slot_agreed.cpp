@@ -56,18 +56,16 @@ net::task<> field_slot::until_enough_voters(net::monotonic_time deadline) {
             throw refusal("this node is not running: await state_node::run() beside this task");
         }
         if (voters == 0 && with_.schema.linked().empty() && field_.declared.factor() > 1) {
-            throw refusal(
-                "this node has no link to a peer: see the warnings in its log. Do not call found() if "
-                "the cluster has a Raft group already");
+            throw refusal("this node has no link to a peer: see the warnings in its log");
         }
         if (voters == 0) {
             throw refusal(
-                "this node is not in the fields' Raft group: call state_node::found() once on one node of "
-                "a new cluster, or else wait until the group's leader is linked to this node");
+                "this node is not in the fields' Raft group: in a new cluster, set raft.bootstrap_expect or "
+                "call state_node::found(); or else wait until the group's leader is linked to this node");
         }
         throw refusal("the replication factor is " + std::to_string(field_.declared.factor()) +
                       ", but the number of voters is " + std::to_string(voters) +
-                      ": start more nodes, or lower the factor; and call found() on only one node");
+                      ": start more nodes, or lower the factor");
     }
 }
 

@@ -82,17 +82,8 @@ compare_schemas(std::uint64_t self, std::span<const field_description> own, std:
 } // namespace
 
 schema_exchange::schema_exchange(std::vector<field_description> fields, bool has_group, bool has_disk)
-    : fields_(std::move(fields)), has_disk_(has_disk),
-      own_announcement_(encode_schema(fields_, has_group, has_disk)), is_disputed_(fields_.size()) {}
-
-void schema_exchange::set_has_group(bool has_group) {
-    own_announcement_ = encode_schema(fields_, has_group, has_disk_);
-    new_links_.clear();
-    for (const auto& [link, peer] : links_) {
-        new_links_.push_back(link);
-    }
-    request_tick();
-}
+    : fields_(std::move(fields)), own_announcement_(encode_schema(fields_, has_group, has_disk)),
+      is_disputed_(fields_.size()) {}
 
 // --- Queries.
 

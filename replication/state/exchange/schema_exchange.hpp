@@ -61,9 +61,6 @@ public:
     /// one frame (codec::field_schema).
     schema_exchange(std::vector<field_description> fields, bool has_group, bool has_disk);
 
-    /// Changes the constructor's `has_group`, and tells all linked peers.
-    void set_has_group(bool has_group);
-
     /// `field` is an index into the constructor's `fields`.
     [[nodiscard]] bool is_disputed(std::size_t field) const noexcept { return is_disputed_[field] != 0; }
 
@@ -118,8 +115,7 @@ private:
     void log_changes(announcement& peer, protocol_output& out) const;
 
     const std::vector<field_description> fields_;
-    const bool has_disk_;
-    codec::frame own_announcement_;
+    const codec::frame own_announcement_;
     /// One element for each field: 1 if disputes_with() contains the field for some node.
     std::vector<std::uint8_t> is_disputed_;
     member_view members_;

@@ -253,6 +253,59 @@ BOOST_AUTO_TEST_CASE(if_the_last_two_nodes_with_data_on_disk_leave_at_once_one_i
     BOOST_TEST(here[2].has_logged("left_for_now") != here[3].has_logged("left_for_now"));
 }
 
+BOOST_AUTO_TEST_CASE(the_last_two_nodes_with_data_on_disk_do_not_rely_on_a_newcomer_that_has_saved_nothing) {
+    lab here;
+    here.found({disk, disk, disk_with_data, disk_with_data, disk_with_data});
+    const host& newcomer = here[4];
+    BOOST_TEST(here.finish(newcomer, newcomer.members->leave()).is_committed());
+    here.all.kill(*newcomer.machine);
+    here[5].write("last");
+    here.all.run_for(1s);
+    // The voters get all three requests at once. The newcomer cannot even save the list that admits it.
+    for (const std::size_t id : {1, 2, 3}) {
+        here.all.stall_disk(*here[id].machine, 900ms);
+    }
+    here.all.start(*newcomer.machine);
+    here.all.run_for(500ms);
+    here.all.stall_disk(*newcomer.machine, 8s);
+    std::optional<list_outcome> other;
+    here[5].machine->here().spawn(store_outcome(here[5].members->leave(30s), &other));
+    BOOST_TEST(
+        is_outcome(here.finish(here[6], here[6].members->leave(5s)), unknown, "node 4 has not confirmed"));
+    BOOST_TEST(!other.has_value());
+
+    BOOST_TEST(here.finish(here[6], here[6].members->leave()).is_committed());
+    here.all.run_for(2s);
+    BOOST_TEST(other.value_or(list_outcome()).is_committed());
+    for (const host& each : here.hosts) {
+        here.all.lose_power(*each.machine);
+    }
+    here.restart(newcomer);
+    here.all.run_for(1s);
+    BOOST_TEST(newcomer.holds("last"));
+}
+
+BOOST_AUTO_TEST_CASE(a_node_that_was_removed_for_now_leaves_for_good) {
+    lab here;
+    here.found({memory, memory});
+    here.all.isolate(*here[3].machine);
+    for (int run = 0; run < 2; ++run) {
+        here[2].hits().edit([](auto hits) { hits.increment(); });
+        here.all.run_for(1s);
+        here.restart(here[2]);
+        here.all.run_for(7s);
+    }
+    BOOST_TEST(here.finish(here[1], here[1].members->remove(3)).is_committed());
+    BOOST_TEST(is_outcome(here.finish(here[3], here[3].members->leave()), unknown, "the voters"));
+    BOOST_TEST(here[2].self->status().forgetting.fold_blocked_by == 3U);
+
+    here.all.rejoin(*here[3].machine);
+    BOOST_TEST(here.finish(here[3], here[3].members->leave()).is_committed());
+    here.all.kill(*here[3].machine);
+    here.all.run_for(10s);
+    BOOST_TEST(here[2].self->status().forgetting.fold_blocked_by == 0U);
+}
+
 BOOST_AUTO_TEST_CASE(nodes_that_leave_at_once_wait_for_the_disk_of_the_one_that_stays) {
     lab here;
     here.found({disk_with_data, disk_with_data, disk_with_data, disk_with_data});

@@ -51,7 +51,7 @@ BOOST_AUTO_TEST_CASE(a_group_can_be_founded_while_the_service_starts_but_only_on
 BOOST_AUTO_TEST_CASE(groups_that_were_founded_twice_never_mix) {
     service_lab here({.nodes = 2, .is_founded = false});
     for (const std::uint64_t id : {1, 2}) {
-        here.await(id, here.group(id).found());
+        here.await(id, here.group(id).force_found());
         BOOST_TEST(here.propose(id, std::to_string(id)).is_committed());
     }
     BOOST_TEST((here.failure_of(1, here.group(1).add_member(2)).code() == errc::unavailable));
@@ -65,7 +65,7 @@ BOOST_AUTO_TEST_CASE(a_node_gives_up_its_group_for_the_preferred_one_and_keeps_i
     here.found(1);
     BOOST_TEST(here.await(2, here.group(2, 1).propose(bytes_of("kept"))).is_committed());
     for (const std::uint64_t id : {1, 2}) {
-        here.await(id, here.group(id).found());
+        here.await(id, here.group(id).force_found());
     }
     here.write(2, "milk", 30);
     here.written.clear();
@@ -138,6 +138,22 @@ BOOST_AUTO_TEST_CASE(a_member_that_removes_itself_learns_of_its_success_even_if_
     here.all.after(50ms, [&] { here.all.pause(here.machine(3), 1s); });
     here.await(3, here.group(3).remove_member(3));
     BOOST_TEST(here.status(1).members.voters.size() == 2U);
+}
+
+BOOST_AUTO_TEST_CASE(a_member_that_removes_itself_learns_of_its_success_from_the_next_leader) {
+    for (const member_kind kind : {member_kind::voter, member_kind::learner}) {
+        service_lab here({.nodes = 4});
+        here.await(4, here.group(4).add_member(4, kind));
+        // The change waits for the disks, until its leader can no longer reach node 4.
+        here.all.stall_disk(here.machine(2), 100ms);
+        here.all.stall_disk(here.machine(3), 100ms);
+        here.all.after(50ms, [&] { here.all.cut(here.machine(1), here.machine(4)); });
+        here.all.after(150ms, [&] { here.kill(1); });
+        here.await(4, here.group(4).remove_member(4));
+        BOOST_TEST(here.status(4).members.all().size() == 3U);
+        here.all.run_for(1s);
+        BOOST_TEST(here.status(here.leader()).followers.size() == 2U);
+    }
 }
 
 BOOST_AUTO_TEST_CASE(changes_that_would_stop_the_group_are_refused) {

@@ -149,7 +149,7 @@ BOOST_AUTO_TEST_CASE(a_node_that_was_removed_while_it_was_down_disturbs_nobody_a
     BOOST_TEST(here.status(1).term.value == before.value);
     const outcome refused = here.propose(3, "milk");
     BOOST_TEST((refused.kind == outcome_kind::rejected));
-    BOOST_TEST(mentions(refused.reason, "removed this node"), refused.reason);
+    BOOST_TEST(mentions(refused.reason, "not a member"), refused.reason);
     here.await(1, here.group(1).add_member(3));
     BOOST_TEST(here.has_converged());
 }
@@ -218,7 +218,7 @@ BOOST_AUTO_TEST_CASE(a_restored_group_is_not_overwritten_by_a_snapshot_of_the_ol
     each_link(&net::sim::world::cut);
     here.restart(1, saved);
     here.restart(2, disk_image());
-    here.await(1, here.group(1).found("/monday"));
+    here.await(1, here.group(1).force_found("/monday"));
     here.await(1, here.group(1).add_member(2));
     here.write(1, "new");
     each_link(&net::sim::world::heal);

@@ -205,7 +205,7 @@ BOOST_AUTO_TEST_CASE(a_node_with_a_group_of_its_own_does_not_keep_others_from_jo
     lab.world.isolate(lab.machine(2));
     for (const std::uint64_t id : {1, 2}) {
         lab.world.isolate(lab.machine(id + 2));
-        lab.machine(id).here().spawn(lab.node(id).found());
+        lab.machine(id).here().spawn(lab.node(id).group().force_found());
     }
     lab.world.run_for(1s);
     lab.world.rejoin(lab.machine(2));
@@ -221,7 +221,7 @@ BOOST_AUTO_TEST_CASE(a_node_with_a_group_of_its_own_does_not_keep_others_from_jo
 BOOST_AUTO_TEST_CASE(a_group_that_was_founded_twice_does_not_flood_the_log) {
     state_lab<second_release> lab;
     for (const std::uint64_t id : {1, 2, 3}) {
-        lab.machine(id).here().spawn(lab.node(id).found());
+        lab.machine(id).here().spawn(lab.node(id).group().force_found());
     }
     lab.world.run_for(10s);
     BOOST_TEST(lab.at(1).has_said("founded twice"));
@@ -264,11 +264,51 @@ BOOST_AUTO_TEST_CASE(a_node_stays_while_the_fields_need_its_vote) {
     lab.world.run_for(15s);
     const list_outcome refused = lab.leave(2);
     BOOST_TEST((refused.kind == list_outcome::result::rejected));
-    BOOST_TEST(says(refused.reason, {"fields' Raft group"}));
+    BOOST_TEST(says(refused.reason, {"phoenix.fields still needs"}));
     lab.apply(2, lab[2].name.set("ann"));
     lab.world.start(lab.machine(3));
     lab.world.run_for(10s);
     BOOST_TEST(lab.node(1).group().status().members.voters.size() == 3U);
+}
+
+BOOST_AUTO_TEST_CASE(a_leaving_node_passes_its_vote_only_to_a_node_with_a_disk) {
+    state_lab<second_release> lab(6);
+    for (std::uint64_t id = 1; id <= 6; ++id) {
+        lab.at(id).how.members = {};
+        lab.at(id).how.directory = id == 1 || id == 4 || id == 5 ? "" : "/";
+        lab.at(id).more.members = member_options{.address = "10.0.0." + std::to_string(id) + ":7000"};
+    }
+    lab.settle();
+    BOOST_TEST_REQUIRE(lab.finish(2, lab.node(2).members()->found()).is_committed());
+    lab.found(); // on node 1, which has no disk
+    lab.settle();
+    lab.apply(1, lab[1].limit.set(9));
+    for (const std::uint64_t id : {2, 3}) {
+        BOOST_TEST(lab.finish(id, lab.node(id).members()->leave()).reason == "");
+        lab.world.kill(lab.machine(id));
+    }
+    lab.settle();
+    const std::vector<raft::member> voters = lab.node(6).group().status().members.voters;
+    BOOST_TEST((voters.size() == 1 && voters.front().id.node == 6));
+}
+
+BOOST_AUTO_TEST_CASE(founders_that_start_one_after_the_other_create_the_list_and_the_group) {
+    state_lab<second_release> lab(4);
+    for (std::uint64_t id = 1; id <= 4; ++id) {
+        lab.at(id).how.members = {};
+        lab.at(id).more.members = member_options{.address = "10.0.0." + std::to_string(id) + ":7000"};
+        lab.at(id).more.raft.bootstrap_expect = 3;
+        lab.world.kill(lab.machine(id));
+    }
+    for (std::uint64_t id = 1; id <= 4; ++id) {
+        lab.world.start(lab.machine(id));
+        const node& started = lab.node(id).base();
+        lab.run_until([&] { return !started.is_loading(); });
+    }
+    lab.settle();
+    lab.apply(4, lab[4].limit.set(9));
+    BOOST_TEST(lab.node(4).members()->status().voters.size() == 4U);
+    BOOST_TEST(lab.node(4).group().status().members.voters.size() == 4U);
 }
 
 BOOST_AUTO_TEST_SUITE_END()

@@ -805,7 +805,7 @@ BOOST_AUTO_TEST_CASE(errors_at_the_start_name_the_field) {
     BOOST_TEST(says(error_of([] { schema().add<first_release>("a").add<first_release>("b"); }), {"once"}));
 }
 
-BOOST_AUTO_TEST_CASE(a_group_that_is_missing_or_founded_on_every_node_answers_nothing) {
+BOOST_AUTO_TEST_CASE(a_missing_group_answers_nothing_and_all_nodes_may_found_it_at_once) {
     state_lab<worker> lab;
     BOOST_TEST(says(lab.outcome(1, lab[1].sequence.set(1)), {"rejected", "found()"}));
     BOOST_TEST(lab.finish(1, lab[1].snapshot())[&worker::sequence] == 0);
@@ -813,7 +813,8 @@ BOOST_AUTO_TEST_CASE(a_group_that_is_missing_or_founded_on_every_node_answers_no
         lab.machine(id).here().spawn(lab.node(id).found());
     }
     lab.settle();
-    BOOST_TEST(says(lab.outcome(2, lab[2].sequence.set(1)), {"rejected", "only one node"}));
+    lab.apply(2, lab[2].sequence.set(1));
+    BOOST_TEST(lab.finish(3, lab[3].sequence.read()) == 1);
 }
 
 BOOST_AUTO_TEST_CASE(a_node_without_links_is_not_advised_to_found_a_second_group) {

@@ -16,12 +16,18 @@ namespace phoenix::replication::raft {
 group_driver::group_driver(hosted_group& group, shared_log* log, net::scope& work, log_index incoming,
                            std::function<void()> schedule)
     : group_(group), log_(log), work_(work), schedule_(std::move(schedule)), store_(group, log, work),
-      sender_(group, store_, work), receiver_(group, store_, work, incoming) {
+      sender_(group, store_, work), receiver_(group, store_, work, incoming), bootstrap_(group, log) {
     group_.start(*this, log_ != nullptr ? log_->take(group_.id()) : saved_state());
     if (log_ != nullptr) {
         log_->track(group_.id(), group_.core());
     }
     store_.restore_own();
+    if (group_.context().options.is_founder(group_.context().self.node)) {
+        work_.spawn(bootstrap_.run());
+    }
+    if (group_.voters_wanted != 0) {
+        work_.spawn(follow_cluster(&group_));
+    }
 }
 
 void group_driver::receive(const message& received, std::uint64_t founding) {
@@ -49,7 +55,51 @@ void group_driver::receive(const message& received, std::uint64_t founding) {
                                       "without them",
                                   {{"group", group_.name()}, {"peer", received.from.node}});
     } else if (foundings_ == 0 || own != 0) {
-        group_.step(received);
+        // A founder votes only once it has started the group. The candidate may have a group whose promise was replaced.
+        if (group_.has_data() || group_.promised.founding == 0 ||
+            std::holds_alternative<append_request>(received.body)) {
+            group_.step(received);
+        }
+    }
+}
+
+void group_driver::describe(codec::raft_survey& answer) const {
+    answer.founding = group_.core().log().members().founding;
+    answer.proposed = first_configuration(group_).founding;
+    answer.promised = group_.promised.founding;
+    answer.has_group = group_.has_data();
+    answer.is_founding = group_.claims > 0;
+}
+
+void group_driver::receive(std::uint64_t node, const codec::raft_survey& received) {
+    const service_context& with = group_.context();
+    const member_id sender(node, received.disk);
+    if (received.is_answer) {
+        for (survey* const each : group_.surveys) {
+            each->receive(node, received);
+        }
+    } else if (received.founding == group_.core().log().members().founding && with.links.reaches(sender)) {
+        group_.core().tell_if_removed(with.loop.now(), sender);
+        wake();
+    }
+}
+
+void group_driver::look_for_leader(net::monotonic_time now) {
+    service_context& with = group_.context();
+    const entry_log& log = group_.core().log();
+    const net::monotonic_time next = net::later(now, 2 * with.options.group.election_timeout);
+    if (group_.core().leader() || (!log.members().has(with.self) && log.committed() >= log.members_since())) {
+        leader_search_due_ = net::no_deadline;
+    } else if (now < leader_search_due_) {
+        leader_search_due_ = std::min(leader_search_due_, next);
+    } else {
+        // Vote requests would not do: learners send none, and the leader may have joined after this member's last entry.
+        leader_search_due_ = next;
+        const codec::raft_survey question{
+            .group = group_.id(), .disk = with.self.disk, .founding = log.members().founding};
+        for (const std::uint64_t node : with.cluster.linked_hosts()) {
+            with.links.send(node, codec::encode(question));
+        }
     }
 }
 
@@ -88,9 +138,10 @@ net::monotonic_time group_driver::run() {
     }
     store_.save_if_due();
     receiver_.drop_if_obsolete();
+    look_for_leader(now);
     const bool has_finished_writes =
         !writes_.empty() && (log_ == nullptr || awaited_record() <= log_->durable());
-    return has_finished_writes ? now : group_.next_tick();
+    return has_finished_writes ? now : std::min(group_.next_tick(), leader_search_due_);
 }
 
 void group_driver::perform(output& work) {
@@ -134,11 +185,15 @@ void group_driver::send(std::vector<message>& messages) {
 
 void group_driver::found(std::shared_ptr<founding_request> request) {
     ++foundings_;
+    ++group_.claims; // the founding goes on even if its caller is cancelled
     work_.spawn(run_founding(std::move(request)));
 }
 
 net::task<> group_driver::run_founding(std::shared_ptr<founding_request> request) {
-    const scope_exit guard([this] { --foundings_; });
+    const scope_exit guard([this] {
+        --foundings_;
+        --group_.claims;
+    });
     try {
         co_await store_.found(request->backup);
     } catch (const std::system_error&) {

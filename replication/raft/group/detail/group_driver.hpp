@@ -3,6 +3,7 @@
 
 #include <phoenix/net/scope.hpp>
 #include <phoenix/net/task.hpp>
+#include <phoenix/replication/raft/group/detail/bootstrap.hpp>
 #include <phoenix/replication/raft/group/detail/hosted_group.hpp>
 #include <phoenix/replication/raft/group/detail/snapshot_receiver.hpp>
 #include <phoenix/replication/raft/group/detail/snapshot_sender.hpp>
@@ -35,6 +36,12 @@ public:
 
     void receive(std::uint64_t node, const codec::raft_snapshot_ack& ack) { sender_.receive(node, ack); }
 
+    /// Fills in the fields of an answer that describe the group.
+    void describe(codec::raft_survey& answer) const;
+
+    /// Handles an answer to a survey, or the question of a member without a leader.
+    void receive(std::uint64_t node, const codec::raft_survey& received);
+
     /// Reports that messages to and from a node may have been lost, and that the node may have a new directory.
     void reset_peer(std::uint64_t node);
 
@@ -64,6 +71,8 @@ private:
     void found(std::shared_ptr<founding_request> request) override;
     [[nodiscard]] net::task<> run_founding(std::shared_ptr<founding_request> request);
 
+    /// Asks all linked nodes for a leader, if this member may have missed its removal.
+    void look_for_leader(net::monotonic_time now);
     void perform(output& work);
     void finish_writes();
     void send(std::vector<message>& messages);
@@ -75,11 +84,13 @@ private:
     snapshot_store store_;
     snapshot_sender sender_;
     snapshot_receiver receiver_;
+    bootstrap bootstrap_;
     /// Writes that are not durable yet, oldest first.
     std::deque<pending_write> writes_;
     /// Number of foundings in progress. Meanwhile, messages are ignored: they could make this node join another group.
     unsigned foundings_ = 0;
     net::monotonic_time replacement_due_;
+    net::monotonic_time leader_search_due_ = net::no_deadline;
     /// For each linked node that belongs to another group of this name, the time at which that is logged again.
     std::map<std::uint64_t, net::monotonic_time> foreign_log_due_;
 };

@@ -36,6 +36,10 @@ void move_in(std::set<std::pair<Key, std::uint64_t>>& set, std::uint64_t group, 
 group_runner::group_runner(service_context& with, const group_map& groups,
                            std::optional<directory_content> content)
     : with_(with), groups_(groups) {
+    for (const auto& [id, each] : groups) {
+        each->promised =
+            content && with.options.is_founder(with.self.node) ? content->promises[id] : configuration();
+    }
     if (!content) {
         return;
     }
@@ -84,7 +88,9 @@ void group_runner::start_groups(net::scope& children) {
         slots_[id].driver.emplace(*each, log_ ? &*log_ : nullptr, children, incoming_[id],
                                   [this, group = id] { schedule(group); });
     }
-    with_.links.announce({with_.self.disk, static_cast<std::uint8_t>(entry_kind_max)});
+    with_.links.announce({.disk = with_.self.disk,
+                          .entry_kind_max = static_cast<std::uint8_t>(entry_kind_max),
+                          .has_directory = log_.has_value()});
 }
 
 void group_runner::stop_groups(const std::string& why) {
@@ -177,6 +183,25 @@ void group_runner::receive(std::uint64_t node, const codec::raft_hello& greeting
     } else if (greeting.doubted == with_.self.disk) {
         renew("node " + std::to_string(node) +
               " has found that this node lacks entries which it had reported as durable");
+    }
+}
+
+void group_runner::receive(std::uint64_t node, const codec::raft_survey& received) {
+    group_driver* const driver = find(received.group, with_.self.disk);
+    if (!received.is_answer && received.number != 0) {
+        codec::raft_survey answer{.group = received.group,
+                                  .number = received.number,
+                                  .disk = with_.self.disk,
+                                  .founders = with_.options.bootstrap_expect,
+                                  .is_answer = true,
+                                  .has_group = log_ && log_->has_entries(received.group),
+                                  .has_damaged_files = with_.has_damaged_files};
+        if (driver != nullptr) {
+            driver->describe(answer);
+        }
+        with_.links.send(node, codec::encode(answer));
+    } else if (driver != nullptr) {
+        driver->receive(node, received);
     }
 }
 

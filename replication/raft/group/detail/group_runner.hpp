@@ -43,6 +43,7 @@ public:
     void reset_peer(std::uint64_t node);
 
     void receive(std::uint64_t node, const codec::raft_hello& greeting);
+    void receive(std::uint64_t node, const codec::raft_survey& received);
     /// Throws errc::protocol_violation.
     void receive(std::uint64_t node, const codec::raft_steps& all);
     void receive(std::uint64_t node, codec::raft_snapshot part);

@@ -31,6 +31,8 @@
 
 namespace phoenix::replication::raft {
 
+class survey;
+
 /// A request to found a group. The caller and the host share ownership, since either may finish first.
 struct founding_request {
     /// The path of a backup, or empty.
@@ -94,6 +96,24 @@ public:
 
     /// Ends this process's session, and hands over if this member is the leader.
     void prepare_stop();
+
+    // --- Founding, and the members.
+
+    /// True if this node belongs to the group, or has heard from one of its members. Precondition: start() was called.
+    [[nodiscard]] bool has_data() const noexcept {
+        return !core_->log().members().voters.empty() || core_->vote().term != term();
+    }
+
+    /// The surveys that await answers.
+    std::vector<survey*> surveys;
+    /// The number of calls that are about to found the group on this node. Other nodes found none meanwhile.
+    std::size_t claims = 0;
+    /// The configuration that this node has promised (bootstrap.hpp); empty if there is none.
+    configuration promised;
+    /// The reason why this founder does not have the group yet.
+    std::string bootstrap_obstacle;
+    /// See group::follow_members().
+    std::size_t voters_wanted = 0;
 
     // --- Messages.
 

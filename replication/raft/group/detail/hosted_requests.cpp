@@ -115,7 +115,8 @@ std::string hosted_group::diagnose() const {
     }
     const configuration& members = core_->log().members();
     if (members.voters.empty()) {
-        return "the group was not founded yet, or this node was not added to it";
+        return "the group was not founded yet, or this node was not added to it" +
+               (bootstrap_obstacle.empty() ? std::string() : ": " + bootstrap_obstacle);
     }
     if (!members.has(core_->self())) {
         return "this node is not a member of the group";

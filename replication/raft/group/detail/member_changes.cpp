@@ -1,12 +1,19 @@
 #include <phoenix/replication/raft/group/detail/member_changes.hpp>
 
+#include <phoenix/net/deadline.hpp>
+#include <phoenix/net/error.hpp>
+#include <phoenix/net/sleep.hpp>
 #include <phoenix/replication/core/error.hpp>
+#include <phoenix/replication/raft/group/detail/bootstrap.hpp>
+#include <phoenix/replication/raft/group/detail/survey.hpp>
+#include <phoenix/replication/raft/group/member_plan.hpp>
 
 #include <algorithm>
 #include <chrono>
 #include <functional>
 #include <memory>
 #include <optional>
+#include <system_error>
 #include <utility>
 
 namespace phoenix::replication::raft {
@@ -99,9 +106,168 @@ private:
     return {};
 }
 
+/// The evidence that group::found() needs. A node claims the group before it asks its peers. So of two nodes that ask
+/// each other, at least one sees the other's claim. The node with the higher id then withdraws its own.
+class founding_claim {
+public:
+    explicit founding_claim(hosted_group& group) noexcept : group_(group) { set_claimed(true); }
+
+    founding_claim(const founding_claim&) = delete;
+    founding_claim& operator=(const founding_claim&) = delete;
+
+    ~founding_claim() { set_claimed(false); }
+
+    /// Returns a node that has the group or has promised it. Returns 0 once this node may found the group.
+    [[nodiscard]] net::task<std::uint64_t> settle() {
+        const std::uint64_t self = group_.context().self.node;
+        while (!exists_here()) {
+            survey peers(group_);
+            co_await peers.complete(&obstacle_);
+            if (const std::uint64_t holder = exists_here() ? self : find_holder(peers)) {
+                co_return holder;
+            }
+            const std::uint64_t rival = peers.find(&codec::raft_survey::is_founding);
+            const std::string absent = absent_nodes();
+            if (is_claimed_ && rival == 0 && absent.empty()) {
+                co_return 0;
+            }
+            set_claimed(absent.empty() && (rival == 0 || rival > self));
+            if (rival != 0 || !absent.empty()) {
+                obstacle_ =
+                    absent.empty() ? "node " + std::to_string(rival) + " is founding it, too" : absent;
+                co_await net::sleep_for(survey_interval);
+            }
+        }
+        co_return self;
+    }
+
+    /// The reason why settle() has not returned.
+    [[nodiscard]] const std::string& obstacle() const noexcept { return obstacle_; }
+
+private:
+    void set_claimed(bool is_claimed) noexcept {
+        group_.claims -= std::exchange(is_claimed_, is_claimed) ? 1 : 0;
+        group_.claims += is_claimed ? 1 : 0;
+    }
+
+    [[nodiscard]] bool exists_here() const noexcept {
+        return group_.has_data() || group_.promised.founding != 0;
+    }
+
+    [[nodiscard]] static std::uint64_t find_holder(const survey& peers) noexcept {
+        const std::uint64_t holder = peers.find(&codec::raft_survey::has_group);
+        return holder != 0 ? holder : peers.find(&codec::raft_survey::promised);
+    }
+
+    [[nodiscard]] std::string absent_nodes() const {
+        const service_context& with = group_.context();
+        std::string absent = with.cluster.absent_peers();
+        // Once there is an agreed list, it tells whether the founders still belong to the cluster.
+        if (absent.empty() && !with.cluster.is_agreed()) {
+            absent = absent_founders(with);
+        }
+        return absent.empty() ? with.cluster.absent_members() : absent;
+    }
+
+    hosted_group& group_;
+    bool is_claimed_ = false;
+    std::string obstacle_ = "the peers have not answered: check that the service was added to a running node";
+};
+
+[[nodiscard]] wanted_members wanted_members_of(const hosted_group& group) {
+    const service_context& with = group.context();
+    wanted_members wanted;
+    wanted.voters_max = group.voters_wanted;
+    wanted.is_former = [&with](std::uint64_t node) {
+        return with.cluster.is_former(node);
+    };
+    for (const std::uint64_t node : with.cluster.members()) {
+        const codec::raft_hello* const greeting =
+            node == with.self.node ? &with.links.own_greeting() : with.links.greeting_of(node);
+        if (greeting != nullptr) {
+            wanted.linked.push_back({node, greeting->has_directory, greeting->is_leaving});
+        }
+    }
+    return wanted;
+}
+
+/// Logs a failure, so that one node cannot hold up the changes of the others.
+[[nodiscard]] net::task<> attempt_change(hosted_group* group, member_change change) {
+    constexpr net::nanoseconds timeout = std::chrono::seconds(2);
+    try {
+        if (change.kind) {
+            const bool votes = change.kind == member_kind::voter;
+            co_await add_to_group(group, change.node, votes, change.priority, timeout);
+        } else {
+            co_await remove_from_group(group, change.node, timeout);
+        }
+    } catch (const std::system_error& e) {
+        if (net::is_canceled(e.code())) {
+            throw;
+        }
+        group->context().loop.log(net::log_level::warning, raft_component, "raft_change_delayed",
+                                  std::string("a change of a group's members is delayed: ") + e.what(),
+                                  {{"group", group->name()}, {"reason", e.what()}});
+    }
+}
+
 } // namespace
 
-net::task<> found_group(hosted_group* group, std::string backup) {
+net::task<> follow_cluster(hosted_group* group) {
+    constexpr net::nanoseconds interval = std::chrono::milliseconds(200);
+    const auto leads = [group] {
+        return group->is_running() && group->core().leading() != nullptr;
+    };
+    for (;;) {
+        co_await net::sleep_for(interval);
+        if (!leads()) {
+            continue;
+        }
+        co_await group->context().cluster.refresh();
+        const std::vector<member_change> changes =
+            plan_member_changes(group->status(), wanted_members_of(*group));
+        for (auto next = changes.begin(); next != changes.end() && leads(); ++next) {
+            co_await attempt_change(group, *next);
+        }
+    }
+}
+
+bool may_be_voter(hosted_group& group) {
+    if (!group.is_running()) {
+        return true;
+    }
+    const entry_log& log = group.core().log();
+    const std::uint64_t self = group.context().self.node;
+    const member* const learner = find_node(log.members().learners, self);
+    return log.committed() < log.members_since() || log.members().is_joint() ||
+           find_node(log.members().voters, self) != nullptr || (learner != nullptr && learner->is_joining);
+}
+
+net::task<> found_group(hosted_group* group, std::string backup, bool may_exist, net::nanoseconds timeout) {
+    const service_context& with = group->context();
+    const net::monotonic_time deadline = net::later(with.loop.now(), timeout);
+    const hosted_group::obstacle none = [] {
+        return std::string();
+    };
+    co_await group->wait_while(none, "founding", timeout);
+    founding_claim claim(*group);
+    std::uint64_t holder = 0;
+    try {
+        holder = co_await net::with_deadline(claim.settle(), deadline);
+    } catch (const std::system_error& e) {
+        if (e.code() != net::errc::timed_out) {
+            throw;
+        }
+        throw_error(errc::unavailable, "founding group " + group->name() + ": " + claim.obstacle());
+    }
+    if (holder == 0) {
+        co_await found_without_asking(group, std::move(backup));
+    } else if (!may_exist) {
+        refuse_request(*group, "founding", "it exists already, on node " + std::to_string(holder));
+    }
+}
+
+net::task<> found_without_asking(hosted_group* group, std::string backup) {
     const auto request = std::make_shared<founding_request>();
     request->backup = std::move(backup);
     bool has_asked = false;

@@ -10,7 +10,17 @@
 
 namespace phoenix::replication::raft {
 
-[[nodiscard]] net::task<> found_group(hosted_group* group, std::string backup);
+/// If `may_exist` is true, an existing group is no error.
+[[nodiscard]] net::task<> found_group(hosted_group* group, std::string backup, bool may_exist,
+                                      net::nanoseconds timeout);
+
+[[nodiscard]] net::task<> found_without_asking(hosted_group* group, std::string backup);
+
+/// While this member leads, adapts the group to the members of the cluster. Runs until it is cancelled.
+[[nodiscard]] net::task<> follow_cluster(hosted_group* group);
+
+/// True unless a committed configuration shows that this node is no voter, and is not about to become one.
+[[nodiscard]] bool may_be_voter(hosted_group& group);
 
 [[nodiscard]] net::task<> add_to_group(hosted_group* group, std::uint64_t node, bool votes,
                                        std::uint32_t priority, net::nanoseconds timeout);

@@ -45,7 +45,13 @@ bool peer_links::reaches(const member_id& who) const noexcept {
 }
 
 void peer_links::announce(const codec::raft_hello& own) {
+    const bool is_leaving = own_.is_leaving;
     own_ = own;
+    set_leaving(is_leaving);
+}
+
+void peer_links::set_leaving(bool is_leaving) {
+    own_.is_leaving = is_leaving;
     request_tick_();
 }
 

@@ -44,6 +44,11 @@ public:
     /// part in no group.
     void announce(const codec::raft_hello& own);
 
+    /// Sets `is_leaving` in the present greeting, and in all later ones.
+    void set_leaving(bool is_leaving);
+
+    [[nodiscard]] const codec::raft_hello& own_greeting() const noexcept { return own_; }
+
     /// Tells a member that it has lost entries, and must join again.
     void send_doubt(const member_id& who);
 

@@ -5,6 +5,7 @@
 #include <phoenix/net/semaphore.hpp>
 #include <phoenix/net/sleep.hpp>
 #include <phoenix/replication/raft/core/ids.hpp>
+#include <phoenix/replication/raft/group/detail/cluster_view.hpp>
 #include <phoenix/replication/raft/group/detail/peer_links.hpp>
 #include <phoenix/replication/raft/group/service_options.hpp>
 
@@ -22,7 +23,7 @@ class service_context {
 public:
     service_context(net::loop& owner, std::uint64_t node, service_options how, std::function<void()> wake)
         : loop(owner), options(std::move(how)), self(node, 0), request_tick(std::move(wake)),
-          links(request_tick) {}
+          links(request_tick), cluster(request_tick) {}
 
     net::loop& loop;
     const service_options options;
@@ -31,6 +32,7 @@ public:
     /// Makes the node call the service's tick() at the end of this turn.
     const std::function<void()> request_tick;
     peer_links links;
+    cluster_view cluster;
     /// True if the directory has files that were set aside because of damage.
     bool has_damaged_files = false;
 

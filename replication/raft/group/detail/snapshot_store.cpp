@@ -280,8 +280,7 @@ net::task<> snapshot_store::copy_backup(std::string backup, const snapshot_point
 net::task<> snapshot_store::found(std::string backup) {
     service_context& with = group_.context();
     net::semaphore::permit permit = co_await busy_.acquire();
-    // A term above 0 means that this node has heard from an existing group, even if it has no entries yet.
-    if (!group_.core().log().members().voters.empty() || group_.core().vote().term != term()) {
+    if (group_.has_data()) {
         throw_error(errc::invalid_request, "founding group " + group_.name() + ": it exists already");
     }
     if (with.has_damaged_files && backup.empty()) {

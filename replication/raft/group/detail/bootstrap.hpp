@@ -1,0 +1,59 @@
+// Founds a group without an operator; see service_options::bootstrap_expect.
+//
+// The founders are the nodes 1 to N. Their disk ids determine the group's first configuration, including its founding id.
+//
+// 1. A founder *promises* a configuration once all founders see the same one, and no node reports the group. The promise
+//    is on disk before the founder tells anyone.
+// 2. A founder starts the group once all founders have made the same promise, or one of them has started it. All founders
+//    write the same first log entry, so it does not matter which of them get that far before a crash.
+// 3. If a disk is lost in between, the others replace their promise as in step 1, but only if the lost disks were no
+//    majority of the voters. The remaining disks do not have the group, so it has never committed anything.
+//
+// So once a group has committed an entry, any one of the founders' disks prevents a second group.
+#pragma once
+
+#include <phoenix/net/task.hpp>
+#include <phoenix/replication/raft/group/detail/hosted_group.hpp>
+#include <phoenix/replication/raft/group/detail/survey.hpp>
+#include <phoenix/replication/raft/log/shared_log.hpp>
+
+#include <cstdint>
+#include <set>
+#include <string>
+
+namespace phoenix::replication::raft {
+
+/// Returns the configuration that the founders' present disks determine; an empty one unless all founders are linked.
+[[nodiscard]] configuration first_configuration(const hosted_group& group);
+
+/// Returns an error text if a founder is not linked, otherwise an empty string.
+[[nodiscard]] std::string absent_founders(const service_context& with);
+
+class bootstrap {
+public:
+    /// `log` is null if the node has no directory. Both arguments must outlive this object.
+    bootstrap(hosted_group& group, shared_log* log) noexcept
+        : group_(group), with_(group.context()), log_(log) {}
+
+    /// Runs until this node has the group. Precondition: the node is a founder.
+    [[nodiscard]] net::task<> run();
+
+private:
+    /// Takes the next step. Returns the reason if none is possible yet.
+    [[nodiscard]] net::task<std::string> advance();
+    /// Returns a reason to suspect that the group exists; empty if there is none.
+    [[nodiscard]] std::string suspicion(const survey& peers) const;
+    /// Returns the reason why the founders cannot agree on `first`; empty if they can.
+    [[nodiscard]] std::string disagreement(const survey& peers, const configuration& first) const;
+    /// Returns the reason if the promise cannot be saved.
+    [[nodiscard]] net::task<std::string> promise(configuration first);
+    void start_group();
+
+    hosted_group& group_;
+    service_context& with_;
+    shared_log* const log_;
+    /// The nodes whose latest answer has reported the group, even if their links have ended since.
+    std::set<std::uint64_t> holders_;
+};
+
+} // namespace phoenix::replication::raft

@@ -1,0 +1,54 @@
+#include <phoenix/replication/raft/group/detail/survey.hpp>
+
+#include <phoenix/net/event_timer.hpp>
+
+#include <optional>
+#include <vector>
+
+namespace phoenix::replication::raft {
+
+survey::survey(hosted_group& group) : group_(group), number_(group.context().loop.random() | 1) {
+    group_.surveys.push_back(this);
+}
+
+survey::~survey() {
+    std::erase(group_.surveys, this);
+}
+
+void survey::receive(std::uint64_t node, const codec::raft_survey& answer) {
+    if (answer.number == number_) {
+        answers_[node] = answer;
+        changed_.set();
+    }
+}
+
+net::task<> survey::complete(std::string* obstacle) {
+    service_context& with = group_.context();
+    net::event_timer timer(with.loop, changed_);
+    for (std::optional<net::monotonic_time> retry_due;;) {
+        co_await with.cluster.refresh();
+        std::erase_if(answers_,
+                      [&](const auto& each) { return !with.links.reaches({each.first, each.second.disk}); });
+        std::vector<std::uint64_t> silent = with.cluster.linked_hosts();
+        std::erase_if(silent, [this](std::uint64_t node) { return answers_.contains(node); });
+        if (silent.empty() || find(&codec::raft_survey::has_group) != 0) {
+            co_return;
+        }
+        if (!retry_due || with.loop.now() >= *retry_due) {
+            if (retry_due) {
+                *obstacle = "node " + std::to_string(silent.front()) +
+                            " has not said whether it has the group: check that its Raft service runs";
+            }
+            for (const std::uint64_t node : silent) {
+                with.links.send(node,
+                                codec::encode(codec::raft_survey{.group = group_.id(), .number = number_}));
+            }
+            retry_due = net::later(with.loop.now(), survey_interval);
+            timer.set(*retry_due);
+        }
+        changed_.reset();
+        co_await changed_.wait();
+    }
+}
+
+} // namespace phoenix::replication::raft
