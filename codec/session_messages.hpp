@@ -94,6 +94,8 @@ inline constexpr std::uint64_t partial_meshes = 8192;
 inline constexpr std::uint64_t conflicts = 32768;
 /// Frames of kind `clock_readings`.
 inline constexpr std::uint64_t clocks = 65536;
+/// The sender has a Raft service, which answers each `raft_survey` once it has started.
+inline constexpr std::uint64_t raft_survey = 1048576;
 
 } // namespace feature
 

@@ -533,7 +533,12 @@ outcome executor::reply_from(std::size_t begin, reply_writer& reply, Act&& act) 
         // MISCONF is Redis's error for a server that cannot write to its disk, so clients recognize it.
         const bool is_full = failed.code() == replication::errc::storage_full;
         const bool is_reloading = failed.code() == replication::errc::reloading;
-        reply.error((is_full ? "MISCONF " : is_reloading ? "LOADING " : "ERR ") + std::string(failed.what()));
+        const bool is_pinned = failed.code() == replication::errc::members_absent;
+        const std::string code = is_full        ? "MISCONF "
+                                 : is_reloading ? "LOADING "
+                                 : is_pinned    ? "OOM "
+                                                : "ERR ";
+        reply.error(code + failed.what());
     } catch (const std::length_error& too_large) {
         reply.cut_back(begin);
         reply.error(std::string("ERR ") + too_large.what());

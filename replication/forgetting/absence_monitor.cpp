@@ -96,7 +96,9 @@ void absence_monitor::judge(net::monotonic_time now, protocol_output& out) {
 
     const bool has_waited = now - std::ranges::min(std::views::values(absent_)) >= options.absence_min;
     const bool may_exclude = options.on_absence == absence_policy::exclude;
-    if (!may_exclude || !((is_exceeded && has_waited) || is_short_of_memory()) ||
+    // A provisional time may be ahead, and make live objects look expired.
+    if (!may_exclude || context_.objects.is_time_provisional() ||
+        !((is_exceeded && has_waited) || is_short_of_memory()) ||
         !context_.delta.reports().members().is_majority_without(absent())) {
         request_ = 0;
     } else if (request_ == 0) {

@@ -8,8 +8,7 @@
 // (forgetting_options::pinned_bytes_max), the monitor requests a barrier, whose answers name the members to which each
 // node has no link. If the nodes that answer are a majority, they *exclude* the members that none of them can reach:
 // expiry and forgetting no longer wait for these. An excluded node remains a member, and its first link ends the
-// exclusion. Without a majority, the node refuses writes instead. tests/models/absence.py is a model of the rules.
-// Not thread-safe.
+// exclusion. Without a majority, the node refuses writes instead. Not thread-safe.
 #pragma once
 
 #include <phoenix/net/time.hpp>

@@ -96,6 +96,7 @@ BOOST_AUTO_TEST_CASE(every_message_survives_encoding_and_decoding) {
     expect_same_after_decoding<object_request>(from);
     expect_same_after_decoding<object_offer>(from);
     expect_same_after_decoding<raft_hello>(from);
+    expect_same_after_decoding<raft_survey>(from);
     expect_same_after_decoding<raft_snapshot>(from);
     expect_same_after_decoding<raft_snapshot_ack>(from);
 }
@@ -305,7 +306,7 @@ BOOST_AUTO_TEST_CASE(kinds_have_the_numbers_of_the_specification) {
     BOOST_TEST(static_cast<int>(frame_kind::cache_promise) == 181);
     BOOST_TEST(static_cast<int>(frame_kind::field_schema) == 182);
     BOOST_TEST(static_cast<int>(frame_kind::conflict_reply) == 186);
-    BOOST_TEST(named == 67);
+    BOOST_TEST(named == 68);
 }
 
 BOOST_AUTO_TEST_CASE(a_schema_has_ascending_names_and_a_bounded_size) {

@@ -91,7 +91,9 @@ struct cluster : sim_lab {
 
     [[nodiscard]] net::sim::node& machine(std::uint64_t id) const { return (*this)[id].machine(); }
 
-    [[nodiscard]] forgetting_status forgetting(std::uint64_t id) const { return (*this)[id]->status().forgetting; }
+    [[nodiscard]] forgetting_status forgetting(std::uint64_t id) const {
+        return (*this)[id]->status().forgetting;
+    }
 
     /// Lets more than `bound` expire on a node, and waits for the reaction.
     void exceed_bound(std::uint64_t id) {
@@ -118,9 +120,8 @@ void with_small_log(node_options& options) {
 void overflow_log_while_excluded(cluster& here) {
     add(here[3], "basket", "old");
     count(here[3], 1000);
-    here[3]->open<price_list>("prices").change([&](auto& map, auto& self) {
-        return map.put(self, "old", 1, here[3]->stamp());
-    });
+    here[3]->open<price_list>("prices").change(
+        [&](auto& map, auto& self) { return map.put(self, "old", 1, here[3]->stamp()); });
     here.all.run_for(1s);
     // This write arrives, but node 3 never learns that.
     here.all.cut_one_way(here.machine(1), here.machine(3));
@@ -134,16 +135,14 @@ void overflow_log_while_excluded(cluster& here) {
     for (int index = 0; index < 300; ++index) {
         add(here[3], "basket", std::to_string(index) + std::string(300, 'x'));
         count(here[3], 1);
-        here[3]->open<price_list>("prices").change([&](auto& map, auto& self) {
-            return map.put(self, "new", index, here[3]->stamp());
-        });
+        here[3]->open<price_list>("prices").change(
+            [&](auto& map, auto& self) { return map.put(self, "new", index, here[3]->stamp()); });
         here.all.run_for(10ms);
     }
     here[1]->open<names>("basket").remove();
     here[1]->open<tally>("hits").remove();
-    here[1]->open<price_list>("prices").change([&](auto& map, auto& self) {
-        return map.remove(self, "old", here[1]->stamp());
-    });
+    here[1]->open<price_list>("prices").change(
+        [&](auto& map, auto& self) { return map.remove(self, "old", here[1]->stamp()); });
     here.exceed_bound(1);
     here.all.run_for(100s);
     BOOST_TEST_REQUIRE(here[1]->status().objects == 0U);
@@ -302,7 +301,8 @@ BOOST_AUTO_TEST_CASE(nodes_that_only_passed_through_do_not_count) {
 }
 
 BOOST_AUTO_TEST_CASE(refusing_writes_keeps_the_renewals_of_an_absent_member) {
-    cluster here(3, [](node_options& options) { options.forgetting.on_absence = absence_policy::refuse_writes; });
+    cluster here(
+        3, [](node_options& options) { options.forgetting.on_absence = absence_policy::refuse_writes; });
     store(here[1], "session", 10, 10s);
     here.all.run_for(1s);
     here.all.isolate(here.machine(3));
