@@ -74,12 +74,16 @@ void unsent_changes::join(const crdt::replica_id& origin, const logged_batch& ba
         return;
     }
     delta_interval& interval = interval_for(origin, batch.first);
-    const codec::limits& limits = context_.options.frames;
-    std::vector<std::size_t> changed;
+    batch_joiner joiner(*interval.deltas, context_.options.frames, context_.buffers,
+                        [](std::uint64_t /*type*/) { return true; });
+    const auto join_piece = [&](const auto& piece) {
+        joiner.join(piece);
+    };
+    std::ranges::for_each(batch.frames, join_piece);
     if (batch.large != nullptr) {
-        join_pieces(*interval.deltas, batch.large->pieces(), limits, context_.buffers, changed);
-    } else {
-        join_frames(*interval.deltas, batch.frames, limits, context_.buffers, changed);
+        for (const batch_piece& each : batch.large->pieces()) {
+            std::visit(join_piece, each);
+        }
     }
     interval.last = batch.last;
 }

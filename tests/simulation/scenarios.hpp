@@ -25,6 +25,7 @@ namespace phoenix::simulation {
 [[nodiscard]] net::sim::outcome run_rebalance(const net::sim::run_options& how);
 [[nodiscard]] net::sim::outcome run_presence(const net::sim::run_options& how);
 [[nodiscard]] net::sim::outcome run_tiers(const net::sim::run_options& how);
+[[nodiscard]] net::sim::outcome run_all_features(const net::sim::run_options& how);
 [[nodiscard]] net::sim::outcome run_steady(const net::sim::run_options& how);
 [[nodiscard]] net::sim::outcome run_streams(const net::sim::run_options& how);
 [[nodiscard]] net::sim::outcome run_files(const net::sim::run_options& how);

@@ -113,7 +113,8 @@ void with_disk(node_options& options) {
 
 void with_small_log(node_options& options) {
     options.delta.buffer_batches_max = 16;
-    options.delta.window_bytes = 8192;
+    options.delta.window_bytes = options.delta.frames.frame_bytes_max = 8192;
+    options.store.key_bytes_max = options.delta.frames.key_bytes_max = 64;
 }
 
 /// Node 3 writes while it is cut off, far more than its log holds. The others remove its earlier data, and forget that.

@@ -297,7 +297,7 @@ BOOST_AUTO_TEST_CASE(a_node_whose_batches_were_evicted_hands_over_only_its_own_d
         here.all.run_for(100ms);
     }
     here.let_return();
-    BOOST_TEST(here[3].has_said("hands over whole objects"));
+    BOOST_TEST(!here[3].has_said("hands over whole objects"));
     BOOST_TEST(here.all_have(1));
     BOOST_TEST(here[2]->open<names>("basket")->size() == 10U);
     BOOST_TEST(here[3]->open<names>("basket")->size() == 10U);

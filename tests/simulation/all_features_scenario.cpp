@@ -1,0 +1,453 @@
+// Three or five nodes use disks, expiry, Raft and TLS at once, with default options; half of the clusters also agree on
+// their members. Nodes start alone, are away for long, lose power together, or get an empty volume. All steady clocks
+// drift, and one machine's wall clock is wrong by up to an hour. A quarter of the clusters have a memory limit, so that
+// a few megabytes of expired data lead to an exclusion.
+//
+// The oracle knows each acknowledged write, and each deadline in the world's true time. No session may be removed before
+// its last acknowledged deadline, unless that renewal was made on a node that the remover had excluded.
+#include <phoenix/crdt/expiring.hpp>
+#include <phoenix/crdt/or_set.hpp>
+#include <phoenix/net/file_system.hpp>
+#include <phoenix/net/sleep.hpp>
+#include <phoenix/net/with_scope.hpp>
+#include <phoenix/replication/core/error.hpp>
+#include <phoenix/replication/core/scope_exit.hpp>
+#include <phoenix/replication/member_service.hpp>
+#include <phoenix/replication/raft/group/raft_service.hpp>
+
+#include "../net/test_authority.hpp"
+#include "cluster_run.hpp"
+#include "ledger.hpp"
+#include "register_file.hpp"
+#include "scenarios.hpp"
+
+#include <algorithm>
+#include <deque>
+#include <map>
+#include <optional>
+#include <string>
+#include <vector>
+
+namespace phoenix::simulation {
+
+namespace all_features {
+
+namespace {
+
+using namespace std::chrono_literals;
+using session_set = crdt::expiring<crdt::or_set<std::string>>;
+
+constexpr std::string_view session_prefix = "session:";
+/// Clocks count as equal within 2 s, and they drift.
+constexpr net::nanoseconds tolerance = 3s;
+
+[[nodiscard]] const net::tls_credentials& credentials_of(std::uint64_t id) {
+    // Simulated clocks start at about this time.
+    static const net::testing::test_authority root("root", net::wall_time(1'600'000'000s) - 500h);
+    static const std::vector<net::tls_credentials> all = [] {
+        std::vector<net::tls_credentials> issued;
+        for (std::uint64_t each = 1; each <= 5; ++each) {
+            issued.push_back(root.credentials_for(
+                {.names = "URI:" + replication::certified_name("all", each), .until = 1000h}));
+        }
+        return issued;
+    }();
+    return all[id - 1];
+}
+
+[[nodiscard]] net::task<> mount(std::string path) {
+    try {
+        co_await net::create_directory(std::move(path));
+    } catch (const std::system_error& e) {
+        if (e.code() != std::errc::file_exists) {
+            throw;
+        }
+    }
+    co_await net::sync_directory("/");
+}
+
+struct session {
+    struct renewal {
+        std::uint64_t node;
+        net::nanoseconds deadline;
+    };
+
+    struct removal {
+        net::nanoseconds time;
+        std::vector<std::uint64_t> excluded;
+    };
+
+    /// The latest deadline that was written, whether acknowledged or not.
+    net::nanoseconds latest{0};
+    std::vector<renewal> acknowledged;
+    std::vector<removal> removals;
+};
+
+/// Records the sessions that a node removes.
+struct removal_watch final : replication::change_observer {
+    removal_watch(replication::node& peer, std::map<std::string, session>& sessions,
+                  const net::sim::world& world)
+        : peer(peer), sessions(sessions), world(world) {}
+
+    void changed_here(const replication::stored_object& object) noexcept override {
+        if (object.is_removed() && object.key().starts_with(session_prefix)) {
+            sessions[std::string(object.key())].removals.push_back(
+                {world.elapsed(), peer.brief_status().forgetting.excluded});
+        }
+    }
+
+    void changed_elsewhere(const replication::stored_object& /*object*/) noexcept override {}
+
+    replication::node& peer;
+    std::map<std::string, session>& sessions;
+    const net::sim::world& world;
+};
+
+struct host {
+    std::uint64_t id = 0;
+    /// The number of volumes that the machine has lost.
+    int volume = 0;
+    /// The number of large, short-lived objects that its client still has to write.
+    int pages_due = 0;
+    net::sim::node* machine = nullptr;
+    replication::node* peer = nullptr;
+    replication::raft::group* group = nullptr;
+};
+
+class deployment {
+public:
+    deployment(const net::sim::run_options& run, const net::sim::plan& plan)
+        : random_(run.seed, "all features"), size_(random_.below(5) == 0 ? 5 : 3),
+          agrees_on_members_(random_.below(2) == 0), has_memory_limit_(random_.below(4) == 0),
+          ledger_(run.seed, 2), world_(run.seed, plan, run.journal) {
+        for (std::uint64_t id = 1; id <= size_; ++id) {
+            host& added = hosts_.emplace_back(host{id});
+            added.machine = &world_.add_node([this, &added](net::sim::node&) { return serve(added); });
+        }
+    }
+
+    [[nodiscard]] net::sim::outcome run() {
+        settle(true);
+        const host& faulty_clock = any_host();
+        net::nanoseconds clock_error{0};
+        for (int left = 2; left > 0 && failure_.empty(); --left) {
+            is_writing_ = true;
+            pass(2s, 5s);
+            host& chosen = any_host();
+            const std::uint64_t episode = random_.below(7);
+            const auto set_clock = [&] {
+                constexpr std::array<net::nanoseconds, 5> errors{0s, 45s, -45s, 1h, -1h};
+                const net::nanoseconds error = errors[random_.below(errors.size())];
+                world_.jump_clock(*faulty_clock.machine, error - std::exchange(clock_error, error));
+            };
+            if (episode < 3) {
+                start_alone(chosen, set_clock);
+            } else if (episode < 6) {
+                stay_away(chosen, set_clock);
+            } else {
+                replace_volume(chosen);
+            }
+        }
+        world_.calm();
+        settle(true);
+        if (failure_.empty()) {
+            std::ranges::for_each(hosts_, [this](const host& each) { judge(*each.peer); });
+        }
+        net::sim::outcome found = net::sim::conclude(world_, failure_);
+        found.about = std::to_string(size_) + " nodes" + (agrees_on_members_ ? ", agreed members" : "") +
+                      (has_memory_limit_ ? ", a memory limit" : "");
+        found.operations = ledger_.writes() + sessions_.size();
+        return found;
+    }
+
+private:
+    // --- Processes.
+
+    [[nodiscard]] static std::string address_of(const host& own) {
+        return "10.0.0." + std::to_string(own.id) + ":7000";
+    }
+
+    [[nodiscard]] replication::node_options options_of(const host& own) const {
+        replication::node_options options;
+        options.id = own.id;
+        options.cluster = "all";
+        options.listen = net::endpoint::any_v4(7000);
+        for (const host& each : hosts_) {
+            if (each.id != own.id) {
+                options.peers.push_back(address_of(each));
+            }
+        }
+        options.security.tls = replication::tls_mode::required;
+        options.security.credentials = credentials_of(own.id);
+        options.directory = "/data" + std::to_string(own.volume);
+        options.memory_max = has_memory_limit_ ? 16UL << 20 : 0;
+        return options;
+    }
+
+    [[nodiscard]] net::task<> serve(host& own) {
+        net::loop& here = own.machine->here();
+        const replication::node_options options = options_of(own);
+        replication::raft::service_options raft_options;
+        raft_options.directory = "/raft" + std::to_string(own.volume);
+        raft_options.bootstrap_expect = 3;
+        co_await mount(options.directory);
+        co_await mount(raft_options.directory);
+        register_file registers(10, [this](replication::raft::log_index index, std::uint64_t hash) {
+            if (histories_.try_emplace(index.value, hash).first->second != hash) {
+                fail("two nodes have applied different commands up to index " + std::to_string(index.value));
+            }
+        });
+        replication::raft::raft_service raft(here, own.id, raft_options);
+        replication::raft::group group = raft.open("registers", registers);
+        std::optional<replication::member_service> members;
+        replication::node peer(here, ledger::types(), options);
+        peer.add(raft);
+        if (agrees_on_members_) {
+            const replication::member_options listed{.address = address_of(own),
+                                                     .directory = options.directory};
+            peer.add(members.emplace(here, listed, &raft).exchange());
+        }
+        removal_watch watch(peer, sessions_, world_);
+        peer.objects().add_observer(watch);
+        own.peer = &peer;
+        own.group = &group;
+        const replication::scope_exit at_end([&] {
+            peer.objects().remove_observer(watch);
+            own.peer = nullptr;
+        });
+        replication::member_service* const service = members ? &*members : nullptr;
+        co_await net::with_scope(&deployment::run_services, this, &own, &raft, service);
+    }
+
+    [[nodiscard]] static net::task<> run_services(net::scope& children, deployment* all, host* own,
+                                                  replication::raft::raft_service* raft,
+                                                  replication::member_service* members) {
+        children.spawn(own->peer->run());
+        children.spawn(raft->run());
+        if (members != nullptr) {
+            children.spawn(members->run());
+        }
+        children.spawn(all->propose(*own));
+        co_await all->write(*own);
+    }
+
+    [[nodiscard]] net::task<> propose(host& own) {
+        for (;;) {
+            const std::chrono::milliseconds pause(random_.below(30'000));
+            co_await net::sleep_for(pause);
+            std::vector<std::byte> command = register_command{.value = random_.below(1'000'000)}.encode();
+            const replication::raft::outcome result = co_await own.group->propose(std::move(command));
+            committed_ = std::max(committed_, result.is_committed() ? result.index.value : 0);
+        }
+    }
+
+    [[nodiscard]] net::task<> write(host& own) {
+        for (;;) {
+            const std::chrono::milliseconds pause(random_.below(2'000));
+            co_await net::sleep_for(pause);
+            try {
+                if (is_writing_ && !own.peer->is_loading()) {
+                    co_await write_once(own);
+                }
+            } catch (const std::system_error& e) {
+                using replication::errc;
+                if (e.code() != errc::provisional_time && e.code() != errc::members_absent &&
+                    e.code() != errc::reloading && e.code() != errc::overtaken &&
+                    e.code() != errc::storage_full) {
+                    throw;
+                }
+            }
+        }
+    }
+
+    [[nodiscard]] net::task<> write_once(host& own) {
+        replication::node& peer = *own.peer;
+        for (; own.pages_due > 0; --own.pages_due) {
+            auto page = peer.open<session_set>("page:" + std::to_string(own.pages_due));
+            page.edit([](auto set) { set.add(std::string(100'000, 'x')); });
+            page.expire_after(1s);
+        }
+        own.machine->note(ledger_.write(peer));
+        // Either creates a session, or renews one of the latest.
+        const std::size_t back = std::min<std::size_t>(random_.below(3) * random_.below(6), sessions_.size());
+        const std::string key = std::string(session_prefix) + std::to_string(sessions_.size() - back);
+        session& record = sessions_[key];
+        auto object = peer.open<session_set>(key);
+        const net::nanoseconds now = world_.elapsed();
+        if (back == 0) {
+            object.edit([](auto set) { set.add("cart"); });
+        }
+        const bool is_in_time = back == 0 || (!record.acknowledged.empty() &&
+                                              now + tolerance < record.acknowledged.front().deadline);
+        const net::nanoseconds deadline = std::max(now, record.latest) + (back == 0 ? 12s : 1800s);
+        const bool is_written =
+            is_in_time &&
+            object.expire_after(std::chrono::duration_cast<std::chrono::microseconds>(deadline - now));
+        if (is_written) {
+            record.latest = deadline;
+            own.machine->note("sets the deadline of " + key + " to " + std::to_string(deadline / 1s) + " s");
+        }
+        const replication::write_mark mark = peer.mark();
+        co_await peer.until_durable();
+        durable_.advance(mark.origin, mark.number);
+        if (is_written) {
+            record.acknowledged.push_back({own.id, deadline});
+        }
+    }
+
+    // --- Episodes.
+
+    [[nodiscard]] host& any_host() { return hosts_[random_.below(hosts_.size())]; }
+
+    void pass(std::chrono::milliseconds shortest, std::chrono::milliseconds longest) {
+        const auto spread = static_cast<std::uint64_t>((longest - shortest).count());
+        world_.run_for(shortest + std::chrono::milliseconds(random_.below(spread)));
+    }
+
+    /// The others renew sessions while a node is down. Then all are down, and that node starts first.
+    void start_alone(const host& first, const std::function<void()>& set_clock) {
+        world_.lose_power(*first.machine);
+        pass(1s, 10s);
+        for (const host& each : hosts_) {
+            world_.lose_power(*each.machine);
+        }
+        pass(1s, 60s);
+        set_clock();
+        world_.start(*first.machine);
+        pass(1s, 25s);
+        for (const host& each : hosts_) {
+            world_.start(*each.machine);
+            pass(0s, 4s);
+        }
+    }
+
+    /// A node is cut off, and may restart meanwhile. Data expires on one side or on both.
+    void stay_away(host& away, const std::function<void()>& set_clock) {
+        world_.isolate(*away.machine);
+        if (has_memory_limit_) {
+            hosts_[away.id % size_].pages_due = 45;
+            away.pages_due = random_.below(2) == 0 ? 50 : 0;
+        }
+        pass(5s, 20s);
+        if (random_.below(2) == 0) {
+            world_.lose_power(*away.machine);
+            pass(1s, 3s);
+        }
+        set_clock();
+        world_.start(*away.machine);
+        pass(5s, 20s);
+        world_.rejoin(*away.machine);
+    }
+
+    /// A node starts with an empty volume, and before its network is up.
+    void replace_volume(host& emptied) {
+        settle(false);
+        // The other disks get time to catch up.
+        pass(3s, 4s);
+        world_.lose_power(*emptied.machine);
+        world_.isolate(*emptied.machine);
+        pass(1s, 2s);
+        ++emptied.volume;
+        is_writing_ = true;
+        world_.start(*emptied.machine);
+        pass(1s, 20s);
+        world_.rejoin(*emptied.machine);
+    }
+
+    // --- The oracle.
+
+    void fail(const std::string& reason) { failure_ = failure_.empty() ? reason : failure_; }
+
+    [[nodiscard]] std::string obstacle_of(const host& own, bool must_have_freed) const {
+        if (own.peer == nullptr || own.peer->is_loading() || own.peer->is_overtaken()) {
+            return "is not open " + own.machine->failure();
+        }
+        const replication::node_status status = own.peer->status();
+        const replication::raft::group_status group = own.group->status();
+        if (status.links.size() + 1 != size_ || status.is_time_provisional) {
+            return "lacks a link, or the cluster time";
+        }
+        if (!durable_.leq(status.has) || status.has != hosts_.front().peer->status().has) {
+            return "lacks acknowledged writes, or has other batches than node 1";
+        }
+        if (own.group->applied().value < std::max<std::uint64_t>(committed_, 1) || group.leader.node == 0) {
+            return "lacks committed commands, or a leader";
+        }
+        const bool keeps_expired = std::ranges::any_of(sessions_, [&](const auto& each) {
+            return each.second.latest + tolerance < writes_ended_ &&
+                   own.peer->objects().find<session_set>(each.first) != nullptr;
+        });
+        return must_have_freed && keeps_expired ? "has not freed an expired session" : "";
+    }
+
+    /// Stops the writes, and waits until the cluster is whole.
+    void settle(bool must_have_freed) {
+        is_writing_ = false;
+        writes_ended_ = world_.elapsed();
+        std::string obstacle;
+        do {
+            world_.run_for(1s);
+            const auto late = std::ranges::find_if(
+                hosts_, [&](const host& each) { return !obstacle_of(each, must_have_freed).empty(); });
+            if (late == hosts_.end()) {
+                return;
+            }
+            obstacle = "node " + std::to_string(late->id) + " " + obstacle_of(*late, must_have_freed);
+        } while (world_.elapsed() < writes_ended_ + 120s);
+        fail(obstacle);
+    }
+
+    void judge(replication::node& peer) {
+        fail(ledger_.judge(peer, peer.status().has, true));
+        for (const auto& [key, record] : sessions_) {
+            for (const session::renewal& renewal : record.acknowledged) {
+                const auto is_excused = [&](const session::removal& removal) {
+                    return std::ranges::count(removal.excluded, renewal.node) > 0;
+                };
+                if (record.removals.empty()) {
+                    if (renewal.deadline > world_.elapsed() + tolerance &&
+                        peer.open<session_set>(key)->size() == 0) {
+                        fail(key + " is missing before its deadline");
+                    }
+                } else if (record.removals.front().time + tolerance < renewal.deadline &&
+                           !is_excused(record.removals.front())) {
+                    fail(key + " was removed before its deadline");
+                }
+            }
+        }
+    }
+
+    net::sim::random_source random_;
+    const std::uint64_t size_;
+    const bool agrees_on_members_;
+    const bool has_memory_limit_;
+    ledger ledger_;
+    std::deque<host> hosts_;
+    std::map<std::string, session> sessions_;
+    /// The writes that were confirmed to be on their node's disk.
+    crdt::version_vector durable_;
+    /// For each index of the Raft log, a hash of all commands up to it.
+    std::map<std::uint64_t, std::uint64_t> histories_;
+    std::uint64_t committed_ = 0;
+    bool is_writing_ = false;
+    net::nanoseconds writes_ended_{0};
+    std::string failure_;
+    // Destroyed first, since its tasks use the other members.
+    net::sim::world world_;
+};
+
+} // namespace
+
+} // namespace all_features
+
+net::sim::outcome run_all_features(const net::sim::run_options& how) {
+    // The scenario causes its own crashes and jumps of clocks. Disk faults are left to the scenario `durable`.
+    net::sim::plan plan;
+    plan.faults = draw_orderly_plan(how.seed).faults;
+    plan.faults.clock_jumps = {};
+    plan.faults.clock_skew = std::chrono::milliseconds(300);
+    plan.faults.clock_drift = 500;
+    return all_features::deployment(how, how.adjusted(plan)).run();
+}
+
+} // namespace phoenix::simulation
