@@ -1,7 +1,8 @@
 // Three or five nodes use disks, expiry, Raft and TLS at once, with default options; half of the clusters also agree on
 // their members. Nodes start alone, are away for long, lose power together, or get an empty volume. All steady clocks
 // drift, and one machine's wall clock is wrong by up to an hour. A quarter of the clusters have a memory limit, so that
-// a few megabytes of expired data lead to an exclusion.
+// a few megabytes of expired data lead to an exclusion. Only every hundredth seed has journal segments of the default
+// size, since filling these with zeros takes most of its time.
 //
 // The oracle knows each acknowledged write, and each deadline in the world's true time. No session may be removed before
 // its last acknowledged deadline, unless that renewal was made on a node that the remover had excluded.
@@ -119,7 +120,8 @@ public:
     deployment(const net::sim::run_options& run, const net::sim::plan& plan)
         : random_(run.seed, "all features"), size_(random_.below(5) == 0 ? 5 : 3),
           agrees_on_members_(random_.below(2) == 0), has_memory_limit_(random_.below(4) == 0),
-          ledger_(run.seed, 2), world_(run.seed, plan, run.journal) {
+          has_small_segments_(run.seed % 100 != 0), ledger_(run.seed, 2),
+          world_(run.seed, plan, run.journal) {
         for (std::uint64_t id = 1; id <= size_; ++id) {
             host& added = hosts_.emplace_back(host{id});
             added.machine = &world_.add_node([this, &added](net::sim::node&) { return serve(added); });
@@ -186,10 +188,13 @@ private:
 
     [[nodiscard]] net::task<> serve(host& own) {
         net::loop& here = own.machine->here();
-        const replication::node_options options = options_of(own);
+        replication::node_options options = options_of(own);
         replication::raft::service_options raft_options;
         raft_options.directory = "/raft" + std::to_string(own.volume);
         raft_options.bootstrap_expect = 3;
+        if (has_small_segments_) {
+            options.durability.journal.segment_bytes = raft_options.log.journal.segment_bytes = 128UL * 1024;
+        }
         co_await mount(options.directory);
         co_await mount(raft_options.directory);
         register_file registers(10, [this](replication::raft::log_index index, std::uint64_t hash) {
@@ -421,6 +426,7 @@ private:
     const std::uint64_t size_;
     const bool agrees_on_members_;
     const bool has_memory_limit_;
+    const bool has_small_segments_;
     ledger ledger_;
     std::deque<host> hosts_;
     std::map<std::string, session> sessions_;
