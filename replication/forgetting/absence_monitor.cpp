@@ -96,10 +96,10 @@ void absence_monitor::judge(net::monotonic_time now, protocol_output& out) {
 
     const bool has_waited = now - std::ranges::min(std::views::values(absent_)) >= options.absence_min;
     const bool may_exclude = options.on_absence == absence_policy::exclude;
+    const bool is_majority = context_.delta.reports().members().is_majority_without(absent());
     // A provisional time may be ahead, and make live objects look expired.
     if (!may_exclude || context_.objects.is_time_provisional() ||
-        !((is_exceeded && has_waited) || is_short_of_memory()) ||
-        !context_.delta.reports().members().is_majority_without(absent())) {
+        !((is_exceeded && has_waited) || is_short_of_memory()) || !is_majority) {
         request_ = 0;
     } else if (request_ == 0) {
         request_ = context_.barrier.ask();
@@ -107,7 +107,7 @@ void absence_monitor::judge(net::monotonic_time now, protocol_output& out) {
 
     // A program that measures its memory may use all of it, and refuses writes by itself.
     const bool is_limited_by_program = memory_gauge_ && context_.memory_max != 0;
-    const bool is_stuck = request_ == 0 && net::later(exceeded_since_, options.absence_min) <= now;
+    const bool is_stuck = !is_majority && net::later(exceeded_since_, options.absence_min) <= now;
     if (is_exceeded && has_waited && (!may_exclude || (is_stuck && !is_limited_by_program))) {
         refuse_writes(out);
     } else if (std::exchange(is_refusing_, false)) {

@@ -5,6 +5,8 @@
 
 #include <algorithm>
 #include <cstddef>
+#include <map>
+#include <string>
 
 namespace phoenix::replication {
 
@@ -21,12 +23,38 @@ constexpr std::size_t corrections_per_turn = 512;
 
 } // namespace
 
+struct provisional_deadlines::table {
+    struct by_name {
+        using is_transparent = void;
+
+        bool operator()(name_view one, name_view other) const noexcept { return one < other; }
+    };
+
+    using entry_map = std::map<std::pair<std::uint64_t, std::string>, entry, by_name>;
+
+    entry_map entries;
+    /// During a correction, all entries before this one include all steps.
+    entry_map::iterator next;
+};
+
+provisional_deadlines::provisional_deadlines(object_store& objects) noexcept : objects_(objects) {}
+
+provisional_deadlines::~provisional_deadlines() = default;
+
+provisional_deadlines::entry* provisional_deadlines::find(const stored_object& object) const noexcept {
+    if (table_ == nullptr) {
+        return nullptr;
+    }
+    const auto found = table_->entries.find(name_view(object.type().id(), object.key()));
+    return found != table_->entries.end() ? &found->second : nullptr;
+}
+
 void provisional_deadlines::check_start_anew(const stored_object& object, std::uint64_t deadline) const {
     if (!is_time_provisional() || object.is_removed() || deadline > objects_.wall_time()) {
         return;
     }
-    const auto found = entries_.find(name_view(object.type().id(), object.key()));
-    if (found == entries_.end() || found->second.deadline != deadline || found->second.steps != steps_) {
+    const entry* const found = find(object);
+    if (found == nullptr || found->deadline != deadline || found->steps != steps_) {
         throw_error(errc::provisional_time, "changing an object that seems to have expired: too few members "
                                             "have confirmed the time of node " +
                                                 std::to_string(objects_.self().node) +
@@ -37,24 +65,29 @@ void provisional_deadlines::check_start_anew(const stored_object& object, std::u
 
 void provisional_deadlines::record(const stored_object& object, std::uint64_t deadline,
                                    deadline_access access) {
-    const name_view name(object.type().id(), object.key());
-    if (const auto found = entries_.find(name); found != entries_.end()) {
-        found->second = {deadline, steps_, access};
+    if (entry* const found = find(object)) {
+        *found = {deadline, steps_, access};
     } else if (deadline != none && trust_ != time_trust::confirmed) {
-        entries_.emplace(entry_map::key_type(name), entry{deadline, steps_, access});
+        if (table_ == nullptr) {
+            table_ = std::make_unique<table>();
+        }
+        table_->entries.emplace(table::entry_map::key_type(object.type().id(), object.key()),
+                                entry{deadline, steps_, access});
     }
 }
 
 void provisional_deadlines::changed_elsewhere(const stored_object& object) noexcept {
-    if (const auto found = entries_.find(name_view(object.type().id(), object.key()));
-        found != entries_.end()) {
-        found->second.is_contested = true;
+    if (entry* const found = find(object)) {
+        found->is_contested = true;
     }
 }
 
 void provisional_deadlines::time_stepped(std::chrono::microseconds amount) noexcept {
     steps_ += amount;
-    next_ = entries_.begin();
+    if (table_ != nullptr) {
+        table_->next = table_->entries.begin();
+        is_correcting_ = !table_->entries.empty();
+    }
 }
 
 bool provisional_deadlines::try_correct(name_view name, entry& recorded) {
@@ -86,15 +119,17 @@ bool provisional_deadlines::try_correct(name_view name, entry& recorded) {
 
 bool provisional_deadlines::correct() {
     for (std::size_t left = corrections_per_turn; left > 0; --left) {
-        if (next_ != entries_.end()) {
-            if (!try_correct(next_->first, next_->second)) {
+        if (is_correcting_) {
+            if (!try_correct(table_->next->first, table_->next->second)) {
                 return false;
             }
-            ++next_;
-        } else if (trust_ == time_trust::confirmed && !entries_.empty()) {
-            entries_.erase(entries_.begin());
-        } else {
+            is_correcting_ = ++table_->next != table_->entries.end();
+        } else if (trust_ != time_trust::confirmed || table_ == nullptr) {
             return false;
+        } else if (table_->entries.size() > 1) {
+            table_->entries.erase(table_->entries.begin());
+        } else {
+            table_.reset();
         }
     }
     return true;

@@ -15,8 +15,7 @@
 #include <chrono>
 #include <cstdint>
 #include <limits>
-#include <map>
-#include <string>
+#include <memory>
 #include <string_view>
 #include <utility>
 
@@ -40,17 +39,20 @@ class provisional_deadlines {
 public:
     static constexpr std::uint64_t none = std::numeric_limits<std::uint64_t>::max();
 
-    explicit provisional_deadlines(object_store& objects) noexcept : objects_(objects) {}
+    explicit provisional_deadlines(object_store& objects) noexcept;
+    provisional_deadlines(const provisional_deadlines&) = delete;
+    provisional_deadlines& operator=(const provisional_deadlines&) = delete;
+    ~provisional_deadlines();
 
     void set_trust(time_trust trust) noexcept { trust_ = trust; }
 
     [[nodiscard]] bool is_time_provisional() const noexcept {
-        return trust_ == time_trust::provisional || next_ != entries_.end();
+        return trust_ == time_trust::provisional || is_correcting_;
     }
 
     /// False if record() and changed_elsewhere() need not be called.
     [[nodiscard]] bool is_recording() const noexcept {
-        return trust_ != time_trust::confirmed || !entries_.empty();
+        return trust_ != time_trust::confirmed || table_ != nullptr;
     }
 
     /// Throws errc::provisional_time if the object has content, and only a provisional time says that its deadline has
@@ -81,13 +83,9 @@ private:
     /// A type id and a key.
     using name_view = std::pair<std::uint64_t, std::string_view>;
 
-    struct by_name {
-        using is_transparent = void;
+    struct table;
 
-        bool operator()(name_view one, name_view other) const noexcept { return one < other; }
-    };
-
-    using entry_map = std::map<std::pair<std::uint64_t, std::string>, entry, by_name>;
+    [[nodiscard]] entry* find(const stored_object& object) const noexcept;
 
     /// Returns false if the object cannot be changed now.
     [[nodiscard]] bool try_correct(name_view name, entry& recorded);
@@ -96,9 +94,10 @@ private:
     time_trust trust_ = time_trust::confirmed;
     /// The sum of all steps of the time.
     std::chrono::microseconds steps_{0};
-    entry_map entries_;
-    /// All entries before this one include all steps.
-    entry_map::iterator next_ = entries_.end();
+    /// Null while nothing is recorded.
+    std::unique_ptr<table> table_;
+    /// True while some entries may lack a step.
+    bool is_correcting_ = false;
 };
 
 } // namespace phoenix::replication

@@ -271,6 +271,8 @@ private:
             auto page = peer.open<session_set>("page:" + std::to_string(own.pages_due));
             page.edit([](auto set) { set.add(std::string(100'000, 'x')); });
             page.expire_after(1s);
+            // The whole burst would exceed the backlog of the journal.
+            co_await peer.until_durable();
         }
         own.machine->note(ledger_.write(peer));
         // Either creates a session, or renews one of the latest.
