@@ -84,6 +84,8 @@ void delta_machine::link_down(net::monotonic_time now, link_id link) noexcept {
     if (const auto found = links_.find(link); found != links_.end()) {
         incoming_.link_down(now, found->second.peer);
         found->second.transfer.interrupt();
+        // The peer may reach the majority before this node does.
+        context_.unsent.split_after(found->second.peer.has);
         links_.erase(found);
         std::erase_if(out_.frames, [&](const protocol_output::outgoing& each) { return each.link == link; });
     }

@@ -115,6 +115,14 @@ void outgoing_transfer::begin_deltas(std::uint64_t id, const delta_interval* int
         deltas_ = interval->deltas;
         brings_.advance(interval->origin, interval->last);
         objects_due_ = net::no_deadline;
+        if (to_.has.at(interval->origin) >= interval->first) {
+            ++with_.counters.stale_handovers;
+            with_.out.log(net::log_level::warning, "transfer_stale",
+                          "this node hands over joined deltas, of which node " +
+                              std::to_string(to_.peer.node) +
+                              " already has a part: data that was removed from this part may return",
+                          {{"peer", to_.peer.node}});
+        }
     } else {
         deltas_ = std::make_shared<object_store>(with_.objects.types(), with_.objects.self());
     }

@@ -103,6 +103,7 @@ void recovery::restore(const record& found) {
     } else if (found.kind == held_record) {
         delta_.unsent().restore_held(
             from_wire(codec::decode<codec::behind>(frames.front(), any_limits()).has));
+        delta_.unsent().trim();
     } else if (found.kind == members_record) {
         restore_members(codec::decode<codec::members>(frames.front(), any_limits()).rows);
     }

@@ -124,11 +124,11 @@ void absence_monitor::count_answers(net::monotonic_time now, protocol_output& ou
     if (!context_.delta.reports().members().is_majority_without(*unreachable)) {
         return;
     }
+    const bool is_urgent = is_short_of_memory() && memory_gauge_() > context_.memory_max / 8 * 7;
     for (const std::uint64_t node : *unreachable) {
         // A member that has only just gone may merely be restarting.
         const auto found = absent_.find(node);
-        if (found == absent_.end() ||
-            (now - found->second < context_.options.absence_min && !is_short_of_memory())) {
+        if (found == absent_.end() || (now - found->second < context_.options.absence_min && !is_urgent)) {
             continue;
         }
         out.log(net::log_level::info, "excluding_member",

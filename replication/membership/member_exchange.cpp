@@ -16,7 +16,7 @@ namespace {
 
 /// Maximum size of a frame with several rows, in words of eight bytes.
 constexpr std::size_t page_words = 64;
-/// One row raises a node's `listing` by about this much at most, so that no mistake can exhaust the counter.
+/// One row raises a node's `listing` or `exclusion` by about this much at most, so that no mistake can exhaust them.
 constexpr std::uint64_t listing_step_max = 1U << 16U;
 
 [[nodiscard]] std::size_t size_of(const codec::member& row) noexcept {
@@ -155,6 +155,10 @@ void member_exchange::discount(link_state& from, codec::member& row) const {
     } else if (row.listing >= listing_step_max && row.listing < listing && members_.number() == 0) {
         // The peer has limited its step, and needs the row again.
         from.changes_sent = 0;
+    }
+    const std::uint32_t exclusion = known != members_.rows().end() ? known->second.exclusion : 0;
+    if (row.exclusion > exclusion + listing_step_max) {
+        row.exclusion = static_cast<std::uint32_t>(exclusion / 2 * 2 + listing_step_max + row.exclusion % 2);
     }
     const auto is_described = [&](const auto& each) {
         return each.second.node == row.node && each.second.incarnation == row.incarnation;
