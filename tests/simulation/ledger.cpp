@@ -3,11 +3,13 @@
 #include <phoenix/crdt/expiring.hpp>
 #include <phoenix/crdt/folding_counter.hpp>
 #include <phoenix/crdt/or_set.hpp>
+#include <phoenix/replication/core/error.hpp>
 
 #include <algorithm>
 #include <array>
 #include <chrono>
 #include <cstdlib>
+#include <system_error>
 
 #include <resp/redis_value.hpp>
 
@@ -138,7 +140,14 @@ std::string ledger::write(replication::node& on) {
     const bool adds = choice < 14;
     const bool removes = (adds && what == kind::string) || (!adds && choice < 18);
     if (adds) {
-        add(on, key, what, record.units.size());
+        try {
+            add(on, key, what, record.units.size());
+        } catch (const std::system_error& e) {
+            if (e.code() != replication::errc::provisional_time) {
+                throw;
+            }
+            return "cannot start " + key + " anew, since the time is provisional";
+        }
     } else if (removes) {
         remove(on, key, what);
     } else {
