@@ -192,6 +192,9 @@ void persistence::tick() {
     if (is_damaged_ && !has_gap_ && !is_writing_snapshot() && is_healed()) {
         has_gap_ = true; // the next snapshot replaces the damaged data
     }
+    if (is_interrupted_ && (journal_->is_full() || (is_open() && !has_all_durable()))) {
+        fail_if_interrupted();
+    }
     if (needs_snapshot()) {
         snapshot_due_.set();
     }
@@ -233,11 +236,11 @@ bool persistence::accepts_changes() const noexcept {
 }
 
 net::task<> persistence::until_durable() {
-    if (is_interrupted_ || is_closed_) {
+    if (has_failed_ || is_closed_) {
         throw_error(errc::not_durable, is_closed_ ? "the node has ended"
                                                   : "the disk with " + directory_ + " is full or has failed");
     }
-    if (journal_ && objects_.pending() == 0 && !delta_.has_withheld_changes() &&
+    if (journal_ && !is_interrupted_ && objects_.pending() == 0 && !delta_.has_withheld_changes() &&
         journal_->durable() == journal_->last()) {
         co_return;
     }
@@ -264,13 +267,15 @@ void persistence::journal_progressed() {
         has_gap_ = is_interrupted_ = !PHOENIX_PLANTED(journal_gap_ignored);
         present_ = {durable_.entries(), {}};
         next_.reset();
-        fail_groups();
+        if (std::exchange(overflows_seen_, journal_->overflows()) == journal_->overflows()) {
+            fail_if_interrupted();
+        }
     }
     std::deque<journaled_batch>& waiting = present_.waiting;
     for (; !waiting.empty() && waiting.front().record <= journal_->durable(); waiting.pop_front()) {
         durable_.advance(waiting.front().origin, waiting.front().last);
     }
-    while (!groups_.empty() && groups_.front()->record <= journal_->durable()) {
+    while (!is_interrupted_ && !groups_.empty() && groups_.front()->record <= journal_->durable()) {
         groups_.front()->done.set();
         groups_.pop_front();
     }
@@ -285,6 +290,13 @@ void persistence::fail_groups() {
     for (const auto& each : std::exchange(groups_, {})) {
         each->has_failed = true;
         each->done.set();
+    }
+}
+
+void persistence::fail_if_interrupted() {
+    if (is_interrupted_) {
+        has_failed_ = true;
+        fail_groups();
     }
 }
 
@@ -305,6 +317,9 @@ net::task<> persistence::finish() {
             append_clock();
         }
         const net::nanoseconds finish_max = journal_->is_full() ? finish_if_full : finish_usual;
+        if (is_interrupted_ && !has_failed_) {
+            co_await net::with_deadline(until_durable(), finish_max);
+        }
         co_await net::with_deadline(journal_->finish(), finish_max);
     } catch (const std::system_error& e) {
         if (net::is_canceled(e.code())) {

@@ -69,8 +69,8 @@ public:
     /// Must be called in each turn of the event loop, before the delta machine's tick().
     void tick();
 
-    /// Waits until all changes made here so far are durable. Throws errc::not_durable if the journal is interrupted
-    /// during the wait, or was interrupted since the last snapshot, or if changes are withheld from the batches.
+    /// Waits until all changes made here so far are durable. After an overflow of the journal, that takes a snapshot.
+    /// Throws errc::not_durable if a full or failed disk has interrupted the journal, or if changes are withheld.
     [[nodiscard]] net::task<> until_durable();
 
     /// Makes the batches joined so far durable as soon as possible, instead of within journal_options::sync_interval.
@@ -85,7 +85,7 @@ public:
 
     /// True if many changes are waiting for a slow disk. Writers should then await until_durable().
     [[nodiscard]] bool is_behind() const noexcept {
-        return journal_ && !is_interrupted_ && !journal_->is_full() && journal_->is_behind();
+        return journal_ && !has_failed_ && !journal_->is_full() && (is_interrupted_ || journal_->is_behind());
     }
 
     /// Makes all changes durable before the process ends. If that takes over a few seconds, logs an error and gives up.
@@ -166,6 +166,8 @@ private:
     void commit();
     void journal_progressed();
     void fail_groups();
+    /// Stops waiting for the snapshot that would end an interruption.
+    void fail_if_interrupted();
 
     /// False if the node has dropped its objects to load them again, and still lacks batches that are on its disk.
     [[nodiscard]] bool has_all_durable() const noexcept { return durable_.entries().leq(delta_.joined()); }
@@ -202,11 +204,14 @@ private:
     bool has_gap_ = false;
     /// True from an interruption until the next snapshot: the journal may lack even this node's own changes.
     bool is_interrupted_ = false;
+    /// True if the journal is interrupted, and the disk is not merely slow. Nobody waits for the next snapshot then.
+    bool has_failed_ = false;
     bool is_closed_ = false;
     bool is_damaged_ = false;
     /// Batches that were made before recover() finished.
     std::vector<early_batch> early_;
     std::uint64_t interruptions_seen_ = 0;
+    std::uint64_t overflows_seen_ = 0;
     std::uint64_t transfers_seen_ = 0;
     std::uint64_t members_seen_ = 0;
     /// The batches in the journal after its last `held_record`, and their size.

@@ -48,6 +48,7 @@ net::task<> persistence::write_snapshots() {
     net::nanoseconds pause = snapshot_pause_min;
     for (;;) {
         co_await snapshot_due_.wait();
+        const std::uint64_t overflows = journal_->overflows();
         std::string failure;
         try {
             co_await write_snapshot();
@@ -66,6 +67,9 @@ net::task<> persistence::write_snapshots() {
             loop_.log(net::log_level::error, disk_component, "snapshot_failed",
                       "no snapshot was written: " + failure,
                       {{"directory", directory_}, {"reason", failure}});
+            if (overflows == journal_->overflows()) {
+                fail_if_interrupted();
+            }
             co_await net::sleep_for(pause);
             pause = std::min(2 * pause, snapshot_pause_max);
         }
@@ -108,7 +112,7 @@ net::task<> persistence::write_snapshot() {
             durable_.advance(origin, number);
         }
         present_ = *std::exchange(next_, std::nullopt);
-        is_interrupted_ = false;
+        is_interrupted_ = has_failed_ = false;
         has_gap_ = delta_.counters().transfers_joined != transfers;
     }
     if (heals) {

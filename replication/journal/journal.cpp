@@ -71,6 +71,7 @@ std::uint64_t journal::append(record_kind kind, std::unique_ptr<large_payload> p
 
 void journal::limit_backlog(std::size_t bytes) {
     if (queued_bytes_ > 0 && queued_bytes_ + bytes > options_.backlog_bytes_max + repeated_bytes_) {
+        overflows_ += is_full() ? 0 : 1;
         interrupt("more than " + std::to_string(options_.backlog_bytes_max) + " bytes wait to be written");
     }
 }

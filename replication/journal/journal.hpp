@@ -71,6 +71,9 @@ public:
 
     [[nodiscard]] std::uint64_t interruptions() const noexcept { return interruptions_; }
 
+    /// The number of interruptions whose only cause was a backlog that the disk did not write fast enough.
+    [[nodiscard]] std::uint64_t overflows() const noexcept { return overflows_; }
+
     /// Makes all records durable as soon as possible.
     void commit() noexcept;
 
@@ -162,6 +165,7 @@ private:
     /// The number of the last record of kind `all_durable`.
     std::uint64_t marked_ = 0;
     std::uint64_t interruptions_ = 0;
+    std::uint64_t overflows_ = 0;
     /// The number of the last record that must become durable without delay.
     std::uint64_t wanted_ = 0;
     std::uint32_t generation_;

@@ -59,7 +59,8 @@ struct segment_file {
 [[nodiscard]] std::optional<segment_begin> find_damaged_begin(std::span<const std::byte> content,
                                                               std::uint64_t from, journal_series series) {
     std::optional<segment_begin> guess;
-    for (std::size_t at = 0; at + record_header_bytes <= content.size(); at += 8) {
+    const std::size_t end = end_of_records(content);
+    for (std::size_t at = 0; at < end; at += 8) {
         const std::optional<record> each = read_record(content, at);
         if (!each || each->kind == record_kind::segment_begin || each->number < from ||
             is_foreign(each->generation, series)) {
@@ -85,7 +86,8 @@ struct segment_file {
     if (!has_begin(content)) {
         return false;
     }
-    for (std::size_t at = 0; at + record_header_bytes <= content.size(); at += 8) {
+    const std::size_t end = end_of_records(content);
+    for (std::size_t at = 0; at < end; at += 8) {
         const std::optional<record> each = read_record(content, at);
         if (each && !is_foreign(each->generation, series)) {
             return false;

@@ -41,6 +41,16 @@ void append_segment_begin(std::vector<std::byte>& to, const segment_begin& begin
     append_record(to, {record_kind::segment_begin, begin.first, 0, begin.generation}, pieces);
 }
 
+std::size_t end_of_records(std::span<const std::byte> segment) noexcept {
+    static constexpr std::array<std::byte, 4096> unused{};
+    std::size_t end = segment.size();
+    while (end >= unused.size() &&
+           std::memcmp(&segment[end - unused.size()], unused.data(), unused.size()) == 0) {
+        end -= unused.size();
+    }
+    return end;
+}
+
 bool has_begin(std::span<const std::byte> segment) noexcept {
     if (segment.size() < segment_begin_bytes) {
         return false;
@@ -106,7 +116,8 @@ std::optional<record> segment_walk::read(std::size_t at) const noexcept {
 }
 
 std::optional<segment_walk::found_record> segment_walk::find_later() const noexcept {
-    for (std::size_t at = at_; at + record_header_bytes <= segment_.size(); at += alignment) {
+    const std::size_t end = end_of_records(segment_);
+    for (std::size_t at = at_; at < end; at += alignment) {
         const std::optional<record> found = read(at);
         if (found && found->number > expected_ && found->number < limit_) {
             return found_record{*found, at};
@@ -119,7 +130,8 @@ bool segment_walk::was_durable() const noexcept {
     if (expected_ <= durable_) {
         return true;
     }
-    for (std::size_t at = at_; at + record_header_bytes <= segment_.size(); at += alignment) {
+    const std::size_t end = end_of_records(segment_);
+    for (std::size_t at = at_; at < end; at += alignment) {
         const std::optional<record> found = read(at);
         if (found && found->number > expected_ && found->durable >= expected_) {
             return true;

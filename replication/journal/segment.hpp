@@ -113,4 +113,7 @@ private:
     std::vector<record_range> damaged_;
 };
 
+/// Returns an offset from which the segment contains only zeros, so that no record begins there.
+[[nodiscard]] std::size_t end_of_records(std::span<const std::byte> segment) noexcept;
+
 } // namespace phoenix::replication

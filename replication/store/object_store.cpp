@@ -269,8 +269,9 @@ void object_store::check_change(const object_type& type, std::string_view key) c
         throw_error(errc::members_absent, "changing an object: " + absence_error_);
     }
     if (is_disk_full_ && type.kept() != durability::memory) {
-        throw_error(errc::storage_full, "changing an object: the disk of " + node +
-                                            " is full or has failed, so the change could be lost");
+        throw_error(errc::storage_full,
+                    "changing an object: the disk of " + node +
+                        " is full or has failed, or is far behind, so the change could be lost");
     }
     if (const std::uint64_t unknown_to = versions_.unknown_to(type)) {
         throw_error(errc::unsupported_type,

@@ -42,6 +42,11 @@ void count(const sim_peer& peer, std::uint64_t amount = 1) {
     return peer.is_running() && !peer->is_loading();
 }
 
+[[nodiscard]] net::task<> confirm(node& writer, std::uint64_t& confirmed) {
+    co_await writer.until_durable();
+    ++confirmed;
+}
+
 } // namespace
 
 BOOST_AUTO_TEST_CASE(a_lone_node_keeps_its_objects_through_a_loss_of_power) {
@@ -200,6 +205,41 @@ BOOST_AUTO_TEST_CASE(a_slow_disk_is_noticed_before_changes_are_refused) {
     }
     BOOST_TEST(one->status().durability->interruptions == 0U);
     BOOST_TEST(one->status().durability->accepts_changes);
+}
+
+BOOST_AUTO_TEST_CASE(a_burst_from_a_peer_delays_durable_writes_but_does_not_fail_them) {
+    sim_lab here;
+    node_options options = durable(1);
+    options.durability.journal.backlog_bytes_max = 65'536;
+    const sim_peer& one = here.add(options);
+    const sim_peer& two = here.add(sim_lab::options(2, {"10.0.0.1:7000"}));
+    BOOST_TEST_REQUIRE(here.all.run_until([&] { return is_open(one) && is_open(two); }, 10s));
+    net::sim::disk_plan slow;
+    slow.operation = 500ms;
+    here.all.change_disk(one.machine(), slow);
+
+    std::uint64_t written = 0;
+    std::uint64_t confirmed = 0;
+    for (int round = 0; round < 20; ++round) {
+        if (one->status().durability->accepts_changes) {
+            count(one);
+            ++written;
+        }
+        one.machine().here().spawn(confirm(*one, confirmed));
+        two->objects().edit<crdt::or_set<std::string>>(std::to_string(round),
+                                                       [](auto set) { set.add(std::string(10'000, 'x')); });
+        here.all.run_for(10ms);
+    }
+    BOOST_TEST(one->status().durability->interruptions > 0U);
+    here.all.kill(two.machine());
+    BOOST_TEST_REQUIRE(here.all.run_until([&] { return confirmed == 20; }, 600s));
+
+    here.all.lose_power(one.machine());
+    here.all.change_disk(one.machine(), {});
+    here.all.run_for(1s);
+    here.all.start(one.machine());
+    BOOST_TEST_REQUIRE(here.all.run_until([&] { return is_open(one); }, 60s));
+    BOOST_TEST(counted(one) == written);
 }
 
 BOOST_AUTO_TEST_CASE(a_node_with_damaged_data_opens_only_if_a_peer_can_replace_the_data) {
