@@ -1,8 +1,7 @@
 // Three or five nodes use disks, expiry, Raft and TLS at once, with default options; half of the clusters also agree on
 // their members. Nodes start alone, are away for long, lose power together, or get an empty volume. All steady clocks
 // drift, and one machine's wall clock is wrong by up to an hour. A quarter of the clusters have a memory limit, so that
-// a few megabytes of expired data lead to an exclusion. Only every hundredth seed has journal segments of the default
-// size, since filling these with zeros takes most of its time.
+// a few megabytes of expired data lead to an exclusion.
 //
 // The oracle knows each acknowledged write, and each deadline in the world's true time. No session may be removed before
 // its last acknowledged deadline, unless that renewal was made on a node that the remover had excluded.
@@ -16,11 +15,11 @@
 #include <phoenix/replication/member_service.hpp>
 #include <phoenix/replication/raft/group/raft_service.hpp>
 
-#include "../net/test_authority.hpp"
 #include "cluster_run.hpp"
 #include "ledger.hpp"
 #include "register_file.hpp"
 #include "scenarios.hpp"
+#include "seeded_tls.hpp"
 
 #include <algorithm>
 #include <deque>
@@ -41,31 +40,6 @@ using session_set = crdt::expiring<crdt::or_set<std::string>>;
 constexpr std::string_view session_prefix = "session:";
 /// Clocks count as equal within 2 s, and they drift.
 constexpr net::nanoseconds tolerance = 3s;
-
-[[nodiscard]] const net::tls_credentials& credentials_of(std::uint64_t id) {
-    // Simulated clocks start at about this time.
-    static const net::testing::test_authority root("root", net::wall_time(1'600'000'000s) - 500h);
-    static const std::vector<net::tls_credentials> all = [] {
-        std::vector<net::tls_credentials> issued;
-        for (std::uint64_t each = 1; each <= 5; ++each) {
-            issued.push_back(root.credentials_for(
-                {.names = "URI:" + replication::certified_name("all", each), .until = 1000h}));
-        }
-        return issued;
-    }();
-    return all[id - 1];
-}
-
-[[nodiscard]] net::task<> mount(std::string path) {
-    try {
-        co_await net::create_directory(std::move(path));
-    } catch (const std::system_error& e) {
-        if (e.code() != std::errc::file_exists) {
-            throw;
-        }
-    }
-    co_await net::sync_directory("/");
-}
 
 struct session {
     struct renewal {
@@ -120,8 +94,7 @@ public:
     deployment(const net::sim::run_options& run, const net::sim::plan& plan)
         : random_(run.seed, "all features"), size_(random_.below(5) == 0 ? 5 : 3),
           agrees_on_members_(random_.below(2) == 0), has_memory_limit_(random_.below(4) == 0),
-          has_small_segments_(run.seed % 100 != 0), ledger_(run.seed, 2),
-          world_(run.seed, plan, run.journal) {
+          ledger_(run.seed, 2), world_(run.seed, plan, run.journal) {
         for (std::uint64_t id = 1; id <= size_; ++id) {
             host& added = hosts_.emplace_back(host{id});
             added.machine = &world_.add_node([this, &added](net::sim::node&) { return serve(added); });
@@ -172,7 +145,7 @@ private:
     [[nodiscard]] replication::node_options options_of(const host& own) const {
         replication::node_options options;
         options.id = own.id;
-        options.cluster = "all";
+        options.cluster = "simulated";
         options.listen = net::endpoint::any_v4(7000);
         for (const host& each : hosts_) {
             if (each.id != own.id) {
@@ -180,7 +153,7 @@ private:
             }
         }
         options.security.tls = replication::tls_mode::required;
-        options.security.credentials = credentials_of(own.id);
+        options.security.credentials = seeded_tls::credentials_of(own.id);
         options.directory = "/data" + std::to_string(own.volume);
         options.memory_max = has_memory_limit_ ? 16UL << 20 : 0;
         return options;
@@ -192,11 +165,8 @@ private:
         replication::raft::service_options raft_options;
         raft_options.directory = "/raft" + std::to_string(own.volume);
         raft_options.bootstrap_expect = 3;
-        if (has_small_segments_) {
-            options.durability.journal.segment_bytes = raft_options.log.journal.segment_bytes = 128UL * 1024;
-        }
-        co_await mount(options.directory);
-        co_await mount(raft_options.directory);
+        co_await ensure_directory(options.directory);
+        co_await ensure_directory(raft_options.directory);
         register_file registers(10, [this](replication::raft::log_index index, std::uint64_t hash) {
             if (histories_.try_emplace(index.value, hash).first->second != hash) {
                 fail("two nodes have applied different commands up to index " + std::to_string(index.value));
@@ -271,8 +241,9 @@ private:
             auto page = peer.open<session_set>("page:" + std::to_string(own.pages_due));
             page.edit([](auto set) { set.add(std::string(100'000, 'x')); });
             page.expire_after(1s);
-            // The whole burst would exceed the backlog of the journal.
-            co_await peer.until_durable();
+            if (random_.below(16) == 0) {
+                co_await peer.until_durable();
+            }
         }
         own.machine->note(ledger_.write(peer));
         // Either creates a session, or renews one of the latest.
@@ -428,7 +399,6 @@ private:
     const std::uint64_t size_;
     const bool agrees_on_members_;
     const bool has_memory_limit_;
-    const bool has_small_segments_;
     ledger ledger_;
     std::deque<host> hosts_;
     std::map<std::string, session> sessions_;
@@ -455,6 +425,7 @@ net::sim::outcome run_all_features(const net::sim::run_options& how) {
     plan.faults.clock_jumps = {};
     plan.faults.clock_skew = std::chrono::milliseconds(300);
     plan.faults.clock_drift = 500;
+    const seeded_tls repeatable(how.seed);
     return all_features::deployment(how, how.adjusted(plan)).run();
 }
 

@@ -21,6 +21,9 @@ struct cluster_course {
     std::function<std::string(const cluster&)> judge = {};
 };
 
+/// Creates a directory in "/" durably, unless it exists.
+[[nodiscard]] net::task<> ensure_directory(std::string path);
+
 /// Draws a plan without crashes and with short faults, so that nodes can start and stop in time.
 [[nodiscard]] net::sim::plan draw_orderly_plan(std::uint64_t seed);
 

@@ -19,6 +19,7 @@
 #include <phoenix/replication/node_status.hpp>
 #include <phoenix/replication/raft/group/raft_service.hpp>
 
+#include "cluster_run.hpp"
 #include "ledger.hpp"
 #include "members_judge.hpp"
 #include "scenarios.hpp"
@@ -110,17 +111,6 @@ struct member_process {
     /// The nodes that this process must remove.
     std::map<std::uint64_t, departure> removals;
 };
-
-[[nodiscard]] net::task<> ensure_directory(std::string path) {
-    try {
-        co_await net::create_directory(std::move(path));
-    } catch (const std::system_error& e) {
-        if (e.code() != std::errc::file_exists) {
-            throw;
-        }
-    }
-    co_await net::sync_directory("/");
-}
 
 [[nodiscard]] std::map<std::string, std::vector<std::byte>> live_contents(const replication::node& peer) {
     std::map<std::string, std::vector<std::byte>> all;

@@ -1,15 +1,13 @@
 // The scenarios `relay` and `relay_tls`: clients write while a relay between the nodes tampers with all links.
-#include "../net/test_authority.hpp"
 #include "cluster_run.hpp"
 #include "hostile_relay.hpp"
 #include "scenarios.hpp"
+#include "seeded_tls.hpp"
 
 #include <algorithm>
 #include <optional>
 #include <string>
 #include <vector>
-
-#include <openssl/rand.h>
 
 namespace phoenix::simulation {
 
@@ -18,60 +16,6 @@ namespace {
 using namespace std::chrono_literals;
 
 constexpr std::size_t certified_nodes_max = 3;
-
-/// While this object exists, OpenSSL's random numbers come from a seed. The effect of an attack can depend on encrypted
-/// bytes, so a seed would not repeat otherwise.
-class seeded_openssl {
-public:
-    explicit seeded_openssl(std::uint64_t seed) {
-        static const RAND_METHOD method{nullptr, &fill, nullptr, nullptr, &fill, [] {
-                                            return 1;
-                                        }};
-        source() = net::sim::random_source(seed, "OpenSSL");
-        use(&method);
-    }
-
-    seeded_openssl(const seeded_openssl&) = delete;
-    seeded_openssl& operator=(const seeded_openssl&) = delete;
-
-    ~seeded_openssl() { use(nullptr); }
-
-private:
-    static net::sim::random_source& source() {
-        static net::sim::random_source only(0);
-        return only;
-    }
-
-    static int fill(unsigned char* out, int size) {
-        std::generate_n(out, size, [] { return static_cast<unsigned char>(source().next()); });
-        return 1;
-    }
-
-    static void use(const RAND_METHOD* method) {
-        // The replacement of this function can be called only before OpenSSL's first random number.
-#pragma GCC diagnostic push
-#pragma GCC diagnostic ignored "-Wdeprecated-declarations"
-        RAND_set_rand_method(method);
-#pragma GCC diagnostic pop
-    }
-};
-
-/// The credentials of node 1, 2 and so on, which are the same for all seeds.
-const std::vector<net::tls_credentials>& relayed_credentials() {
-    static const std::vector<net::tls_credentials> all = [] {
-        const seeded_openssl fixed(0);
-        // Simulated clocks start at about this time.
-        constexpr net::wall_time start{1'600'000'000s};
-        const net::testing::test_authority root("root", start - 500h);
-        std::vector<net::tls_credentials> made;
-        for (std::uint64_t id = 1; id <= certified_nodes_max; ++id) {
-            made.push_back(root.credentials_for(
-                {.names = "URI:" + replication::certified_name("simulated", id), .until = 1000h}));
-        }
-        return made;
-    }();
-    return all;
-}
 
 cluster_shape draw_relayed_shape(net::sim::random_source& random, bool uses_tls) {
     cluster_shape drawn = cluster_shape::drawn_from(random);
@@ -101,7 +45,7 @@ cluster_shape draw_relayed_shape(net::sim::random_source& random, bool uses_tls)
         how.security.frames = replication::frame_authentication::preferred;
         if (uses_tls) {
             how.security.tls = replication::tls_mode::required;
-            how.security.credentials = relayed_credentials()[how.id - 1];
+            how.security.credentials = seeded_tls::credentials_of(how.id);
         }
         if (!has_secret) {
             how.secret.clear();
@@ -148,8 +92,7 @@ net::sim::outcome run_relay(const net::sim::run_options& how) {
 }
 
 net::sim::outcome run_relay_tls(const net::sim::run_options& how) {
-    static_cast<void>(relayed_credentials());
-    const seeded_openssl repeatable(how.seed);
+    const seeded_tls repeatable(how.seed);
     return run_relayed(how, true);
 }
 

@@ -13,6 +13,7 @@
 #include <phoenix/replication/core/scope_exit.hpp>
 #include <phoenix/replication/raft/group/group.hpp>
 
+#include "cluster_run.hpp"
 #include "scenarios.hpp"
 #include "tiers_clients.hpp"
 
@@ -163,14 +164,7 @@ private:
         replication::node_options how = shape_.node;
         how.id = index + 1;
         how.directory = "/disk" + std::to_string(own.disks_lost);
-        try {
-            co_await net::create_directory(how.directory);
-        } catch (const std::system_error& e) {
-            if (e.code() != std::errc::file_exists) {
-                throw;
-            }
-        }
-        co_await net::sync_directory("/");
+        co_await ensure_directory(how.directory);
         try {
             replication::state_node self(on->here(), tiers_clients::schema(), how, shape_.state);
             own.running = &self;

@@ -1,6 +1,7 @@
 #include <phoenix/net/sim/detail/disk_file.hpp>
 
 #include <algorithm>
+#include <cstring>
 #include <iterator>
 #include <utility>
 
@@ -14,6 +15,11 @@ constexpr std::uint64_t page_bytes = 4'096;
 
 std::uint64_t sectors_of(std::uint64_t bytes) {
     return (bytes + sector_bytes - 1) / sector_bytes;
+}
+
+bool is_zero(std::span<const std::byte> data) {
+    return data.empty() ||
+           (data[0] == std::byte(0) && std::memcmp(data.data(), data.data() + 1, data.size() - 1) == 0);
 }
 
 /// Returns an index from `first` to `end - 1`.
@@ -80,16 +86,15 @@ disk_file::~disk_file() {
 }
 
 void disk_file::read(std::uint64_t offset, std::span<std::byte> out) const {
-    for_each_sector(offset, out.size(), [&](auto number, auto within, auto done, auto part) {
-        const auto found = sectors_.find(number);
-        const std::span<std::byte> into = out.subspan(done, part);
-        if (found == sectors_.end()) {
-            std::ranges::fill(into, std::byte(0));
-        } else {
-            std::copy_n(found->second.back().data.data() + within, part, into.data());
-        }
-        return true;
-    });
+    std::fill_n(out.data(), out.size(), std::byte(0));
+    const std::uint64_t end = offset + out.size();
+    for (auto each = sectors_.lower_bound(offset / sector_bytes);
+         each != sectors_.end() && each->first * sector_bytes < end; ++each) {
+        const std::uint64_t begins = each->first * sector_bytes;
+        const std::uint64_t from = std::max(begins, offset);
+        std::copy_n(each->second.back().data.data() + (from - begins),
+                    std::min(begins + sector_bytes, end) - from, out.data() + (from - offset));
+    }
 }
 
 disk_file::sector& disk_file::at(std::uint64_t number) {
@@ -125,6 +130,10 @@ void disk_file::add_size(known_size next) {
 }
 
 std::size_t disk_file::write(change_number change, std::uint64_t offset, std::span<const std::byte> data) {
+    // Journals fill many megabytes of reserved space with zeros, which changes neither the content nor the room.
+    if (is_untouched(offset, data.size()) && is_zero(data)) {
+        return data.size();
+    }
     std::size_t written = 0;
     for_each_sector(offset, data.size(), [&](auto number, auto within, auto done, auto part) {
         sector& versions = at(number);
@@ -171,6 +180,15 @@ void disk_file::resize(change_number change, std::uint64_t bytes) {
 bool disk_file::is_reserved(std::uint64_t number) const noexcept {
     return std::ranges::any_of(
         reserved_, [number](const range& each) { return each.first <= number && number < each.end; });
+}
+
+bool disk_file::is_untouched(std::uint64_t offset, std::uint64_t bytes) const noexcept {
+    const range wanted{offset / sector_bytes, sectors_of(offset + bytes)};
+    const auto next = sectors_.lower_bound(wanted.first);
+    return offset + bytes <= size() && (next == sectors_.end() || next->first >= wanted.end) &&
+           std::ranges::any_of(reserved_, [&](const range& each) {
+               return each.first <= wanted.first && wanted.end <= each.end;
+           });
 }
 
 std::uint64_t disk_file::count_room(std::span<const range> reserved) const {
@@ -355,6 +373,9 @@ void disk_file::lose_power(random_source& random, disk_statistics& counted) {
 }
 
 bool disk_file::flip_bit(std::uint64_t sector, std::uint64_t bit) {
+    if (is_untouched(sector * sector_bytes, sector_bytes)) {
+        at(sector).front().is_hole = false;
+    }
     const auto found = sectors_.find(sector);
     if (found == sectors_.end() || found->second.size() != 1 || found->second.front().is_hole) {
         return false;

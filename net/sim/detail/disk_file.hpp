@@ -120,6 +120,8 @@ private:
     void add_size(known_size next);
     void settle_size(change_number until);
     [[nodiscard]] bool is_reserved(std::uint64_t number) const noexcept;
+    /// True if the range is reserved and within the size, and has never held anything but zeros.
+    [[nodiscard]] bool is_untouched(std::uint64_t offset, std::uint64_t bytes) const noexcept;
     [[nodiscard]] std::vector<range> reserved_with(range wanted) const;
     /// Returns the number of sectors occupied by the current content and the ranges in `reserved`.
     [[nodiscard]] std::uint64_t count_room(std::span<const range> reserved) const;

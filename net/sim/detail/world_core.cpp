@@ -4,6 +4,7 @@
 #include <phoenix/net/sim/detail/sim_driver.hpp>
 
 #include <algorithm>
+#include <array>
 #include <bit>
 #include <cstring>
 #include <string>
@@ -303,6 +304,12 @@ bool world_core::silence_connection(node_number one, node_number other) {
 void world_core::trace(std::span<const std::byte> data) noexcept {
     // A weak hash is enough, since it only has to show differences.
     std::uint64_t sum = data.size();
+    static constexpr std::array<std::byte, 4096> empty_page{};
+    while (data.size() >= empty_page.size() &&
+           std::memcmp(data.data(), empty_page.data(), empty_page.size()) == 0) {
+        data = data.subspan(empty_page.size());
+        ++sum;
+    }
     std::uint64_t word = 0;
     for (; data.size() >= sizeof(word); data = data.subspan(sizeof(word))) {
         std::memcpy(&word, data.data(), sizeof(word));
