@@ -54,6 +54,19 @@ struct segment_file {
     co_return co_await read_file(from, bytes);
 }
 
+/// Reads a segment, but returns no bytes if it contains only zeros, as a new one does.
+[[nodiscard]] net::task<std::vector<std::byte>> read_unless_blank(const net::file& from,
+                                                                  std::uint64_t bytes) {
+    std::vector<std::byte> part(std::min<std::uint64_t>(bytes, 128UL * 1024));
+    for (std::uint64_t at = 0; at < bytes; at += part.size()) {
+        const std::size_t taken = co_await read_patiently(from, at, part);
+        if (end_of_records(std::span(part).first(taken)) != 0) {
+            co_return co_await read_file(from, bytes);
+        }
+    }
+    co_return std::vector<std::byte>();
+}
+
 /// Reconstructs the damaged first record of a segment from the later records. Returns nothing if the segment's records
 /// are older than `from` or were not written completely; such a segment is not needed.
 [[nodiscard]] std::optional<segment_begin> find_damaged_begin(std::span<const std::byte> content,
@@ -189,7 +202,7 @@ find_segments(std::string folder, std::uint64_t from, journal_series series, jou
         std::optional<segment_begin> begin = read_segment_begin(head);
         bool has_failed = false;
         if (!begin || is_foreign(begin->generation, series)) {
-            const std::vector<std::byte> whole = co_await read_file(opened, bytes);
+            const std::vector<std::byte> whole = co_await read_unless_blank(opened, bytes);
             begin = find_damaged_begin(whole, from, series);
             has_failed = !begin && is_unreadable(whole, series);
             if (has_failed) {
