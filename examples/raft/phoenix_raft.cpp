@@ -183,7 +183,8 @@ exit_code show_status(const survey& found) {
             problems.push_back(each.name() +
                                (each.is_listed(false)
                                     ? " has a copied data directory, and cannot vote until a leader admits it"
-                                    : " is not a member of the group"));
+                                    : " is not a member of the group; with --bootstrap-expect, GET raft:x "
+                                      "there gives the reason"));
         } else if (each.leader == "0") {
             problems.push_back(each.name() + " knows no leader");
         }

@@ -35,6 +35,11 @@ groups:
         expr: (phoenix_forgetting_waiting_seconds > 3600) * on (instance, job) group_left (peer) phoenix_forgetting_blocked{step="collect"}
         annotations:
           summary: "{{ $labels.instance }} cannot free deleted keys because of node {{ $labels.peer }}"
+      - alert: PhoenixTimeProvisional
+        expr: phoenix_cluster_time_provisional == 1
+        for: 2m
+        annotations:
+          summary: "{{ $labels.instance }} deletes no expired keys: start the missing peers, or set the clocks"
       - alert: PhoenixRaftEntriesLost
         expr: phoenix_raft_contradicted == 1
         annotations:

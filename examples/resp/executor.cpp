@@ -453,7 +453,8 @@ outcome executor::execute(client_state& client, std::span<const std::string_view
             refuse("OOM command not allowed when used memory > 'maxmemory'." +
                    (absent.empty() ? ""
                                    : " Expired and deleted keys cannot be freed in the absence of " +
-                                         replication::describe_nodes(absent) + "."));
+                                         replication::describe_nodes(absent) +
+                                         ". Bring absent peers back, or remove them from the member list."));
         }
     } catch (const command_error& refused) {
         return refuse_request(client, request, refused.what(), reply);

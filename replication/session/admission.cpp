@@ -60,12 +60,18 @@ using codec::admission_terms;
            (judge.is_dialer || applicant.has(admission_terms::is_established));
 }
 
+/// True if both nodes have types, but none in common.
+[[nodiscard]] bool is_other_program(const codec::welcome& judge, const codec::welcome& applicant) {
+    const std::vector<std::uint64_t>& types = applicant.type_ids;
+    return !judge.terms.written_types.empty() && !types.empty() &&
+           std::ranges::find_first_of(types, judge.type_ids) == types.end();
+}
+
 [[nodiscard]] std::string find_restriction(const admission_party& judge, const codec::welcome& applicant) {
     const admission_terms& terms = judge.welcome.terms;
     const std::vector<std::uint64_t>& types = applicant.type_ids;
-    if (!terms.written_types.empty() && !types.empty() &&
-        std::ranges::find_first_of(types, judge.welcome.type_ids) == types.end()) {
-        // This is another program, whichever id it uses.
+    if (is_other_program(judge.welcome, applicant)) {
+        // Even the id of a member does not admit it.
         return describe_missing_type(judge.welcome, terms.written_types.front());
     }
     if (!terms.has(admission_terms::checks_receiver) || is_joining(judge, applicant.terms)) {
@@ -96,10 +102,13 @@ std::string find_objection(const admission_party& judge, const admission_party& 
         return {};
     }
     const std::string name = "node " + std::to_string(judge.node);
-    return name + " refuses node " + std::to_string(applicant.node) + ": " + restriction +
-           ": use the same types and limits, or set admits_restrictive_nodes (--admit-restrictive-nodes) "
-           "on " +
-           name;
+    const std::string option = "set admits_restrictive_nodes (--admit-restrictive-nodes) on ";
+    const std::string advice = is_other_program(judge.welcome, applicant.welcome)
+                                   ? "the nodes have no type in common, so check the address and the cluster "
+                                     "name. To link them anyway, which stops all writes, " +
+                                         option + "both"
+                                   : "use the same types and limits, or " + option + name;
+    return name + " refuses node " + std::to_string(applicant.node) + ": " + restriction + ": " + advice;
 }
 
 } // namespace phoenix::replication

@@ -109,6 +109,7 @@ BOOST_FIXTURE_TEST_CASE(wire_other_types_stop_writes, admission_lab) {
         settle();
         BOOST_TEST(one.has_said("node 1 refuses node " + std::to_string(id) + ": expected the type"));
         BOOST_TEST(foreign.has_said("missing types or lower limits"));
+        BOOST_TEST(foreign.has_said("no type in common"));
         BOOST_TEST(foreign->status().peers.empty());
         BOOST_CHECK_NO_THROW(add_text(one, "a"));
         BOOST_CHECK_NO_THROW(add_text(two, "b"));

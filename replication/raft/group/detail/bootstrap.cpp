@@ -139,16 +139,14 @@ std::string bootstrap::disagreement(const survey& peers, const configuration& fi
     }
     if (group_.promised.has_quorum([&](const member_id& id) { return !first.has(id); })) {
         return "most of the disks that began to found the group are gone, and may have committed commands. "
-               "Bring "
-               "them back, or empty this node's Raft directory to begin anew";
+               "Bring them back, or empty this node's Raft directory to begin anew";
     }
     const auto is_damaged = [&](const member_id& id) {
         return id == with_.self ? with_.has_damaged_files : answers.at(id.node).has_damaged_files;
     };
     if (first.has_quorum(is_damaged)) {
         return "the group's data may be in the founders' files damaged-*. Restore a backup, or remove these "
-               "files "
-               "and start the nodes again";
+               "files and start the nodes again";
     }
     return {};
 }
