@@ -8,6 +8,7 @@
 #include <phoenix/net/until_free.hpp>
 #include <phoenix/net/when_any.hpp>
 #include <phoenix/net/with_scope.hpp>
+#include <phoenix/replication/core/error.hpp>
 #include <phoenix/replication/node.hpp>
 #include <phoenix/replication/raft/group/raft_service.hpp>
 #include <phoenix/replication/telemetry/json_log.hpp>
@@ -91,7 +92,7 @@ public:
 
     [[nodiscard]] net::nanoseconds uptime() const override { return loop_.now() - started_; }
 
-    [[nodiscard]] bool is_loading() const noexcept override { return self_.is_loading(); }
+    [[nodiscard]] bool is_loading() const noexcept override { return !has_rejoined_ || self_.is_loading(); }
 
     [[nodiscard]] std::string describe_loading() const override {
         return agreed_.is_outside_list()
@@ -107,12 +108,27 @@ public:
 
     [[nodiscard]] std::string describe_group() const override { return agreed_.describe(); }
 
+    /// Keeps this peer loading until it has its votes. Operators replace the next peer once this one answers PING.
+    [[nodiscard]] net::task<> rejoin(raft::raft_service* service) {
+        try {
+            co_await self_.caught_up();
+        } catch (const std::system_error& e) {
+            if (e.code() != replication::errc::stopping) {
+                throw;
+            }
+            co_return;
+        }
+        co_await service->until_rejoined();
+        has_rejoined_ = true;
+    }
+
 private:
     net::loop& loop_;
     replication::node& self_;
     const agreement& agreed_;
     heap_gauge heap_;
     net::monotonic_time started_;
+    bool has_rejoined_ = false;
 };
 
 class node_clock final : public expiry_clock {
@@ -181,9 +197,10 @@ net::task<> agree(net::loop* here, raft::raft_service* service) {
 
 net::task<> run_all(net::scope& children, replication::node* self, client_ports* doors, executor* run,
                     net::loop* here, raft::raft_service* service, agreement* agreed,
-                    replication::member_service* members, server_options clients) {
+                    replication::member_service* members, node_cluster* around, server_options clients) {
     children.spawn(self->run());
     children.spawn(agree(here, service));
+    children.spawn(around->rejoin(service));
     if (members != nullptr) {
         children.spawn(members->run());
     }
@@ -278,7 +295,7 @@ net::task<> peer(net::loop& here, peer_options options, net::cpu_set cpus) {
     const replication::telemetry::registration own_metrics = add_program_metrics(self.metrics(), run);
     std::optional<metrics_server> metrics;
     co_await serve_metrics(&here, &self, &options, cpus, &metrics);
-    co_await net::with_scope(&run_all, &self, &doors, &run, &here, &service, &agreed, listed,
+    co_await net::with_scope(&run_all, &self, &doors, &run, &here, &service, &agreed, listed, &around,
                              options.clients);
 }
 

@@ -77,7 +77,10 @@ node_impl::node_impl(net::loop& owner, type_registry types, const node_options& 
       quorum_(delta_.reports()), writes_(owner, delta_, durable_, quorum_),
       tokens_(owner, delta_, how.cluster), life_(delta_.reports(), how.life),
       clocks_(objects_, delta_.reports(), how.delta.frames, owner.now(),
-              {std::bind_front(wall_us, std::ref(owner)), std::bind_front(&node_impl::named_nodes, this)}),
+              {std::bind_front(wall_us, std::ref(owner)), std::bind_front(&node_impl::named_nodes, this),
+               [this] {
+                   return absences().needs_exclusion();
+               }}),
       mesh_(owner, handshake_of(how, types_, objects_.self()), how.session, *this),
       members_(delta_.reports().members(), how.delta.frames, how.delta.reports.nodes_max,
                [this] { members_changed(); }),
@@ -218,6 +221,9 @@ net::task<> node_impl::recover() {
     }
     has_past_ =
         others().members().rows().size() > 1 || (highest != 0 && highest != objects_.self().incarnation);
+    if (has_past_) {
+        absences().await_unknown_nodes([this] { return named_nodes(); });
+    }
     const auto took = std::chrono::duration_cast<std::chrono::milliseconds>(loop_.now() - began);
     loop_.log(net::log_level::info, node_component, "restored",
               "restored " + std::to_string(objects_.size()) + " objects from disk in " +

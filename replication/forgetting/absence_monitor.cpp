@@ -20,13 +20,14 @@ constexpr std::size_t unlimited_pinned_bytes = 64UL * 1024 * 1024;
 net::monotonic_time absence_monitor::serve(net::monotonic_time now, protocol_output& out) {
     const bool is_due = check_due_ <= now;
     if (is_due) {
+        check_unknown_nodes(out);
         find_absent(now);
     }
-    if (absent_.empty()) [[likely]] {
+    if (absent_.empty() && !named_nodes_) [[likely]] {
         return check_due_;
     }
     const net::monotonic_time census_due = census_.serve(now);
-    if (is_due) {
+    if (is_due && !absent_.empty()) {
         judge(now, out);
     }
     if (request_ != 0) {
@@ -41,6 +42,7 @@ void absence_monitor::reset() noexcept {
     check_due_ = {};
     exceeded_since_ = net::no_deadline;
     request_ = 0;
+    needs_exclusion_ = false;
     is_refusing_ = false;
     context_.objects.set_absence_error({});
 }
@@ -48,6 +50,38 @@ void absence_monitor::reset() noexcept {
 std::vector<std::uint64_t> absence_monitor::absent() const {
     const auto ids = std::views::keys(absent_);
     return {ids.begin(), ids.end()};
+}
+
+void absence_monitor::await_unknown_nodes(std::function<std::size_t()> named_nodes) noexcept {
+    if (!context_.options.is_enabled) {
+        // serve() is never called, so the wait would not end.
+        return;
+    }
+    named_nodes_ = std::move(named_nodes);
+    context_.delta.reports().set_may_miss_members(true);
+    recheck();
+}
+
+void absence_monitor::check_unknown_nodes(protocol_output& out) {
+    report_exchange& reports = context_.delta.reports();
+    if (!named_nodes_) {
+        return;
+    }
+    const member_list& members = reports.members();
+    const std::uint64_t named = named_nodes_();
+    const std::uint64_t known = members.rows().size() - members.rows().count(members.self());
+    if (members.configured().empty() && named > known) {
+        if (context_.objects.is_time_provisional() || !(is_above_bound() || is_short_of_memory())) {
+            return;
+        }
+        out.log(net::log_level::warning, "unknown_peers_skipped",
+                "expiry no longer waits for peers that have never answered: expected " +
+                    std::to_string(named) + " other nodes, found " + std::to_string(known) +
+                    ": start them, or remove their addresses",
+                {{"named", named}, {"known", known}});
+    }
+    named_nodes_ = nullptr;
+    reports.set_may_miss_members(false);
 }
 
 void absence_monitor::find_absent(net::monotonic_time now) {
@@ -61,11 +95,12 @@ void absence_monitor::find_absent(net::monotonic_time now) {
             found.emplace(node, known != absent_.end() ? known->second : now);
         }
     }
-    if (found.empty()) {
+    if (found.empty() && (!named_nodes_ || !absent_.empty())) {
         reset();
     }
     absent_ = std::move(found);
-    check_due_ = are_all_linked ? net::no_deadline : net::later(now, context_.options.interval);
+    check_due_ =
+        are_all_linked && !named_nodes_ ? net::no_deadline : net::later(now, context_.options.interval);
 }
 
 bool absence_monitor::is_above_bound() {
@@ -97,9 +132,9 @@ void absence_monitor::judge(net::monotonic_time now, protocol_output& out) {
     const bool has_waited = now - std::ranges::min(std::views::values(absent_)) >= options.absence_min;
     const bool may_exclude = options.on_absence == absence_policy::exclude;
     const bool is_majority = context_.delta.reports().members().is_majority_without(absent());
+    needs_exclusion_ = may_exclude && is_majority && ((is_exceeded && has_waited) || is_short_of_memory());
     // A provisional time may be ahead, and make live objects look expired.
-    if (!may_exclude || context_.objects.is_time_provisional() ||
-        !((is_exceeded && has_waited) || is_short_of_memory()) || !is_majority) {
+    if (!needs_exclusion_ || context_.objects.is_time_provisional()) {
         request_ = 0;
     } else if (request_ == 0) {
         request_ = context_.barrier.ask();

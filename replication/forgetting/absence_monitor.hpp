@@ -32,6 +32,11 @@ public:
     /// See node::set_memory_gauge().
     void set_memory_gauge(std::function<std::size_t()> gauge) noexcept { memory_gauge_ = std::move(gauge); }
 
+    /// Holds expiry back while this node dials more nodes than it has ever heard of, within the bound on pinned data.
+    /// Call it after reading the disk: such a node may have joined meanwhile, and be the only one that has a renewal.
+    /// `named_nodes` returns the number of other nodes that the configured peers may stand for.
+    void await_unknown_nodes(std::function<std::size_t()> named_nodes) noexcept;
+
     /// Makes the next serve() look for absent members.
     void recheck() noexcept { check_due_ = {}; }
 
@@ -44,9 +49,13 @@ public:
     /// The ids of the absent members that are not excluded, ascending.
     [[nodiscard]] std::vector<std::uint64_t> absent() const;
 
+    /// True if the pinned data calls for an exclusion, and a majority is within reach.
+    [[nodiscard]] bool needs_exclusion() const noexcept { return needs_exclusion_; }
+
     void describe(net::monotonic_time now, forgetting_status& status) const;
 
 private:
+    void check_unknown_nodes(protocol_output& out);
     void find_absent(net::monotonic_time now);
     void judge(net::monotonic_time now, protocol_output& out);
     [[nodiscard]] bool is_above_bound();
@@ -57,6 +66,8 @@ private:
     forgetting_context& context_;
     memory_census census_;
     std::function<std::size_t()> memory_gauge_;
+    /// Set only while expiry waits for unknown nodes.
+    std::function<std::size_t()> named_nodes_;
     /// The absent members that are not excluded, and the times at which their absences began.
     std::map<std::uint64_t, net::monotonic_time> absent_;
     net::monotonic_time check_due_{};
@@ -64,6 +75,7 @@ private:
     net::monotonic_time exceeded_since_ = net::no_deadline;
     /// The barrier whose answers are awaited; 0 if none.
     std::uint64_t request_ = 0;
+    bool needs_exclusion_ = false;
     bool is_refusing_ = false;
 };
 

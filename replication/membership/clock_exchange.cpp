@@ -172,7 +172,8 @@ clock_exchange::vote_map clock_exchange::collect_votes(net::monotonic_time now) 
 clock_poll clock_exchange::make_poll(net::monotonic_time now, const vote_map& votes) const {
     clock_poll poll{.own = own_vote(now),
                     .may_decide = !is_provisional() || (reports_.has_opened() && reports_.knows_members()),
-                    .gain = gain_};
+                    .gain = gain_,
+                    .is_urgent = around_.is_urgent && around_.is_urgent()};
     for (const auto& [node, vote] : votes) {
         poll.others.push_back(vote);
         poll.members += std::ranges::binary_search(quorum_, node) ? 0 : 1;

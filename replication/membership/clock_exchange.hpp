@@ -48,6 +48,8 @@ public:
         std::function<std::uint64_t()> wall_us;
         /// Returns the number of other nodes that the configured peers may stand for.
         std::function<std::size_t()> named_nodes;
+        /// Optional. Returns clock_poll::is_urgent.
+        std::function<bool()> is_urgent = {};
     };
 
     /// `objects` and `reports` must outlive the exchange. The time of `objects` becomes provisional.

@@ -132,7 +132,12 @@ private:
         time = std::min(time, restored.latest());
     }
     if (!common && votes.size() < poll.expected) {
-        return starting_verdict(poll, std::max(time, poll.floor.value_or(time)), provisional);
+        // The median of two or more clocks is never that of a single fast one. A node without a floor leaves the
+        // decision to those that have one.
+        const bool must_decide =
+            poll.is_urgent && 2 * votes.size() > poll.expected && (poll.floor || restored.empty());
+        return starting_verdict(poll, std::max(time, poll.floor.value_or(time)),
+                                must_decide ? agreed : provisional);
     }
     return starting_verdict(poll, time,
                             votes.size() > 1 && 2 * votes.size() > poll.expected ? agreed : founded);

@@ -404,7 +404,7 @@ void report_exchange::settle_claim(net::monotonic_time now, peer_link& from) {
 
 std::uint64_t report_exchange::settled_here() const noexcept {
     // A node does not know all other nodes until it has finished loading.
-    return has_opened_ && !objects_.is_time_provisional()
+    return has_opened_ && !may_miss_members_ && !objects_.is_time_provisional()
                ? std::min(objects_.wall_time(), earliest_time(peers_, members_, &known_peer::joined_us))
                : 0;
 }

@@ -131,6 +131,9 @@ public:
     /// True once the node has finished loading (phase `open`). Stays false if the node stops while it is loading.
     [[nodiscard]] bool has_opened() const noexcept { return has_opened_; }
 
+    /// While this is set, no time counts as settled.
+    void set_may_miss_members(bool may_miss) noexcept { may_miss_members_ = may_miss; }
+
     /// `expects_peers` must return true if this node may be dialling another node. knows_members() needs this.
     void set_expects_peers(std::function<bool()> expects_peers) { expects_peers_ = std::move(expects_peers); }
 
@@ -234,6 +237,7 @@ private:
     net::monotonic_time all_due_ = net::no_deadline;
     codec::node_phase phase_ = codec::node_phase::open;
     bool has_opened_ = true;
+    bool may_miss_members_ = false;
     std::function<bool()> expects_peers_ = [] {
         return false;
     };

@@ -15,7 +15,7 @@ fails with that rule switched off. A passing run is not a proof.
 
 Simplifications: readings are exact and fresh, steady clocks do not drift, all nodes know the members, and a dispute
 lasts until every node has had a turn. A borrowed time is not saved, and the standing `founded` is left out.
-The liar relays nothing, and there is none in a cluster of two.
+Memory never runs short (clock_poll::is_urgent). The liar relays nothing, and there is none in a cluster of two.
 """
 import itertools, random, sys
 from types import SimpleNamespace as Record

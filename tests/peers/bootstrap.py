@@ -1,5 +1,5 @@
 #!/usr/bin/env python3
-"""Peers with equal flags create their cluster, keep a lock although a directory is emptied, and pass on their votes.
+"""Peers with equal flags create their cluster, keep a lock although their directories are emptied in turn, and pass on their votes.
 
   bootstrap.py PHOENIX_PEER [--rounds N] [--seed N] [--short]
 """
@@ -23,13 +23,14 @@ def one_round(cluster):
     ports = free_ports(4)
     for number, port in enumerate(ports, 1):
         cluster.add(number, port, ports[:3], options=("--bootstrap-expect", 3, "--voters", 3, "--data", cluster.folder / f"data{number}"))
-    one, two, _, four = cluster.start()
+    one, two, three, four = cluster.start()
     until_served(four, "SET", "raft:lock", "ann", "NX")
     until(lambda: has_voters(two, [1, 2, 3]), "the founders to be the voters")
 
-    one.kill()
-    shutil.rmtree(cluster.folder / "data1")
-    one.start().ready()
+    for number, peer in ((3, three), (2, two), (1, one)):
+        peer.kill()
+        shutil.rmtree(cluster.folder / f"data{number}")
+        peer.start().ready()
     expect_error(one, "exists already", "PHOENIX.RAFT", "FOUND")
     expect(until_served(one, "SET", "raft:lock", "bob", "NX") is None, "expected the lock to be taken")
 

@@ -161,7 +161,15 @@ net::task<std::string> raft_service::run_as_member(std::string doubt) {
     co_return co_await runner.run();
 }
 
-// --- Leaving.
+// --- Joining and leaving.
+
+net::task<> raft_service::until_rejoined(net::nanoseconds timeout) {
+    const net::monotonic_time deadline = net::later(context_->loop.now(), timeout);
+    for (const auto& each : groups_) {
+        hosted_group* const group = each.second.get();
+        co_await wait_for_membership(group, deadline);
+    }
+}
 
 net::task<std::string> raft_service::give_up_votes(net::nanoseconds timeout) {
     constexpr net::nanoseconds poll_interval = std::chrono::milliseconds(10);

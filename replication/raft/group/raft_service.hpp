@@ -25,6 +25,7 @@
 #include <phoenix/replication/raft/group/state_machine.hpp>
 #include <phoenix/replication/telemetry/metric_writer.hpp>
 
+#include <chrono>
 #include <cstddef>
 #include <cstdint>
 #include <functional>
@@ -58,6 +59,12 @@ public:
     [[nodiscard]] bool is_running() const noexcept;
 
     [[nodiscard]] const service_options& options() const noexcept;
+
+    /// Waits until a node with a new directory, or without one, has the state of its groups and its votes again. Await
+    /// this after node::caught_up(), before the program reports that it is ready. Otherwise, a rolling replacement can
+    /// take the next voter away too early. Gives up on a group if no leader adds this node within 15 election
+    /// timeouts, and on all groups after `timeout`.
+    [[nodiscard]] net::task<> until_rejoined(net::nanoseconds timeout = std::chrono::minutes(10));
 
     /// Waits until no group that follows the members needs this node's vote. Returns the reason if the time is up,
     /// otherwise an empty string. The node can become a voter again afterwards, unless it is leaving the cluster by then.

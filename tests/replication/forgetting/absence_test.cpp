@@ -191,6 +191,72 @@ BOOST_AUTO_TEST_CASE(lone_start_deletes_renewed_keys) {
     }
 }
 
+BOOST_AUTO_TEST_CASE(expiry_waits_for_a_named_peer_that_may_have_joined_during_the_downtime) {
+    cluster here(2, [](node_options& options) {
+        options.peers.push_back(address_of(3));
+        if (options.id == 1) {
+            with_disk(options);
+        }
+    });
+    here.all.run_for(12s);
+    store(here[1], "session", 10, 30s);
+    here.all.run_for(2s);
+    here.all.kill(here.machine(1));
+    here.add_peer(with_disk);
+    here.all.run_for(12s);
+    BOOST_TEST(here[3]->open<page>("session").expire_after(1h));
+    here.all.run_for(20s);
+    // Node 2 has no disk, so it forgets both the renewal and node 3.
+    here.all.kill(here.machine(2));
+    here.all.kill(here.machine(3));
+    here.all.start(here.machine(1));
+    here.all.start(here.machine(2));
+    here.all.run_for(40s);
+    here.all.start(here.machine(3));
+    here.all.run_for(20s);
+    BOOST_TEST(here[1]->open<page>("session")->size() == 1U);
+    BOOST_TEST(here[1]->settled_until() > 0U);
+}
+
+BOOST_AUTO_TEST_CASE(an_address_that_never_answers_delays_expiry_only_within_the_bound) {
+    cluster here(2, [](node_options& options) {
+        options.peers.push_back(address_of(3));
+        with_disk(options);
+    });
+    here.all.run_for(15s);
+    here.all.kill(here.machine(1));
+    here.all.start(here.machine(1));
+    here.all.run_for(15s);
+    here.exceed_bound(2);
+    BOOST_TEST(here[1].has_said("expected 2 other nodes, found 1"));
+    BOOST_TEST(here[2]->status().objects == 0U);
+}
+
+BOOST_AUTO_TEST_CASE(above_the_bound_a_majority_goes_on_although_its_clocks_disagree) {
+    for (const std::chrono::seconds error : {3600s, 10s, -3600s}) {
+        cluster here(3, with_disk);
+        store(here[1], "session", 10, 30min);
+        here.all.run_for(3s);
+        for (const std::uint64_t id : {1, 2, 3}) {
+            here.all.kill(here.machine(id));
+        }
+        here.all.run_for(20s);
+        here.all.jump_clock(here.machine(2), error);
+        here.all.start(here.machine(1));
+        here.all.start(here.machine(2));
+        here.all.run_for(30s);
+        BOOST_TEST(here[1]->is_time_provisional());
+        here.exceed_bound(1);
+        BOOST_TEST(here.forgetting(1).excluded == ids{3});
+        BOOST_TEST(here[1]->status().objects == 1U);
+        here.all.start(here.machine(3));
+        here.all.run_for(30s);
+        for (const std::uint64_t id : {1, 2, 3}) {
+            BOOST_TEST(here[id]->open<page>("session")->size() == 1U);
+        }
+    }
+}
+
 BOOST_AUTO_TEST_CASE(cache_with_peer_down) {
     for (const std::uint64_t down : {1, 3}) {
         cluster here(3, [&](node_options& options) { options.members = down == 1 ? ids{1, 2, 3} : ids{}; });

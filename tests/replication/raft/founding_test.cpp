@@ -234,6 +234,33 @@ BOOST_AUTO_TEST_CASE(an_operator_and_the_founders_never_found_two_groups) {
     BOOST_TEST(outcomes.size() == 2U);
 }
 
+// --- Rejoining.
+
+BOOST_AUTO_TEST_CASE(a_group_survives_if_each_node_is_emptied_as_soon_as_the_previous_one_has_rejoined) {
+    for (const bool has_disks : {true, false}) {
+        service_lab here({.has_disks = has_disks, .snapshot_after = has_disks ? 10U : 0U, .latency = 5ms});
+        here.write(1, "tea", 30);
+        for (const std::uint64_t id : {1, 2, 3, 2, 1}) {
+            empty_disks(here, {id});
+            here.await(id, here.at(id).running->self.caught_up());
+            here.await(id, here.at(id).running->service.until_rejoined());
+        }
+        BOOST_TEST(here.has_converged());
+    }
+}
+
+BOOST_AUTO_TEST_CASE(a_node_does_not_wait_long_for_a_group_that_cannot_add_it) {
+    for (const bool is_founded : {false, true}) {
+        service_lab here({.is_founded = is_founded});
+        empty_disks(here, {1, 2});
+        here.await(1, here.at(1).running->self.caught_up());
+        const auto waited =
+            here.time_of([&] { here.await(1, here.at(1).running->service.until_rejoined()); });
+        BOOST_TEST((waited < (is_founded ? 5s : 1s)));
+        BOOST_TEST(here.at(1).has_said("no leader has made this node a member") == is_founded);
+    }
+}
+
 BOOST_AUTO_TEST_SUITE_END()
 
 } // namespace phoenix::replication::raft::testing

@@ -227,7 +227,71 @@ private:
     }
 }
 
+/// True if this member has its final role, and no majority depends on the member that it replaces.
+[[nodiscard]] bool is_full_member(hosted_group& group) {
+    const entry_log& log = group.core().log();
+    const member_id self = group.context().self;
+    const member* const learner = find_node(log.members().learners, self.node);
+    // A member that restarts without a leader may not know that its configuration is committed.
+    return log.members().has(self) && !log.members().is_joint() &&
+           (learner == nullptr || !learner->is_joining) &&
+           (log.committed() >= log.members_since() || !group.core().leader());
+}
+
+/// True if a leader is sending the state to this node, or is about to promote it.
+[[nodiscard]] bool is_being_added(hosted_group& group) {
+    const std::vector<member> members = group.core().log().members().all();
+    return group.core().leader() && group.context().links.reaches(group.core().leader()) &&
+           group.failure().empty() &&
+           (members.empty() || find_node(members, group.context().self.node) != nullptr);
+}
+
+/// Returns false if all linked peers answer in time that they do not have the group.
+[[nodiscard]] net::task<bool> may_exist_elsewhere(hosted_group* group, net::monotonic_time deadline) {
+    survey peers(*group);
+    std::string obstacle;
+    try {
+        co_await net::with_deadline(peers.complete(&obstacle), deadline);
+    } catch (const std::system_error& e) {
+        if (e.code() != net::errc::timed_out) {
+            throw;
+        }
+        co_return true;
+    }
+    co_return peers.find(&codec::raft_survey::has_group) != 0;
+}
+
 } // namespace
+
+net::task<> wait_for_membership(hosted_group* group, net::monotonic_time deadline) {
+    constexpr net::nanoseconds poll_interval = std::chrono::milliseconds(10);
+    const service_context& with = group->context();
+    const net::nanoseconds patience = 15 * with.options.group.election_timeout;
+    net::monotonic_time end = std::min(deadline, net::later(with.loop.now(), patience));
+    bool may_exist = false;
+    while (with.loop.now() < end) {
+        if (group->is_running()) {
+            if (is_full_member(*group)) {
+                co_return;
+            }
+            if (is_being_added(*group)) {
+                end = std::min(deadline, net::later(with.loop.now(), patience));
+            } else if (!may_exist) {
+                may_exist = co_await may_exist_elsewhere(group, end);
+                if (!may_exist) {
+                    co_return;
+                }
+            }
+        }
+        co_await net::sleep_for(poll_interval);
+    }
+    with.loop.log(
+        net::log_level::warning, raft_component, "raft_not_rejoined",
+        "group " + group->name() +
+            ": no leader has made this node a member yet. If it was a voter, check the group before you "
+            "stop another one",
+        {{"group", group->name()}});
+}
 
 net::task<> follow_cluster(hosted_group* group) {
     constexpr net::nanoseconds interval = std::chrono::milliseconds(200);

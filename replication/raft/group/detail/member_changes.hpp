@@ -19,6 +19,9 @@ namespace phoenix::replication::raft {
 /// While this member leads, adapts the group to the members of the cluster. Runs until it is cancelled.
 [[nodiscard]] net::task<> follow_cluster(hosted_group* group);
 
+/// See raft_service::until_rejoined().
+[[nodiscard]] net::task<> wait_for_membership(hosted_group* group, net::monotonic_time deadline);
+
 /// True unless a committed configuration shows that this node is no voter, and is not about to become one.
 [[nodiscard]] bool may_be_voter(hosted_group& group);
 
