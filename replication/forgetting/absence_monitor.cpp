@@ -103,6 +103,11 @@ void absence_monitor::find_absent(net::monotonic_time now) {
         are_all_linked && !named_nodes_ ? net::no_deadline : net::later(now, context_.options.interval);
 }
 
+bool absence_monitor::measure_excess(net::monotonic_time now) {
+    static_cast<void>(census_.serve(now));
+    return is_above_bound() || is_short_of_memory();
+}
+
 bool absence_monitor::is_above_bound() {
     const std::size_t pinned = census_.pinned_bytes();
     if (context_.options.pinned_bytes_max != 0) {

@@ -49,6 +49,9 @@ public:
     /// The ids of the absent members that are not excluded, ascending.
     [[nodiscard]] std::vector<std::uint64_t> absent() const;
 
+    /// Continues the census, even if no member is absent. Returns true if the pinned data takes too much memory.
+    [[nodiscard]] bool measure_excess(net::monotonic_time now);
+
     /// True if the pinned data calls for an exclusion, and a majority is within reach.
     [[nodiscard]] bool needs_exclusion() const noexcept { return needs_exclusion_; }
 

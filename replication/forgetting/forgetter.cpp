@@ -25,7 +25,7 @@ void forgetter::tick(net::monotonic_time now, protocol_output& out) {
         announce_exclusions(out);
     }
     if (draft_ || with_.barrier.needs_seal()) {
-        answer(now);
+        answer(now, out);
     }
 }
 
@@ -56,7 +56,7 @@ void forgetter::announce_exclusions(protocol_output& out) {
     request_tick();
 }
 
-void forgetter::answer(net::monotonic_time now) {
+void forgetter::answer(net::monotonic_time now, protocol_output& out) {
     if (!draft_) {
         if (!with_.delta.is_covered() || with_.delta.has_skipped_changes()) {
             return;
@@ -71,9 +71,30 @@ void forgetter::answer(net::monotonic_time now) {
         }
         request_tick();
     }
-    if (disk_ == nullptr || disk_->has_saved(unsaved_)) {
+    if (disk_ == nullptr || !awaits_disk(now, out)) {
         with_.barrier.publish(*std::exchange(draft_, std::nullopt));
     }
+}
+
+bool forgetter::awaits_disk(net::monotonic_time now, protocol_output& out) {
+    if (disk_->has_saved(unsaved_)) {
+        skips_disk_ = false;
+        return false;
+    }
+    if (disk_->accepts_changes() || with_.options.on_absence != absence_policy::exclude) {
+        return true;
+    }
+    if (!skips_disk_ && absences_.measure_excess(now)) {
+        skips_disk_ = true;
+        // Discards the census, which no absence keeps up to date.
+        absences_.recheck();
+        out.log(
+            net::log_level::warning, "disk_skipped",
+            "forgetting goes on without this node's disk, which is full or has failed. If the node restarts "
+            "before the disk has caught up, it loads again from its peers",
+            {});
+    }
+    return !skips_disk_;
 }
 
 void forgetter::members_changed() {

@@ -66,7 +66,10 @@ public:
 
 private:
     /// Seals and publishes this node's barrier row (membership/barriers.hpp).
-    void answer(net::monotonic_time now);
+    void answer(net::monotonic_time now, protocol_output& out);
+    /// True if the sealed row must wait for the disk. A full or failed disk is awaited only within the bound on pinned
+    /// data, since it would otherwise fill the memory of all members.
+    [[nodiscard]] bool awaits_disk(net::monotonic_time now, protocol_output& out);
     void announce_exclusions(protocol_output& out);
 
     forgetting_context with_;
@@ -80,6 +83,7 @@ private:
     /// A sealed barrier row, to be published once `unsaved_` is on disk.
     std::optional<codec::barrier> draft_;
     persistence::position unsaved_;
+    bool skips_disk_ = false;
     net::monotonic_time next_tick_ = net::no_deadline;
 };
 

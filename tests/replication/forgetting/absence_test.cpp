@@ -257,6 +257,31 @@ BOOST_AUTO_TEST_CASE(above_the_bound_a_majority_goes_on_although_its_clocks_disa
     }
 }
 
+BOOST_AUTO_TEST_CASE(a_failed_disk_pins_removals_only_within_the_bound) {
+    cluster here(3, with_disk);
+    add(here[3], "basket", "old");
+    add(here[3], "kept", "tea");
+    here.all.run_for(3s);
+    here.all.change_disk(here.machine(3), {.write_error_rate = 1'000'000});
+    here[1]->open<names>("basket").remove();
+    here.all.run_for(30s);
+    BOOST_TEST(here.forgetting(1).removed_objects == 1U);
+    for (std::size_t index = 0; index < bound / 200; ++index) {
+        store(here[1], std::to_string(index) + std::string(200, 'k'), 1, 1s);
+    }
+    here.all.run_for(60s);
+    BOOST_TEST(here.forgetting(1).removed_objects == 0U);
+
+    here.all.kill(here.machine(3));
+    here.all.change_disk(here.machine(3), {});
+    here.all.start(here.machine(3));
+    here.all.run_for(60s);
+    for (const std::uint64_t id : {1, 2, 3}) {
+        BOOST_TEST(here[id]->open<names>("basket")->size() == 0U);
+        BOOST_TEST(here[id]->open<names>("kept")->size() == 1U);
+    }
+}
+
 BOOST_AUTO_TEST_CASE(cache_with_peer_down) {
     for (const std::uint64_t down : {1, 3}) {
         cluster here(3, [&](node_options& options) { options.members = down == 1 ? ids{1, 2, 3} : ids{}; });
