@@ -198,6 +198,18 @@ BOOST_AUTO_TEST_CASE(requests_of_nodes_without_the_standing_for_them_change_noth
     here.expect_unharmed();
 }
 
+/// A member that sends another node's id would otherwise get that node's vote, too.
+BOOST_AUTO_TEST_CASE(one_disk_never_stands_for_two_members) {
+    forging_lab here;
+    const configuration before = here.status(1).members;
+    for (const std::uint64_t from : {3, 4}) {
+        here.forge(from, 1, codec::encode(codec::raft_hello{here.status(2).self.disk, 22}));
+    }
+    here.all.run_for(1s);
+    BOOST_TEST((here.status(1).members == before));
+    BOOST_TEST(mentions(here.failure_of(1, here.group(1).add_member(4)).what(), "data directory of node 2"));
+}
+
 BOOST_AUTO_TEST_CASE(no_term_stops_elections_or_locks_out_a_later_member) {
     forging_lab here;
     BOOST_TEST(here.forge(3, 1, append_reply(), all_ones - here.status(1).term.value));
