@@ -556,6 +556,10 @@ outcome executor::run(client_state& client, const command& what, std::span<const
         if (what.has(command_flag::deny_oom) && !client.runs_block) {
             reserve_delta(estimate_delta(what, request), "ERR");
         }
+        if (what.has(command_flag::write) && what.last_key == 1) {
+            // A removal or renewal would ignore a hidden key, which may then reappear unchanged.
+            keys_.check_start_anew(request[1]);
+        }
         client.has_written = client.has_written || what.has(command_flag::write);
         call under_way{*this, client, request, reply, {}};
         const replication::operation_label label(updates_, what.name);

@@ -212,8 +212,10 @@ void node_impl::session_down(session& gone, const std::string& why) noexcept {
         record_peer(gone.peer().replica, false, why);
         detector_.link_down(loop_.now(), gone.peer().replica);
     }
+    const bool may_have_list = (gone.peer().features & codec::feature::agreed_list) != 0;
     if (const std::uint64_t node = gone.peer().replica.node;
-        source_ == nullptr && mesh_.history_of(node).last_reason == close_reason::not_member) {
+        source_ == nullptr && may_have_list &&
+        mesh_.history_of(node).last_reason == close_reason::not_member) {
         refused_by_ = node;
     }
     life_.link_down(protocol_host::link_of(gone));

@@ -4,8 +4,26 @@
 
 #include <algorithm>
 #include <utility>
+#include <vector>
 
 namespace phoenix::replication::detail {
+
+namespace {
+
+/// True if this node and its linked peers are a majority of the members and `opponent`, which need not be a member.
+[[nodiscard]] bool linked_members_outvote(const report_exchange& reports, std::uint64_t opponent) {
+    std::vector<std::uint64_t> voters = reports.members().electorate();
+    std::erase(voters, opponent);
+    const auto linked = std::ranges::count_if(voters, [&](std::uint64_t node) {
+        return node == reports.members().self() ||
+               std::ranges::any_of(reports.links(), [node](const auto& each) {
+                   return each.second.peer.node == node && each.second.has_reported;
+               });
+    });
+    return std::cmp_greater(2 * linked, voters.size() + 1);
+}
+
+} // namespace
 
 bool node_impl::forget(std::uint64_t node, departure how) {
     const report_exchange& reports = delta_.reports();
@@ -59,9 +77,13 @@ bool node_impl::is_held_back(std::uint64_t node) const noexcept {
 
 bool node_impl::needs_open_peer() const {
     if (source_ == nullptr) {
+        // Newcomers do not know the members, so they cannot tell whether they are a majority.
+        if (refused_by_ == 0 || (has_past_ && linked_members_outvote(delta_.reports(), refused_by_))) {
+            return false;
+        }
         // The refusal of a node that was removed since has no weight.
         const auto row = others().members().rows().find(refused_by_);
-        return refused_by_ != 0 && (row == others().members().rows().end() || row->second.listing % 2 == 0);
+        return row == others().members().rows().end() || row->second.listing % 2 == 0;
     }
     const member_list& members = others().members();
     // A supervisor may start the other founders only once this one has opened.

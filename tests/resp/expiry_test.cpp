@@ -520,6 +520,21 @@ BOOST_AUTO_TEST_CASE(a_key_that_a_provisional_time_hides_can_be_deleted_but_not_
     BOOST_TEST(run({"DBSIZE"}) == zero);
 }
 
+BOOST_AUTO_TEST_CASE(removals_and_renewals_are_not_ignored_while_a_provisional_time_hides_their_key) {
+    bench run;
+    run.objects.set_wall_clock([&] { return run.clock.time * 1000; });
+    run({"SET", "token", "5", "EX", "10"});
+    run({"SADD", "roles", "admin"});
+    run({"EXPIRE", "roles", "10"});
+    run.objects.deadlines().set_trust(replication::time_trust::provisional);
+    run.clock.time += 20'000;
+    for (const std::string& reply : {run({"SREM", "roles", "admin"}), run({"GETDEL", "token"}),
+                                     run({"EXPIRE", "token", "99"}), run({"PERSIST", "token"})}) {
+        BOOST_TEST(reply.starts_with("-TRYAGAIN "), reply);
+    }
+    BOOST_TEST(run({"SREM", "missing", "admin"}) == zero);
+}
+
 BOOST_AUTO_TEST_CASE(deadlines_move_with_a_provisional_time) {
     bench run;
     run.objects.set_wall_clock([&] { return run.clock.time * 1000; });

@@ -34,7 +34,7 @@ struct service_options {
     /// member_service, as soon as they are all linked to each other. They never found a group again while one of them
     /// keeps its directory. The groups then follow the members (group::follow_members). Use the same value on all nodes.
     std::size_t bootstrap_expect = 0;
-    /// The founders wait this long after their start. If all of them have lost their disks, the other members of the group
+    /// The founders wait this long once all are linked. If all of them have lost their disks, the other members of the group
     /// dial them meanwhile. Must exceed the time between their attempts (session_options::longest_pause).
     net::nanoseconds bootstrap_delay = std::chrono::seconds(5);
     /// The number of voters, 3 to 7, for the list of a member_service, and for all groups if `bootstrap_expect` is set.

@@ -3,11 +3,13 @@
 #include <phoenix/codec/delta_messages.hpp>
 #include <phoenix/codec/member_messages.hpp>
 #include <phoenix/codec/presence_messages.hpp>
+#include <phoenix/codec/session_messages.hpp>
 #include <phoenix/replication/core/identity.hpp>
 #include <phoenix/replication/core/number_max.hpp>
 #include <phoenix/replication/core/protocol.hpp>
 #include <phoenix/replication/level.hpp>
 #include <phoenix/replication/presence.hpp>
+#include <phoenix/replication/session/close_reason.hpp>
 
 #include "sim_lab.hpp"
 
@@ -293,6 +295,21 @@ BOOST_FIXTURE_TEST_CASE(presence_entries_return_after_a_relay_has_made_up_a_hear
                 {{.owner = to_wire(two->self()), .heartbeat = 1'000'000, .version = 1}}}));
     lab.all.run_for(10s);
     BOOST_TEST(one->open_presence<std::string>("room").size() == 1U);
+}
+
+BOOST_FIXTURE_TEST_CASE(a_peer_without_an_agreed_list_cannot_keep_a_node_loading_as_a_non_member,
+                        buggy_trio) {
+    lab.all.kill(two.machine());
+    lab.all.kill(one.machine());
+    lab.all.run_for(10ms);
+    lab.all.start(one.machine());
+    BOOST_TEST_REQUIRE(lab.all.run_until([&] { return !buggy->status().links.empty(); }, 5s));
+    injector.send(
+        1, codec::encode(codec::bye{static_cast<std::uint16_t>(close_reason::not_member), "go away", 0}));
+    BOOST_TEST_REQUIRE(lab.all.run_until([&] { return one.has_said("go away"); }, 1s));
+    lab.all.kill(buggy.machine());
+    BOOST_TEST_REQUIRE(one->is_loading());
+    BOOST_TEST(lab.all.run_until([&] { return !one->is_loading(); }, 30s));
 }
 
 BOOST_AUTO_TEST_SUITE_END()

@@ -58,10 +58,9 @@ net::task<> run_host(net::loop& here, host* own) {
                          .peers = own->peers,
                          .delta = own->delta};
     options.admits_restrictive_nodes = own->admits_restrictive_nodes;
-    if (own->has == equipment::disk_with_data) {
-        options.directory = own->directory + "-data";
-        options.durability.journal.segment_bytes = 32UL * 1024;
-    }
+    options.directory =
+        own->has == equipment::disk_with_data ? own->directory + "-data" : own->data_directory;
+    options.durability.journal.segment_bytes = 32UL * 1024;
     node self(here, std::move(types), options);
     if (has_disk) {
         self.add(voting);

@@ -45,6 +45,8 @@ struct host {
     std::uint16_t port = 7000;
     /// Changing the directory empties the disk.
     std::string directory = "/first";
+    /// The directory for the objects of a node with other equipment than `disk_with_data`; empty for none.
+    std::string data_directory = {};
     /// If true, the file with the member list is deleted.
     bool forgets_list = false;
     delta_options delta = {};

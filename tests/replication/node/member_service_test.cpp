@@ -160,6 +160,33 @@ BOOST_AUTO_TEST_CASE(without_a_list_nodes_that_have_earlier_data_open_although_a
     BOOST_TEST(!third.self->is_loading());
 }
 
+BOOST_AUTO_TEST_CASE(one_refusal_does_not_keep_a_restarted_majority_loading) {
+    lab here;
+    const host& stranger = here.add(disk);
+    BOOST_REQUIRE(here.finish(stranger, stranger.members->found()).is_committed());
+    host& first = here.add(no_service);
+    host& second = here.add(no_service, &first);
+    for (host* const each : {&first, &second}) {
+        each->data_directory = "/";
+        here.restart(*each);
+    }
+    here.all.run_for(4s);
+    first.write("old");
+    here.all.run_for(4s);
+    for (host* const each : {&first, &second}) {
+        each->peers.push_back(stranger.address());
+        here.all.kill(*each->machine);
+    }
+    here.all.run_for(10ms);
+    here.all.start(*first.machine);
+    here.all.run_for(15s);
+    BOOST_TEST(first.self->is_loading());
+
+    here.all.start(*second.machine);
+    BOOST_TEST(here.all.run_until([&] { return !first.self->is_loading(); }, 30s));
+    BOOST_TEST(first.holds("old"));
+}
+
 BOOST_AUTO_TEST_CASE(a_node_without_the_service_keeps_loading_while_it_is_refused) {
     lab here;
     here.found({memory});

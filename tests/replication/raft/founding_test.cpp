@@ -1,5 +1,6 @@
 // A Raft group is founded once: by an operator, or by the nodes 1 to N.
 #include <phoenix/replication/core/error.hpp>
+#include <phoenix/replication/node_status.hpp>
 
 #include "service_lab.hpp"
 
@@ -171,6 +172,29 @@ BOOST_AUTO_TEST_CASE(emptied_founders_found_no_second_group) {
         here.all.run_for(12s);
         BOOST_TEST(!has_group(here, 1));
     }
+}
+
+BOOST_AUTO_TEST_CASE(emptied_founders_whose_network_comes_up_late_still_wait_for_other_members) {
+    service_lab here(expecting(3, {.nodes = 4}));
+    here.all.run_for(4s);
+    here.write(4, "tea");
+    here.kill(4);
+    for (const std::uint64_t id : {1, 2, 3}) {
+        here.all.isolate(here.machine(id));
+    }
+    empty_disks(here, {1, 2, 3});
+    here.all.run_for(10s);
+    for (const std::uint64_t id : {1, 2, 3}) {
+        here.all.rejoin(here.machine(id));
+    }
+    const auto is_linked = [&](std::uint64_t id) {
+        return here.at(id).running->self.status().links.size() == 2;
+    };
+    BOOST_TEST_REQUIRE(here.all.run_until([&] { return is_linked(1) && is_linked(2); }, 30s));
+    here.all.run_for(700ms);
+    here.restart(4);
+    here.all.run_for(5s);
+    BOOST_TEST(!has_group(here, 1));
 }
 
 BOOST_AUTO_TEST_CASE(a_promise_is_replaced_if_one_disk_is_lost) {

@@ -82,6 +82,9 @@ net::task<std::string> bootstrap::advance() {
         }
     }
     const configuration first = first_configuration(group_);
+    if (first.founding == 0) {
+        unlinked_at_ = group_.uptime();
+    }
     std::string obstacle = suspicion(peers);
     if (obstacle.empty()) {
         obstacle = disagreement(peers, first);
@@ -113,8 +116,8 @@ std::string bootstrap::suspicion(const survey& peers) const {
         absent = with_.cluster.absent_members();
     }
     const bool has_begun = group_.promised.founding != 0 || peers.find(&codec::raft_survey::promised) != 0;
-    if (absent.empty() && !has_begun && group_.uptime() < with_.options.bootstrap_delay) {
-        return "this node has just started, and gives the members of an existing group time to dial it";
+    if (absent.empty() && !has_begun && group_.uptime() - unlinked_at_ < with_.options.bootstrap_delay) {
+        return "the founders have just linked, and give the members of an existing group time to dial them";
     }
     return absent;
 }

@@ -54,6 +54,8 @@ private:
     shared_log* const log_;
     /// The nodes whose latest answer has reported the group, even if their links have ended since.
     std::set<std::uint64_t> holders_;
+    /// The group's uptime when a link to a founder was last missing. Until then, the network may have been down.
+    net::nanoseconds unlinked_at_{0};
 };
 
 } // namespace phoenix::replication::raft
