@@ -1,6 +1,5 @@
 #include <phoenix/replication/delta/unsent_changes.hpp>
 
-#include <phoenix/config.hpp>
 #include <phoenix/replication/core/identity.hpp>
 #include <phoenix/replication/delta/batch_frames.hpp>
 #include <phoenix/replication/delta/delta_context.hpp>
@@ -38,7 +37,7 @@ void unsent_changes::add(const crdt::replica_id& origin, logged_batch batch) noe
         if (batch.last > held_.at(origin)) {
             update_held(origin);
         }
-        if (batch.last <= held_.at(origin) || PHOENIX_PLANTED(unsent_changes_dropped)) {
+        if (batch.last <= held_.at(origin)) {
             return;
         }
         // The margin is for acknowledgements that a restart has lost.

@@ -27,8 +27,7 @@ namespace phoenix::replication {
 
 namespace {
 
-/// Format 1 is the same, without unsent changes.
-constexpr std::uint32_t snapshot_format = 2;
+constexpr std::uint32_t snapshot_format = 3;
 constexpr std::size_t bytes_at_once = 512UL * 1024;
 constexpr std::size_t frame_alignment = 8;
 constexpr net::nanoseconds between_reports = std::chrono::seconds(1);
@@ -235,10 +234,10 @@ net::task<std::optional<snapshot_head>> read_snapshot_head(std::string path) {
     }
     head_payload payload;
     std::memcpy(&payload, found->payload.data(), sizeof(payload));
-    if (payload.format == 0 || payload.format > snapshot_format) {
+    if (payload.format != snapshot_format) {
         throw_error(errc::unsupported_format,
                     "reading a snapshot: expected format " + std::to_string(snapshot_format) + ", found " +
-                        std::to_string(payload.format) + ", which a later release of Phoenix has written");
+                        std::to_string(payload.format) + ". Use the release of Phoenix that wrote this directory, or start with an empty one");
     }
     co_return snapshot_head{found->number,
                             payload.next_record,

@@ -10,7 +10,7 @@ namespace phoenix::replication {
 
 namespace {
 
-constexpr std::uint32_t format = 1;
+constexpr std::uint32_t format = 2;
 constexpr std::size_t alignment = 8;
 
 /// The last bytes of a segment's first record. None of them is zero, whereas a new file contains only zeros.
@@ -71,7 +71,7 @@ std::optional<segment_begin> read_segment_begin(std::span<const std::byte> segme
     if (payload.format != format) {
         throw_error(errc::unsupported_format, "reading a journal: expected format " + std::to_string(format) +
                                                   ", found " + std::to_string(payload.format) +
-                                                  ", which a later release of Phoenix has written");
+                                                  ". Use the release of Phoenix that wrote this directory, or start with an empty one");
     }
     segment_begin begin;
     begin.first = found->number;

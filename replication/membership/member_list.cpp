@@ -195,7 +195,7 @@ bool member_list::derived_lists::is_majority_without(const std::vector<std::uint
     };
     // Each link has a dialled node at one end. So if only two were dialled, no group of linked nodes can lack both.
     return 2 * std::ranges::count_if(electorate, is_present) > std::ssize(electorate) ||
-           (named.size() == 2 && std::ranges::all_of(named, is_present)) || PHOENIX_PLANTED(minority_goes_on);
+           (named.size() == 2 && std::ranges::all_of(named, is_present));
 }
 
 const member_list::derived_lists& member_list::derived() const {

@@ -240,7 +240,7 @@ inline clock_readings some(random_frames& from) {
 template <>
 inline barrier some(random_frames& from) {
     return {from.some_identity(), from.number(), from.number(),
-            from.some_vector(),   from.number(), from.number()};
+            from.some_vector(),   from.number(), from.number(), from.some_types()};
 }
 
 [[nodiscard]] inline list_row some_list_row(random_frames& from, std::uint64_t node) {
@@ -507,6 +507,9 @@ inline members some(random_frames& from) {
                       .types = from.some_types(),
                       .skipped = from.some_types(),
                       .is_dismissed = from.below(2) == 0};
+        if (from.coin()) {
+            rows[node].exclusion = member::exclusion_max >> from.below(31);
+        }
         for (std::uint64_t life = from.below(member::uncovered_max + 1); life > 0; --life) {
             rows[node].uncovered.push_back({{node, 100 - life}, from.number()});
         }

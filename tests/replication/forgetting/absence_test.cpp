@@ -163,6 +163,47 @@ void expect_exact_handover(cluster& here) {
     }
 }
 
+/// Adds 100 names to the basket, in more batches than a small log holds.
+void fill_basket(cluster& here, std::uint64_t id, const std::string& prefix) {
+    for (int index = 0; index < 100; ++index) {
+        add(here[id], "basket", prefix + std::to_string(index) + std::string(300, 'x'));
+        here.all.run_for(10ms);
+    }
+}
+
+/// Five nodes, of which 1 to 3 have excluded 4 and 5. These two still reach each other.
+struct divided_cluster : cluster {
+    divided_cluster() : cluster(5, with_small_log) {
+        for (const std::uint64_t id : {1, 2, 3}) {
+            all.cut(machine(id), machine(4));
+            all.cut(machine(id), machine(5));
+        }
+        exceed_bound(1);
+        BOOST_TEST_REQUIRE(forgetting(1).excluded == (ids{4, 5}));
+    }
+
+    void bring_back(std::uint64_t returning) {
+        for (const std::uint64_t id : {1, 2, 3}) {
+            all.heal(machine(id), machine(returning));
+        }
+        all.run_for(20s);
+    }
+
+    /// Node 4 returns with the earlier writes of node 5, which are then removed. Node 5 returns with 100 more.
+    void return_separately() {
+        fill_basket(*this, 5, "shared");
+        all.run_for(1s);
+        all.cut(machine(4), machine(5));
+        all.run_for(20s);
+        fill_basket(*this, 5, "alone");
+        bring_back(4);
+        BOOST_TEST_REQUIRE((*this)[1]->open<names>("basket")->size() >= 100U);
+        (*this)[1]->open<names>("basket").remove();
+        all.run_for(30s);
+        bring_back(5);
+    }
+};
+
 } // namespace
 
 BOOST_AUTO_TEST_CASE(lone_start_deletes_renewed_keys) {
@@ -341,6 +382,21 @@ BOOST_AUTO_TEST_CASE(a_program_that_is_short_of_memory_lowers_the_bound) {
     BOOST_TEST(here.forgetting(1).excluded == ids{3});
 }
 
+BOOST_AUTO_TEST_CASE(a_member_that_may_be_restarting_is_excluded_only_if_memory_is_nearly_full) {
+    cluster here(3, [](node_options& options) {
+        options.memory_max = 16UL << 20;
+        options.forgetting.absence_min = 60s;
+    });
+    here[1]->set_memory_gauge([] { return 13UL << 20; });
+    here.all.kill(here.machine(3));
+    store(here[1], "page", 1UL << 20, 1s);
+    here.all.run_for(20s);
+    BOOST_TEST(here.forgetting(1).excluded.empty());
+    here[1]->set_memory_gauge([] { return 15UL << 20; });
+    here.all.run_for(3s);
+    BOOST_TEST(here.forgetting(1).excluded == ids{3});
+}
+
 BOOST_AUTO_TEST_CASE(a_member_that_another_node_reaches_is_not_excluded) {
     cluster here(5);
     here.all.kill(here.machine(5));
@@ -447,6 +503,63 @@ BOOST_AUTO_TEST_CASE(unsent_changes_are_dropped_once_the_others_have_them) {
     here.all.rejoin(here.machine(3));
     here.all.run_for(20s);
     BOOST_TEST(here.forgetting(3).unsent_deltas == 0U);
+}
+
+BOOST_AUTO_TEST_CASE(a_replay_drops_the_unsent_changes_of_an_earlier_absence) {
+    cluster here(3, [](node_options& options) {
+        with_small_log(options);
+        with_disk(options);
+        options.durability.snapshot_after_bytes = 1UL << 30;
+    });
+    here.all.isolate(here.machine(3));
+    fill_basket(here, 3, "earlier");
+    here.all.rejoin(here.machine(3));
+    here.all.run_for(20s);
+    here[3]->open<names>("basket").remove();
+    overflow_log_while_excluded(here);
+    here.all.lose_power(here.machine(3));
+    here.all.run_for(1s);
+    here.all.start(here.machine(3));
+    here.all.run_for(15s);
+    expect_exact_handover(here);
+}
+
+BOOST_AUTO_TEST_CASE(changes_that_another_node_of_the_minority_has_handed_over_are_not_repeated) {
+    divided_cluster here;
+    here.return_separately();
+    BOOST_TEST(here[1]->open<names>("basket")->size() == 100U);
+    BOOST_TEST(here[5]->status().delta.stale_handovers == 0U);
+}
+
+BOOST_AUTO_TEST_CASE(joined_deltas_that_overlap_the_state_of_the_others_cause_a_warning) {
+    divided_cluster here;
+    // Each lost link ends an interval, until their number reaches its limit.
+    for (int round = 0; round < 9; ++round) {
+        fill_basket(here, 5, "round");
+        here.all.cut(here.machine(4), here.machine(5));
+        here.all.run_for(15s);
+        here.all.heal(here.machine(4), here.machine(5));
+        here.all.run_for(15s);
+    }
+    here.return_separately();
+    BOOST_TEST(here[5].has_said("already has a part"));
+    BOOST_TEST(here[5]->status().delta.stale_handovers > 0U);
+    BOOST_TEST(here[1]->open<names>("basket")->size() >= 100U);
+}
+
+BOOST_AUTO_TEST_CASE(changes_that_came_in_a_transfer_are_handed_over_as_whole_objects) {
+    divided_cluster here;
+    here.all.cut(here.machine(4), here.machine(5));
+    here.all.run_for(20s);
+    fill_basket(here, 5, "alone");
+    here.all.heal(here.machine(4), here.machine(5));
+    here.all.run_for(20s);
+    here.all.kill(here.machine(5));
+    here.bring_back(4);
+    BOOST_TEST(here[4].has_said("hands over whole objects"));
+    for (const std::uint64_t id : {1, 2, 3, 4}) {
+        BOOST_TEST(here[id]->open<names>("basket")->size() == 100U);
+    }
 }
 
 BOOST_AUTO_TEST_SUITE_END()

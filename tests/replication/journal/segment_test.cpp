@@ -9,6 +9,7 @@
 #include <cstdint>
 #include <string>
 #include <string_view>
+#include <system_error>
 #include <vector>
 
 namespace phoenix::replication::testing {
@@ -162,6 +163,19 @@ BOOST_AUTO_TEST_CASE(trap_corrupt_middle_is_reported) {
             BOOST_TEST(seen.damaged.front().last == first + damaged);
         }
     }
+}
+
+BOOST_AUTO_TEST_CASE(a_segment_of_an_older_format_is_refused) {
+    const bytes current = begin_segment(1);
+    bytes payload(current.begin() + record_header_bytes, current.end());
+    payload.at(0) = std::byte{1};
+    const std::array pieces{std::span<const std::byte>(payload)};
+    bytes older;
+    append_record(older, {record_kind::segment_begin, 1, 0, 0}, pieces);
+    const auto names_the_format = [](const std::system_error& e) {
+        return std::string_view(e.what()).find("found 1. Use the release") != std::string_view::npos;
+    };
+    BOOST_CHECK_EXCEPTION(static_cast<void>(read_segment_begin(older)), std::system_error, names_the_format);
 }
 
 BOOST_AUTO_TEST_SUITE_END()

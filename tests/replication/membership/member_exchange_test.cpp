@@ -64,6 +64,17 @@ BOOST_AUTO_TEST_CASE(linked_nodes_end_up_with_the_same_member_list) {
     BOOST_TEST((first.members.rows() == second.members.rows()));
 }
 
+BOOST_AUTO_TEST_CASE(one_wrong_row_cannot_exhaust_the_exclusions_of_a_member) {
+    member_lab first(1);
+    first.link(2);
+    codec::member wrong = row(3);
+    wrong.exclusion = codec::member::exclusion_max;
+    first.receive({{wrong}});
+    BOOST_TEST(first.members.is_awaited(3));
+    first.members.exclude(3);
+    BOOST_TEST(!first.members.is_awaited(3));
+}
+
 BOOST_AUTO_TEST_CASE(a_long_list_is_sent_in_pages_and_then_only_its_changes) {
     member_lab first(1);
     member_lab second(2);
