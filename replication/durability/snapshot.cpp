@@ -237,7 +237,8 @@ net::task<std::optional<snapshot_head>> read_snapshot_head(std::string path) {
     if (payload.format != snapshot_format) {
         throw_error(errc::unsupported_format,
                     "reading a snapshot: expected format " + std::to_string(snapshot_format) + ", found " +
-                        std::to_string(payload.format) + ". Use the release of Phoenix that wrote this directory, or start with an empty one");
+                        std::to_string(payload.format) +
+                        ". Use the release of Phoenix that wrote this directory, or start with an empty one");
     }
     co_return snapshot_head{found->number,
                             payload.next_record,

@@ -69,9 +69,10 @@ std::optional<segment_begin> read_segment_begin(std::span<const std::byte> segme
     begin_payload payload;
     std::memcpy(&payload, found->payload.data(), sizeof(payload));
     if (payload.format != format) {
-        throw_error(errc::unsupported_format, "reading a journal: expected format " + std::to_string(format) +
-                                                  ", found " + std::to_string(payload.format) +
-                                                  ". Use the release of Phoenix that wrote this directory, or start with an empty one");
+        throw_error(errc::unsupported_format,
+                    "reading a journal: expected format " + std::to_string(format) + ", found " +
+                        std::to_string(payload.format) +
+                        ". Use the release of Phoenix that wrote this directory, or start with an empty one");
     }
     segment_begin begin;
     begin.first = found->number;
