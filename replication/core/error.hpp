@@ -22,7 +22,7 @@ enum class errc : int {
     closed,              ///< one side closed a session: see session/close_reason.hpp
     not_durable,         ///< the journal was interrupted, so it is unknown whether a change is durable
     unreadable_data,     ///< data on disk is damaged, and no peer can replace it
-    unsupported_format,  ///< a file was written by a later release, or by another program
+    unsupported_format,  ///< a file has the format of another release, or of another program
     storage_full,        ///< there is no disk space for a change that must be durable
     storage_in_use,      ///< another process uses the folder
     unavailable, ///< a Raft group has no leader or no quorum, or this node is not ready to take part in it

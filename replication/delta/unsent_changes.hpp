@@ -8,8 +8,12 @@
 // node must then send exactly the changes that the others have never joined. Whole objects could bring removed data back.
 //
 // The oldest batches are kept as they are, up to about one send window. They may have been in flight when the links
-// failed, so the others may have any number of them. Later batches were never sent, and are joined into one delta for
-// each object. The memory therefore grows with the changed objects, not with the number of changes.
+// failed, so the others may have any number of them. Later batches are joined into intervals, with one delta for each
+// object. The memory therefore grows with the changed objects, not with the number of changes.
+//
+// The majority can still get later batches through another node of the minority. So an interval ends where a link was
+// lost or a transfer began, up to eight intervals for each origin. If the majority nevertheless has a part of an
+// interval, data that it removed from that part can return, and the node logs `transfer_stale`.
 //
 // Source: P. S. Almeida, A. Shoker, C. Baquero, Delta State Replicated Data Types (2018). Not thread-safe.
 #pragma once

@@ -58,8 +58,8 @@ inline constexpr std::size_t segment_begin_bytes = record_bytes(64);
 /// True if the segment's first record was written completely, even if it is damaged now.
 [[nodiscard]] bool has_begin(std::span<const std::byte> segment) noexcept;
 
-/// Returns nothing if the segment does not begin with an intact record. Throws errc::unsupported_format if a later
-/// release of Phoenix has written the segment.
+/// Returns nothing if the segment does not begin with an intact record. Throws errc::unsupported_format if the
+/// segment has an older or a newer format.
 [[nodiscard]] std::optional<segment_begin> read_segment_begin(std::span<const std::byte> segment);
 
 /// A range of record numbers.

@@ -174,6 +174,9 @@ void fill_basket(cluster& here, std::uint64_t id, const std::string& prefix) {
 /// Five nodes, of which 1 to 3 have excluded 4 and 5. These two still reach each other.
 struct divided_cluster : cluster {
     divided_cluster() : cluster(5, with_small_log) {
+        // A node can only be stale if it shares some history with the others.
+        count((*this)[1], 1);
+        all.run_for(1s);
         for (const std::uint64_t id : {1, 2, 3}) {
             all.cut(machine(id), machine(4));
             all.cut(machine(id), machine(5));

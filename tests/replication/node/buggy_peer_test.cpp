@@ -245,6 +245,22 @@ BOOST_FIXTURE_TEST_CASE(a_type_is_skipped_only_if_some_node_has_announced_it, bu
     BOOST_TEST(two.has_said("skipped data from node " + to_text(buggy->self()) + " of the unknown type 0x"));
 }
 
+BOOST_FIXTURE_TEST_CASE(a_falsely_announced_type_does_not_outlast_its_member, buggy_trio) {
+    send(1, codec::encode(
+                codec::members{{{.node = 3, .incarnation = buggy->self().incarnation, .skipped = {0x77}}}}));
+    send(1, batch(0x77));
+    BOOST_TEST_REQUIRE(!one->objects().skipped_types().empty());
+    lab.all.kill(buggy.machine());
+    lab.all.run_for(10s);
+    BOOST_TEST(one->forget(3));
+    expect_service();
+    restart();
+    expect_service();
+    const sim_peer& newcomer = lab.add(options(4));
+    lab.all.run_for(5s);
+    BOOST_TEST(newcomer->open<words>("words")->size() == 2U);
+}
+
 BOOST_FIXTURE_TEST_CASE(an_invalid_entry_that_was_skipped_does_not_prevent_an_upgrade, buggy_trio) {
     const auto add_type = [](type_registry& types) {
         types.add<crdt::or_set<std::uint64_t>>("numbers");
