@@ -118,6 +118,12 @@ void placement_service::observe_node(net::monotonic_time now) {
     shared.is_retiring = others_->phase() == codec::node_phase::stopping || shared.node.is_overtaken() ||
                          parts_->leaving == leaving_step::done;
     shared.key_bytes_max = list.lowest_limits(shared.node.delta.frames).key_bytes_max;
+    shared.member_types.clear();
+    for (const auto& [node, row] : list.rows()) {
+        if (list.is_listed(node) || node == list.self()) {
+            shared.member_types.insert(row.types.begin(), row.types.end());
+        }
+    }
     shared.members_without.clear();
     for (const std::uint64_t type : shared.node.types.ids()) {
         shared.members_without[type] = list.find_without(type);

@@ -140,17 +140,8 @@ codec::frame frame_bugs::alter(const codec::frame& original) {
         const std::uint64_t right = fields.get(chosen);
         const frame_lie lie{original,   fields, found.field,
                             chosen.row, right,  mistaken(right, chosen.width, found.mistake)};
-        // Data with a type that the member has announced is valid, and so is other content.
-        const bool is_type = found.field.ends_with(".type") || found.field.ends_with(".types") ||
-                             found.field.ends_with(".left_out");
-        if (is_type && announced_types_.contains(lie.wrong)) {
-            continue;
-        }
         if (lie.wrong != right && !lie.forges_content() && !lie.misleads_raft()) {
             record(original.kind(), found.field + "[" + std::to_string(chosen.row) + "]", right, lie.wrong);
-            if (lie.is_in({"welcome.type_ids", "members.types", "members.skipped"})) {
-                announced_types_.insert(lie.wrong);
-            }
             fields.set(chosen, lie.wrong);
             return fields.encode();
         }

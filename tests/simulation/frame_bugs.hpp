@@ -62,7 +62,6 @@ private:
     net::sim::random_source random_;
     std::function<void(const std::string&)> note_;
     std::map<codec::frame_kind, bug> bugs_;
-    std::set<std::uint64_t> announced_types_;
     bool is_active_ = false;
 };
 

@@ -48,6 +48,11 @@ void group_domain::apply_members() {
     objects_.limit_keys(shared_.key_bytes_max);
 }
 
+bool group_domain::is_incomplete() const noexcept {
+    return std::ranges::any_of(objects_.skipped_types(),
+                               [this](std::uint64_t type) { return shared_.member_types.contains(type); });
+}
+
 void group_domain::link_up(net::monotonic_time now, link_id link, link_peer process,
                            std::uint64_t incarnation) {
     process.replica.incarnation = incarnation;

@@ -44,8 +44,9 @@ public:
 
     [[nodiscard]] const delta_machine& delta() const noexcept { return delta_; }
 
-    /// True if this copy has skipped data of an unknown type, or data that exceeds the node's limits.
-    [[nodiscard]] bool is_incomplete() const noexcept { return !objects_.skipped_types().empty(); }
+    /// True if this copy has skipped data of an unknown type, or data that exceeds the node's limits. Data that no
+    /// member can read does not count: it came from a faulty node, or from one that was removed.
+    [[nodiscard]] bool is_incomplete() const noexcept;
 
 private:
     const service_state& shared_;

@@ -78,8 +78,7 @@ void key_group::receive(net::monotonic_time now, link_id link, const codec::plac
     if (domain_->is_incomplete() && !was_incomplete) {
         log(net::log_level::error, "group_incomplete",
             "this node cannot hold the group, since it lacks a type or has too low limits: restart it with "
-            "the "
-            "types and limits of the other members");
+            "the types and limits of the other members");
     }
 }
 

@@ -12,6 +12,7 @@
 #include <cstdint>
 #include <functional>
 #include <map>
+#include <set>
 #include <string>
 #include <vector>
 
@@ -55,6 +56,8 @@ struct service_state {
     /// Ascending. This node is missing if it is not a member.
     std::vector<std::uint64_t> members;
     std::map<std::uint64_t, std::uint64_t> members_without;
+    /// The versions of types that at least one member knows.
+    std::set<std::uint64_t> member_types;
     /// The longest key that all members accept.
     std::size_t key_bytes_max = 0;
     /// True once the node has caught up with its peers. Until then, its member list may be incomplete.
