@@ -75,6 +75,9 @@ struct group_status {
     configuration members;
     /// Empty unless this node leads the group.
     std::vector<follower> followers;
+    /// On the leader: linked nodes that have the data directory of another member. Only an operator can add them, since
+    /// that member may have sent a wrong node id, and would get a second vote.
+    std::vector<std::uint64_t> aliases;
 
     /// The reason why this node applies no further entries; empty if all is well.
     std::string failure;

@@ -37,7 +37,8 @@ private:
         }
         for (const candidate& each : wanted_.linked) {
             const member* const learner = find_node(members_.learners, each.node);
-            if (each.is_leaving || votes(each.node) || (learner != nullptr && learner->is_joining)) {
+            if (each.is_leaving || votes(each.node) || (learner != nullptr && learner->is_joining) ||
+                std::ranges::count(group_.aliases, each.node) > 0) {
                 continue;
             }
             if (voters < wanted_.voters_max && (each.has_disk || !has_disks_) &&

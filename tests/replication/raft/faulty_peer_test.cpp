@@ -4,6 +4,7 @@
 #include <phoenix/replication/raft/group/detail/applied_state.hpp>
 #include <phoenix/replication/raft/group/detail/state_comparison.hpp>
 #include <phoenix/replication/raft/group/detail/wire.hpp>
+#include <phoenix/replication/raft/group/member_plan.hpp>
 #include <phoenix/replication/raft/log/log_directory.hpp>
 #include <phoenix/replication/raft/log/log_record.hpp>
 #include <phoenix/replication/raft/log/snapshot_stream.hpp>
@@ -207,7 +208,8 @@ BOOST_AUTO_TEST_CASE(one_disk_never_stands_for_two_members) {
     }
     here.all.run_for(1s);
     BOOST_TEST((here.status(1).members == before));
-    BOOST_TEST(mentions(here.failure_of(1, here.group(1).add_member(4)).what(), "data directory of node 2"));
+    const wanted_members all{{{1}, {2}, {3}, {4}}, [](std::uint64_t /*node*/) { return false; }, 5};
+    BOOST_TEST(plan_member_changes(here.status(1), all).empty());
 }
 
 BOOST_AUTO_TEST_CASE(no_term_stops_elections_or_locks_out_a_later_member) {

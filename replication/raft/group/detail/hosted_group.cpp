@@ -397,6 +397,7 @@ group_status hosted_group::status() const {
         for (const replica_progress& each : core_->leading()->peers()) {
             now.followers.push_back({each.id, each.state(), each.matched()});
         }
+        now.aliases = context().links.aliases_in(now.members);
     }
     return now;
 }

@@ -79,17 +79,6 @@ private:
     co_await group->wait_while(attempts, action, deadline - group->context().loop.now());
 }
 
-/// Returns the member that has this disk; 0 if none. Disk ids are random, so another node with the same one is really
-/// that member, which has sent a wrong node id. It must not get a second vote.
-[[nodiscard]] std::uint64_t owner_of_disk(const configuration& members, std::uint64_t disk) {
-    for (const member& each : members.all()) {
-        if (each.id.disk == disk) {
-            return each.id.node;
-        }
-    }
-    return 0;
-}
-
 /// The `member_edit` that adds a node.
 [[nodiscard]] std::string add_node(configuration& to, const service_context& with, member added, bool votes) {
     const std::uint64_t node = added.id.node;
@@ -98,10 +87,6 @@ private:
     if (const member* const present = learner != nullptr ? learner : voter) {
         added.id = present->id;
     } else if (const codec::raft_hello* const greeting = with.links.greeting_of(node)) {
-        if (const std::uint64_t owner = owner_of_disk(to, greeting->disk)) {
-            return "node " + std::to_string(node) + " has the data directory of node " +
-                   std::to_string(owner) + ". Remove that member, or give this node a directory of its own";
-        }
         added.id.disk = greeting->disk;
     } else {
         return "node " + std::to_string(node) + " is not linked, or has no Raft service";
@@ -488,7 +473,7 @@ bool replace_lost_member(hosted_group& group) {
         for (const member& each : *list) {
             const codec::raft_hello* const greeting = with.links.greeting_of(each.id.node);
             if (greeting == nullptr || members.has({each.id.node, greeting->disk}) ||
-                owner_of_disk(members, greeting->disk) != 0) {
+                std::ranges::count(with.links.aliases_in(members), each.id.node) > 0) {
                 continue;
             }
             configuration wanted = members;

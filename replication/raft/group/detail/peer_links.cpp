@@ -44,6 +44,18 @@ bool peer_links::reaches(const member_id& who) const noexcept {
     return greeting != nullptr && greeting->disk == who.disk;
 }
 
+std::vector<std::uint64_t> peer_links::aliases_in(const configuration& members) const {
+    std::vector<std::uint64_t> nodes;
+    for (const member& listed : members.all()) {
+        for (const peer& each : peers_) {
+            if (each.theirs.disk == listed.id.disk && each.process.node != listed.id.node) {
+                nodes.push_back(each.process.node);
+            }
+        }
+    }
+    return nodes;
+}
+
 void peer_links::announce(const codec::raft_hello& own) {
     const bool is_leaving = own_.is_leaving;
     own_ = own;

@@ -8,6 +8,7 @@
 
 #include <phoenix/codec/raft_messages.hpp>
 #include <phoenix/replication/core/protocol.hpp>
+#include <phoenix/replication/raft/core/configuration.hpp>
 #include <phoenix/replication/raft/core/message.hpp>
 
 #include <cstdint>
@@ -39,6 +40,9 @@ public:
 
     /// True if the node of `who` is linked, and has announced the disk id of `who`.
     [[nodiscard]] bool reaches(const member_id& who) const noexcept;
+
+    /// See group_status::aliases.
+    [[nodiscard]] std::vector<std::uint64_t> aliases_in(const configuration& members) const;
 
     /// Sets the greeting for all current and future links. A default-constructed greeting means that this node takes
     /// part in no group.
