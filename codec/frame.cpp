@@ -60,10 +60,10 @@ std::string_view to_text(frame_kind kind) noexcept {
         return "members";
     case frame_kind::state_digest:
         return "state_digest";
-    case frame_kind::range_sketches:
-        return "range_sketches";
-    case frame_kind::range_differences:
-        return "range_differences";
+    case frame_kind::merkle_request:
+        return "merkle_request";
+    case frame_kind::merkle_reply:
+        return "merkle_reply";
     case frame_kind::object_request:
         return "object_request";
     case frame_kind::object_copies:

@@ -48,8 +48,8 @@ enum class frame_kind : std::uint8_t {
     batch_ack = 27,
     members = 128,
     state_digest = 129,
-    range_sketches = 130,
-    range_differences = 131,
+    merkle_request = 130,
+    merkle_reply = 131,
     object_request = 132,
     object_copies = 133,
     object_offer = 134,
@@ -124,8 +124,8 @@ enum class compression : std::uint8_t { none = 0, zlib = 1, lz4 = 2, snappy = 3,
     case frame_kind::transfer_objects:
     case frame_kind::transfer_part:
     case frame_kind::transfer_end:
-    case frame_kind::range_sketches:
-    case frame_kind::range_differences:
+    case frame_kind::merkle_request:
+    case frame_kind::merkle_reply:
     case frame_kind::object_request:
     case frame_kind::object_copies:
     case frame_kind::object_offer:

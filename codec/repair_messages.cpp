@@ -33,50 +33,63 @@ void check_names(std::string_view place, std::span<const std::uint64_t> names) {
     }
 }
 
-/// Checks that `count` consecutive numbers, beginning with `first`, fit into `bits` bits.
-void check_prefixes(std::string_view place, unsigned bits, std::uint64_t first, std::uint64_t count) {
-    require_at_most(std::string(place) + " in bits", name_bits, bits);
-    const std::uint64_t all = std::uint64_t{1} << bits;
-    require_at_most(std::string(place) + ".count", all, count);
-    require_at_most(place, all - count, first);
-}
-
 void check_digest(const state_digest& message, const limits& bounds) {
-    check_hashes("state_digest.states", std::array{message.states, message.products});
     require_at_most("state_digest.has", bounds.vector_entries_max, message.has.size());
     detail::require_version_vector("state_digest.has", message.has);
 }
 
-void check_sketches(const range_sketches& message, const limits& bounds) {
-    detail::require_ascending("range_sketches.prefixes", message.prefixes);
-    check_prefixes("range_sketches.prefixes", message.bits,
-                   message.prefixes.empty() ? 0 : message.prefixes.back(), 1);
-    if (message.omits_last && (message.prefixes.size() < 2 || message.power_sums.empty())) {
-        refuse("range_sketches.omits_last", "sketches of other ranges", "none");
+void check_merkle_ranges(const merkle_request& message) {
+    const bool wants_children = message.query == merkle_query::children;
+    require_at_most("merkle_request.bits", wants_children ? 56 : 60, message.bits);
+    if (wants_children && message.bits % 4 != 0) [[unlikely]] {
+        refuse("merkle_request.bits", "a multiple of 4 for the children of subtrees", message.bits);
     }
-    const std::size_t ranges = message.sketches();
-    const std::size_t sums = ranges == 0 ? 0 : message.power_sums.size() / ranges;
-    if (message.power_sums.size() != sums * ranges || (sums > 0 && sums % 2 == 0) || sums > sketch_sums_max) {
-        refuse("range_sketches.power_sums",
-               "no sums, or the same odd number of sums for each range, at most 41",
-               message.power_sums.size());
+    if (message.prefixes.empty()) [[unlikely]] {
+        refuse("merkle_request.prefixes", "at least one prefix, which is 0 for the root", "none");
     }
-    check_hashes("range_sketches.power_sums", message.power_sums);
-    require_at_most("range_sketches.names beside power sums", sums == 0 ? bounds.frame_bytes_max : 0,
-                    message.names.size());
-    check_names("range_sketches.names", message.names);
-    detail::require_ascending("range_sketches.names", message.names);
-    require_rows("range_sketches.states", message.names.size(), message.states.size());
-    check_hashes("range_sketches.states", message.states);
-    // The answer contains two bytes for each requested sum, and must fit into a frame.
-    require_at_most("range_sketches.sum_count", bounds.frame_bytes_max / 2, message.sum_count);
-    check_prefixes("range_sketches.sum_first", message.sum_bits, message.sum_first, message.sum_count);
+    require_at_most("merkle_request.prefixes in number",
+                    message.query == merkle_query::end ? 1 : merkle_ranges_max, message.prefixes.size());
+    detail::require_ascending("merkle_request.prefixes", message.prefixes);
+    require_at_most("merkle_request.prefixes", (std::uint64_t{1} << message.bits) - 1,
+                    message.prefixes.back());
 }
 
-void check_differences(const range_differences& message) {
-    check_names("range_differences.names", message.names);
-    detail::require_ascending("range_differences.names", message.names);
-    detail::require_ascending("range_differences.overflowed", message.overflowed);
+void check_merkle_request(const merkle_request& message) {
+    require_at_most("merkle_request.query", static_cast<std::uint8_t>(merkle_query::end),
+                    static_cast<std::uint8_t>(message.query));
+    check_merkle_ranges(message);
+    if (message.query == merkle_query::children && (message.hash_bytes == 0 || message.hash_bytes > 32))
+        [[unlikely]] {
+        refuse("merkle_request.hash_bytes", "1 to 32", message.hash_bytes);
+    }
+
+    require_rows("merkle_request.capacities",
+                 message.query == merkle_query::sketch ? message.prefixes.size() : 0,
+                 message.capacities.size());
+    std::size_t sums = 0;
+    for (const std::size_t capacity : message.capacities) {
+        require_at_most("merkle_request.capacities", sketch_capacity_max, capacity);
+        sums += 2 * capacity + 1;
+    }
+    require_rows("merkle_request.power_sums", sums, message.power_sums.size());
+    check_hashes("merkle_request.power_sums", message.power_sums);
+
+    check_names("merkle_request.names", message.names);
+    detail::require_ascending("merkle_request.names", message.names);
+    for (const std::uint64_t name : message.names) {
+        if (message.query != merkle_query::list ||
+            !std::ranges::binary_search(message.prefixes, name >> (name_bits - message.bits))) [[unlikely]] {
+            refuse("merkle_request.names", "only names within the ranges of a list", name);
+        }
+    }
+    require_rows("merkle_request.states", message.names.size(), message.states.size());
+    check_hashes("merkle_request.states", message.states);
+}
+
+void check_merkle_reply(const merkle_reply& message) {
+    check_names("merkle_reply.names", message.names);
+    detail::require_ascending("merkle_reply.names", message.names);
+    detail::require_ascending("merkle_reply.overflowed", message.overflowed);
 }
 
 void check_requested(std::span<const std::uint64_t> names) {
@@ -158,11 +171,12 @@ void check_copies(const object_copies& message, const limits& bounds) {
 
 frame encode(const state_digest& message, const limits& bounds) {
     check_digest(message, bounds);
-    message_builder out(state_digest::kind, bounds, 24 * message.has.size());
+    message_builder out(state_digest::kind, bounds, 24 * message.has.size() + message.root.size());
+    const auto root = out.column(std::span<const std::byte>(message.root));
     const auto has = message.has.empty() ? 0 : out.rows<wire::JoinedBatches>(std::span(message.has));
-    return out.finish(wire::CreateStateDigest(out.flat(), message.round, message.scope, message.objects,
-                                              message.states, message.products, has, message.is_thorough,
-                                              message.is_pairwise, message.checks_memory));
+    return out.finish(wire::CreateStateDigest(out.flat(), message.round, message.scope, message.objects, root,
+                                              has, message.is_thorough, message.is_pairwise,
+                                              message.checks_memory));
 }
 
 template <>
@@ -171,70 +185,70 @@ state_digest decode<state_digest>(std::span<const std::byte> payload, const limi
     state_digest message{.round = flat.round(),
                          .scope = flat.scope(),
                          .objects = flat.objects(),
-                         .states = flat.states(),
-                         .products = flat.products(),
                          .has = copy_of(rows<vector_entry>("state_digest.has", flat.has())),
                          .is_thorough = flat.is_thorough(),
                          .is_pairwise = flat.is_pairwise(),
                          .checks_memory = flat.checks_memory()};
+    // A request for a digest may leave out the root.
+    if (const auto root = detail::bytes(flat.root()); !root.empty()) {
+        require_rows("state_digest.root", message.root.size(), root.size());
+        std::ranges::copy(root, message.root.begin());
+    }
     check_digest(message, bounds);
     return message;
 }
 
-frame encode(const range_sketches& message, const limits& bounds) {
-    check_sketches(message, bounds);
-    message_builder out(range_sketches::kind, bounds,
-                        8 * (message.prefixes.size() + message.power_sums.size() + 2 * message.names.size()));
-    const auto optional = [&out](const std::vector<std::uint64_t>& values) {
-        return values.empty() ? 0 : out.column(std::span(values));
-    };
-    const auto states = optional(message.states);
-    const auto names = optional(message.names);
+frame encode(const merkle_request& message, const limits& bounds) {
+    check_merkle_request(message);
+    message_builder out(merkle_request::kind, bounds,
+                        9 * message.prefixes.size() + 8 * message.power_sums.size() +
+                            16 * message.names.size());
+    const auto states = out.column(std::span(message.states));
+    const auto names = out.column(std::span(message.names));
     const auto power_sums = out.column(std::span(message.power_sums));
     const auto prefixes = out.column(std::span(message.prefixes));
-    return out.finish(wire::CreateRangeSketches(out.flat(), message.comparison, message.bits, prefixes,
-                                                power_sums, message.sum_bits, message.sum_first,
-                                                message.sum_count, names, states, message.omits_last));
+    const auto capacities = out.column(std::span(message.capacities));
+    return out.finish(wire::CreateMerkleRequest(
+        out.flat(), message.request, static_cast<std::uint8_t>(message.query), message.bits, prefixes,
+        message.hash_bytes, capacities, power_sums, names, states));
 }
 
 template <>
-range_sketches decode<range_sketches>(std::span<const std::byte> payload, const limits& bounds) {
-    const auto& flat = verified<wire::RangeSketches>(range_sketches::kind, payload, bounds);
-    range_sketches message{.comparison = flat.comparison(),
+merkle_request decode<merkle_request>(std::span<const std::byte> payload, const limits& bounds) {
+    const auto& flat = verified<wire::MerkleRequest>(merkle_request::kind, payload, bounds);
+    merkle_request message{.request = flat.request(),
+                           .query = merkle_query{flat.query()},
                            .bits = flat.bits(),
-                           .prefixes = copy_of(column("range_sketches.prefixes", flat.prefixes())),
-                           .power_sums = copy_of(column("range_sketches.power_sums", flat.power_sums())),
-                           .sum_bits = flat.sum_bits(),
-                           .sum_first = flat.sum_first(),
-                           .sum_count = flat.sum_count(),
-                           .names = copy_of(column("range_sketches.names", flat.names())),
-                           .states = copy_of(column("range_sketches.states", flat.states())),
-                           .omits_last = flat.omits_last()};
-    check_sketches(message, bounds);
+                           .prefixes = copy_of(column("merkle_request.prefixes", flat.prefixes())),
+                           .hash_bytes = flat.hash_bytes(),
+                           .capacities = copy_of(column("merkle_request.capacities", flat.capacities())),
+                           .power_sums = copy_of(column("merkle_request.power_sums", flat.power_sums())),
+                           .names = copy_of(column("merkle_request.names", flat.names())),
+                           .states = copy_of(column("merkle_request.states", flat.states()))};
+    check_merkle_request(message);
     return message;
 }
 
-frame encode(const range_differences& message, const limits& bounds) {
-    check_differences(message);
-    message_builder out(range_differences::kind, bounds,
-                        8 * (message.names.size() + message.overflowed.size()) + 2 * message.sums.size());
+frame encode(const merkle_reply& message, const limits& bounds) {
+    check_merkle_reply(message);
+    message_builder out(merkle_reply::kind, bounds,
+                        8 * (message.names.size() + message.overflowed.size()) + message.hashes.size());
     const auto names = out.column(std::span(message.names));
     const auto overflowed = out.column(std::span(message.overflowed));
-    const auto sums = out.column(std::span(message.sums));
-    return out.finish(wire::CreateRangeDifferences(out.flat(), message.comparison, names, overflowed, sums,
-                                                   message.left_out));
+    const auto hashes = out.column(std::span(message.hashes));
+    return out.finish(
+        wire::CreateMerkleReply(out.flat(), message.request, hashes, names, overflowed, message.left_out));
 }
 
 template <>
-range_differences decode<range_differences>(std::span<const std::byte> payload, const limits& bounds) {
-    const auto& flat = verified<wire::RangeDifferences>(range_differences::kind, payload, bounds);
-    range_differences message{.comparison = flat.comparison(),
-                              .names = copy_of(column("range_differences.names", flat.names())),
-                              .overflowed =
-                                  copy_of(column("range_differences.overflowed", flat.overflowed())),
-                              .sums = copy_of(column("range_differences.sums", flat.sums())),
-                              .left_out = flat.left_out()};
-    check_differences(message);
+merkle_reply decode<merkle_reply>(std::span<const std::byte> payload, const limits& bounds) {
+    const auto& flat = verified<wire::MerkleReply>(merkle_reply::kind, payload, bounds);
+    merkle_reply message{.request = flat.request(),
+                         .hashes = copy_of(detail::bytes(flat.hashes())),
+                         .names = copy_of(column("merkle_reply.names", flat.names())),
+                         .overflowed = copy_of(column("merkle_reply.overflowed", flat.overflowed())),
+                         .left_out = flat.left_out()};
+    check_merkle_reply(message);
     return message;
 }
 

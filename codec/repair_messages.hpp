@@ -1,6 +1,6 @@
 // Messages that compare the objects of two nodes, and repair differences.
 //
-//   const state_digest mine{.round = round, .scope = scope, .objects = 1000, .states = sum, .products = other_sum};
+//   const state_digest mine{.round = round, .scope = scope, .objects = 1000, .root = root};
 //   const frame sent = encode(mine, bounds);
 //
 // An object's `name` is a hash of its type and key. Its `state` is a hash of its content. Sums are modulo 2^61 - 1.
@@ -10,6 +10,7 @@
 #include <phoenix/codec/identity.hpp>
 #include <phoenix/codec/message.hpp>
 
+#include <array>
 #include <cstddef>
 #include <cstdint>
 #include <span>
@@ -23,8 +24,11 @@ inline constexpr std::uint64_t hash_max = (std::uint64_t{1} << 61) - 2;
 /// Length of a name in bits.
 inline constexpr unsigned name_bits = 61;
 
-/// Maximum number of power sums (WIRE.md) in a sketch, which is the summary of a range of objects.
-inline constexpr std::size_t sketch_sums_max = 41;
+/// Maximum number of differences that one sketch can resolve.
+inline constexpr std::size_t sketch_capacity_max = 20;
+
+/// Maximum number of ranges in a `merkle_request`.
+inline constexpr std::size_t merkle_ranges_max = 128;
 
 /// Describes all objects of the sender.
 struct state_digest {
@@ -36,9 +40,8 @@ struct state_digest {
     std::uint64_t scope = 0;
     /// Number of objects with content.
     std::uint64_t objects = 0;
-    /// The sum of `state` over all objects, and the sum of `name * state`.
-    std::uint64_t states = 0;
-    std::uint64_t products = 0;
+    /// The root of the Merkle tree of these objects.
+    std::array<std::byte, 32> root{};
     /// The batches that the sender has joined. Only in digests for visitors (feature::visitor).
     std::vector<vector_entry> has = {};
     /// True if the round includes large objects that have changed recently.
@@ -51,56 +54,51 @@ struct state_digest {
     friend bool operator==(const state_digest&, const state_digest&) = default;
 };
 
-/// Asks which objects in the given ranges differ between the two nodes. A range consists of all objects whose names
-/// have a given prefix. If `prefixes` is empty and `sum_count` is 0, the message is not a question. It then ends a
-/// comparison, and describes the range that was compared (WIRE.md, repairs).
-struct range_sketches {
-    static constexpr frame_kind kind = frame_kind::range_sketches;
-
-    /// Chosen by the sender; unique on the connection.
-    std::uint64_t comparison = 0;
-    /// Length of the prefixes in bits.
-    std::uint8_t bits = 0;
-    /// Ascending, without duplicates.
-    std::vector<std::uint64_t> prefixes = {};
-    /// The sender's sketch of each range. All sketches have the same number of sums, which is odd and at most
-    /// `sketch_sums_max`. If `power_sums` is empty, `names` and `states` list the sender's objects in the ranges.
-    std::vector<std::uint64_t> power_sums = {};
-    /// Requests one sum of states for each of `sum_count` consecutive ranges. Their prefixes have `sum_bits` bits, and the first one is
-    /// `sum_first`. The answer has these sums only if `prefixes` is empty, or if a range has too many differences.
-    std::uint8_t sum_bits = 0;
-    std::uint64_t sum_first = 0;
-    std::uint32_t sum_count = 0;
-    /// Ascending.
-    std::vector<std::uint64_t> names = {};
-    /// The hash of each listed object's content.
-    std::vector<std::uint64_t> states = {};
-    /// True if `power_sums` has no sketch for the last range. Allowed only if the previous question had a single range,
-    /// and `prefixes` covers all differences in that range. To get the missing sketch, the receiver subtracts the other
-    /// sketches from the previous question's sketch.
-    bool omits_last = false;
-
-    /// The number of sketches that `power_sums` contains, unless it is empty.
-    [[nodiscard]] std::size_t sketches() const noexcept { return prefixes.size() - (omits_last ? 1 : 0); }
-
-    friend bool operator==(const range_sketches&, const range_sketches&) = default;
+enum class merkle_query : std::uint8_t {
+    children, ///< asks for the hashes of the 16 children of each subtree
+    sketch,   ///< asks which objects differ from the sender's sketch of each range
+    list,     ///< asks which objects differ from the sender's list of each range
+    end,      ///< names the one range that the sender has compared; has no reply
 };
 
-/// The answer to `range_sketches`.
-struct range_differences {
-    static constexpr frame_kind kind = frame_kind::range_differences;
+/// One step of a descent in the receiver's Merkle tree. A range consists of all objects whose names have a given prefix.
+/// It is a subtree if the prefix has a multiple of 4 bits.
+struct merkle_request {
+    static constexpr frame_kind kind = frame_kind::merkle_request;
 
-    std::uint64_t comparison = 0;
+    /// Chosen by the sender, and repeated in the reply. For merkle_query::end, the round.
+    std::uint64_t request = 0;
+    merkle_query query = merkle_query::children;
+    /// Length of the prefixes in bits; at most 60, and at most 56 for merkle_query::children.
+    std::uint8_t bits = 0;
+    /// At least one. Ascending, without duplicates.
+    std::vector<std::uint64_t> prefixes = {};
+    /// For merkle_query::children: the reply has only this many leading bytes of each hash, from 1 to 32.
+    std::uint8_t hash_bytes = 0;
+    /// For merkle_query::sketch: each range has a capacity `c`, and `2 * c + 1` power sums.
+    std::vector<std::uint8_t> capacities = {};
+    std::vector<std::uint64_t> power_sums = {};
+    /// For merkle_query::list: the sender's objects in the ranges, sorted by name.
+    std::vector<std::uint64_t> names = {};
+    std::vector<std::uint64_t> states = {};
+
+    friend bool operator==(const merkle_request&, const merkle_request&) = default;
+};
+
+struct merkle_reply {
+    static constexpr frame_kind kind = frame_kind::merkle_reply;
+
+    std::uint64_t request = 0;
+    /// For merkle_query::children: 16 hashes for each subtree.
+    std::vector<std::byte> hashes = {};
     /// The names of differing objects, ascending.
     std::vector<std::uint64_t> names = {};
     /// The prefixes of ranges with too many differences, ascending.
     std::vector<std::uint64_t> overflowed = {};
-    /// The last 16 bits of the sum of the states in each requested range.
-    std::vector<std::uint16_t> sums = {};
     /// Number of differing objects that were left out of `names` because changes to them are still in flight.
     std::uint32_t left_out = 0;
 
-    friend bool operator==(const range_differences&, const range_differences&) = default;
+    friend bool operator==(const merkle_reply&, const merkle_reply&) = default;
 };
 
 struct object_request {
@@ -158,8 +156,8 @@ struct object_offer {
 };
 
 [[nodiscard]] frame encode(const state_digest& message, const limits& bounds = {});
-[[nodiscard]] frame encode(const range_sketches& message, const limits& bounds = {});
-[[nodiscard]] frame encode(const range_differences& message, const limits& bounds = {});
+[[nodiscard]] frame encode(const merkle_request& message, const limits& bounds = {});
+[[nodiscard]] frame encode(const merkle_reply& message, const limits& bounds = {});
 [[nodiscard]] frame encode(const object_request& message, const limits& bounds = {});
 [[nodiscard]] frame encode(const object_copies& message, const limits& bounds = {});
 [[nodiscard]] frame encode(const object_offer& message, const limits& bounds = {});
@@ -167,9 +165,9 @@ struct object_offer {
 template <>
 state_digest decode<state_digest>(std::span<const std::byte> payload, const limits& bounds);
 template <>
-range_sketches decode<range_sketches>(std::span<const std::byte> payload, const limits& bounds);
+merkle_request decode<merkle_request>(std::span<const std::byte> payload, const limits& bounds);
 template <>
-range_differences decode<range_differences>(std::span<const std::byte> payload, const limits& bounds);
+merkle_reply decode<merkle_reply>(std::span<const std::byte> payload, const limits& bounds);
 template <>
 object_request decode<object_request>(std::span<const std::byte> payload, const limits& bounds);
 template <>

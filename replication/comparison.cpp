@@ -3,14 +3,14 @@
 #include <phoenix/codec/repair_messages.hpp>
 #include <phoenix/net/sleep.hpp>
 #include <phoenix/net/when_all.hpp>
-#include <phoenix/replication/anti_entropy/field_element.hpp>
-#include <phoenix/replication/anti_entropy/name_range.hpp>
+#include <phoenix/replication/anti_entropy/merkle_tree.hpp>
 #include <phoenix/replication/core/error.hpp>
 #include <phoenix/replication/core/identity.hpp>
 #include <phoenix/replication/store/stored_object.hpp>
 
 #include <algorithm>
 #include <chrono>
+#include <cstring>
 #include <iterator>
 #include <map>
 #include <memory>
@@ -40,7 +40,7 @@ public:
     using names = std::set<std::uint64_t>;
     using objects = std::map<std::uint64_t, object_state>;
 
-    static constexpr std::size_t ranges_a_question = 64;
+    static constexpr std::uint8_t hash_bytes = 8;
     static constexpr std::size_t names_a_request = 128;
 
     explicit source(visitor& node) noexcept : node_(node) {}
@@ -51,39 +51,22 @@ public:
         co_return codec::decode<codec::state_digest>(answer.payload(), node_.limits());
     }
 
-    /// Returns the lowest 16 bits of the sum of all state hashes in each range.
-    [[nodiscard]] net::task<std::vector<std::uint16_t>> sums(unsigned bits, std::uint64_t first,
-                                                             std::uint32_t count) {
-        codec::range_sketches question{.comparison = ++questions_};
-        question.sum_bits = static_cast<std::uint8_t>(bits);
-        question.sum_first = first;
-        question.sum_count = count;
-        codec::range_differences answer = co_await ask(std::move(question));
-        if (answer.sums.size() != count) {
-            throw_error(errc::protocol_violation, "comparing two nodes: expected " + std::to_string(count) +
-                                                      " sums, found " + std::to_string(answer.sums.size()));
-        }
-        co_return std::move(answer.sums);
+    /// The number of subtrees whose hashes or names surely fit into one reply.
+    [[nodiscard]] std::size_t subtrees_max() const noexcept {
+        return std::min<std::size_t>(node_.limits().frame_bytes_max / 512, codec::merkle_ranges_max);
     }
 
-    /// Adds the names of all objects in these ranges to `found`.
-    [[nodiscard]] net::task<> list(std::set<name_range> ranges, names* found) {
-        while (!ranges.empty()) {
-            const unsigned bits = ranges.begin()->bits;
-            codec::range_sketches question{.comparison = ++questions_,
-                                           .bits = static_cast<std::uint8_t>(bits)};
-            while (!ranges.empty() && ranges.begin()->bits == bits &&
-                   question.prefixes.size() < ranges_a_question) {
-                question.prefixes.push_back(ranges.extract(ranges.begin()).value().prefix);
-            }
-            // The question lists no objects, so the node reports every object that it has in these ranges as different.
-            const codec::range_differences answer = co_await ask(std::move(question));
-            found->insert(answer.names.begin(), answer.names.end());
-            for (const std::uint64_t prefix : answer.overflowed) {
-                const auto halves = name_range{bits, prefix}.halves();
-                ranges.insert(halves.begin(), halves.end());
-            }
+    [[nodiscard]] net::task<codec::merkle_reply> ask(const codec::merkle_request* request) {
+        const codec::frame sent = codec::encode(*request, node_.limits());
+        const codec::frame received = co_await node_.ask(sent, codec::frame_kind::merkle_reply);
+        auto reply = codec::decode<codec::merkle_reply>(received.payload(), node_.limits());
+        const std::size_t expected = request->prefixes.size() * merkle_tree::fanout * request->hash_bytes;
+        if (reply.hashes.size() != expected) {
+            throw_error(errc::protocol_violation, "comparing two nodes: expected " +
+                                                      std::to_string(expected) + " bytes of hashes, found " +
+                                                      std::to_string(reply.hashes.size()));
         }
+        co_return reply;
     }
 
     [[nodiscard]] net::task<objects> fetch(const names* wanted) {
@@ -117,12 +100,6 @@ public:
     }
 
 private:
-    [[nodiscard]] net::task<codec::range_differences> ask(codec::range_sketches question) {
-        const codec::frame sent = codec::encode(question, node_.limits());
-        const codec::frame answer = co_await node_.ask(sent, codec::frame_kind::range_differences);
-        co_return codec::decode<codec::range_differences>(answer.payload(), node_.limits());
-    }
-
     visitor& node_;
     std::uint64_t questions_ = 0;
 };
@@ -138,18 +115,16 @@ public:
         const codec::state_digest second = co_await second_.digest();
         if (first.scope != second.scope) {
             throw_error(errc::unsupported_type,
-                        "comparing two nodes: expected both to have the same object types and "
-                        "the same secret, found different ones");
+                        "comparing two nodes: expected both to have the same object types, "
+                        "secret and repair method, found different ones");
         }
         objects_ = std::max(first.objects, second.objects);
-        comparison result{
-            {{}, first.objects, from_wire(first.has)}, {{}, second.objects, from_wire(second.has)}, {}};
-        // Both nodes can have the same sum for a range by chance, although their objects differ. In that case, the
-        // differences found do not add up to the total difference, and the search is repeated with other ranges.
-        field_element left = field_element(first.states) - field_element(second.states);
-        for (unsigned bits = 12; bits > 9 && left != field_element(); --bits) {
-            co_await search(bits);
-            left = field_element(first.states) - field_element(second.states) - difference();
+        comparison result{{{}, first.objects, from_wire(first.has), first.root},
+                          {{}, second.objects, from_wire(second.has), second.root},
+                          {}};
+        if (first.root != second.root) {
+            co_await search();
+            co_await fetch();
         }
         if (!first_copies().empty()) {
             co_await net::sleep_for(std::chrono::seconds(1));
@@ -165,41 +140,39 @@ public:
     }
 
 private:
-    /// Finds the objects in all ranges whose sums differ. The search starts with 2^`bits` ranges.
-    [[nodiscard]] net::task<> search(unsigned bits) {
-        std::vector<name_range> open{name_range()};
-        std::set<name_range> small;
+    /// Descends both trees, and collects the names in the small subtrees whose hashes differ.
+    [[nodiscard]] net::task<> search() {
+        using enum codec::merkle_query;
+        std::set<std::pair<codec::merkle_query, key_range>> open{{children, key_range()}};
         while (!open.empty()) {
-            const name_range range = open.back();
-            open.pop_back();
-            const unsigned next = std::min(range.bits == 0 ? bits : range.bits + 6, field_element::bits);
-            const std::uint64_t begin = range.prefix << (next - range.bits);
-            const std::uint32_t count = std::uint32_t{1} << (next - range.bits);
-            const auto sums =
-                co_await net::when_all(first_.sums(next, begin, count), second_.sums(next, begin, count));
-            const auto& [ours, theirs] = sums;
-            for (std::size_t at = 0; at < count; ++at) {
-                if (ours[at] != theirs[at]) {
-                    const name_range part{next, begin + at};
-                    if (objects_ >> next < objects_a_range || next == field_element::bits) {
-                        small.insert(part);
-                    } else {
-                        open.push_back(part);
-                    }
+            codec::merkle_request request{.query = open.begin()->first,
+                                          .bits = static_cast<std::uint8_t>(open.begin()->second.bits)};
+            request.hash_bytes = request.query == children ? source::hash_bytes : 0;
+            while (!open.empty() && open.begin()->first == request.query &&
+                   open.begin()->second.bits == request.bits &&
+                   request.prefixes.size() < std::min(first_.subtrees_max(), second_.subtrees_max())) {
+                request.prefixes.push_back(open.extract(open.begin()).value().second.prefix);
+            }
+            // Query both nodes concurrently. Otherwise, a node could close its connection after seconds without a query.
+            const auto replies = co_await net::when_all(first_.ask(&request), second_.ask(&request));
+            const auto& [ours, theirs] = replies;
+            for (std::size_t at = 0; at < ours.hashes.size(); at += source::hash_bytes) {
+                if (std::memcmp(&ours.hashes[at], &theirs.hashes[at], source::hash_bytes) != 0) {
+                    const std::size_t index = at / source::hash_bytes;
+                    const key_range child =
+                        merkle_tree::child({request.bits, request.prefixes[index / merkle_tree::fanout]},
+                                           index % merkle_tree::fanout);
+                    open.emplace(objects_ >> child.bits < objects_a_range ? list : children, child);
+                }
+            }
+            // The lists are empty, so each node names all its objects in these subtrees.
+            for (const codec::merkle_reply* const each : {&ours, &theirs}) {
+                names_.insert(each->names.begin(), each->names.end());
+                for (const std::uint64_t prefix : each->overflowed) {
+                    open.emplace(children, key_range{request.bits, prefix});
                 }
             }
         }
-        // Query both nodes concurrently. Otherwise, a node could close its connection after seconds without a query.
-        while (!small.empty()) {
-            std::set<name_range> next;
-            while (!small.empty() && next.size() < source::ranges_a_question) {
-                next.insert(next.end(), small.extract(small.begin()).value());
-            }
-            source::names others;
-            co_await net::when_all(first_.list(next, &names_), second_.list(next, &others));
-            names_.merge(others);
-        }
-        co_await fetch();
     }
 
     [[nodiscard]] net::task<> fetch() {
@@ -222,14 +195,6 @@ private:
     [[nodiscard]] const source::objects& first_copies() const noexcept { return std::get<0>(copies_); }
 
     [[nodiscard]] const source::objects& second_copies() const noexcept { return std::get<1>(copies_); }
-
-    [[nodiscard]] field_element difference() const {
-        field_element sum;
-        for (const auto& [name, copy] : first_copies()) {
-            sum += field_element(copy.hash) - field_element(second_copies().at(name).hash);
-        }
-        return sum;
-    }
 
     [[nodiscard]] differing_object judge(const object_state& first, const object_state& second) const {
         const object_state& known = first.type != 0 ? first : second;

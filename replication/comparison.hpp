@@ -11,6 +11,7 @@
 #include <phoenix/crdt/replica.hpp>
 #include <phoenix/crdt/version_vector.hpp>
 #include <phoenix/net/task.hpp>
+#include <phoenix/replication/core/sha256.hpp>
 #include <phoenix/replication/store/type_registry.hpp>
 #include <phoenix/replication/visitor.hpp>
 
@@ -45,6 +46,8 @@ struct compared_node {
     std::uint64_t objects = 0;
     /// The batches that the node has joined.
     crdt::version_vector has;
+    /// The root of the Merkle tree of the objects, at the start of the comparison.
+    digest256 root{};
 };
 
 struct comparison {

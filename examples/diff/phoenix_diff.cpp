@@ -195,6 +195,9 @@ net::task<> compare(net::loop& here, diff_options how, exit_code* code) {
     for (const replication::differing_object& each : found.differing) {
         print(found, each, how.explains);
     }
+    for (const replication::compared_node* const each : {&found.first, &found.second}) {
+        std::cout << "Merkle root of " << name_of(*each) << ": " << replication::to_hex(each->root) << '\n';
+    }
     std::cout << count_of(found.differing.size(), "object")
               << (found.differing.size() == 1 ? " differs; " : " differ; ") << name_of(found.first) << " has "
               << found.first.objects << ", " << name_of(found.second) << " has " << found.second.objects

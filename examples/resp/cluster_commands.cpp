@@ -295,6 +295,7 @@ void run_phoenix_status(call& c) {
         .add("transfers_joined", status.delta.transfers_joined)
         .add("batches_made", status.delta.batches_made)
         .add("batches_joined", status.delta.batches_joined)
+        .add("merkle_root", replication::to_hex(status.convergence.root))
         .add("repaired_keys", status.convergence.repaired)
         .add("repair_us", static_cast<std::uint64_t>(status.convergence.busy.count() / 1000));
     write(out.name("forgetting"), status.forgetting);

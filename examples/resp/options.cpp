@@ -124,6 +124,9 @@ phoenix::replication::node_options peer_options::to_node_options() const {
     how.software = "phoenix-peer " PHOENIX_VERSION_STRING;
     how.session.compression = compression;
     how.repair.interval = repair_interval;
+    if (repairs_by_tree_only) {
+        how.repair.method = phoenix::replication::repair_method::tree;
+    }
     how.directory = data;
     how.memory_max = memory_max;
     how.forgetting.on_absence = on_absence;
@@ -281,6 +284,9 @@ parsed_options parse_options(int argc, char** argv) {
                    "on without that peer, and renewals that only it has seen are lost) or refuse-writes")
         ->check(CLI::IsMember({"exclude", "refuse-writes"}))
         ->capture_default_str();
+    app.add_flag("--repair-tree-only", made.repairs_by_tree_only,
+                 "Find differing keys by the Merkle tree alone, without sketches, and hash keys with "
+                 "SHA-256; use it on all peers or on none");
     std::int64_t repair_interval = made.repair_interval.count();
     bind_number(
         app, "--repair-interval", repair_interval,

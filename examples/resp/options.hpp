@@ -46,6 +46,7 @@ struct peer_options {
     std::size_t memory_max = 0;         ///< 0: no limit
     std::size_t updates_kept = 1000;
     std::chrono::seconds repair_interval{30};
+    bool repairs_by_tree_only = false;
     phoenix::replication::absence_policy on_absence = phoenix::replication::absence_policy::exclude;
     std::string data; ///< the directory for the keys; empty to keep them only in memory
     phoenix::replication::durability durability = phoenix::replication::durability::interval;

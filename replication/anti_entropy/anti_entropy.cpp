@@ -31,14 +31,14 @@ constexpr std::uint64_t clock_ahead_max_us = 60'000'000;
 
 anti_entropy::anti_entropy(object_store& objects, const membership& others, const repair_options& how,
                            const codec::limits& frames, std::span<const std::byte> key)
-    : objects_(objects), others_(others), options_(how), frames_(frames), index_(objects, key),
+    : objects_(objects), others_(others), options_(how), frames_(frames), index_(objects, key, how.method),
       context_{objects, index_, others, options_, frames_} {
     options_.validate();
 }
 
 std::span<const codec::frame_kind> anti_entropy::kinds() const noexcept {
     using enum codec::frame_kind;
-    static constexpr codec::frame_kind all[] = {state_digest,   range_sketches, range_differences,
+    static constexpr codec::frame_kind all[] = {state_digest,   merkle_request, merkle_reply,
                                                 object_request, object_copies,  object_offer};
     return all;
 }
@@ -206,7 +206,7 @@ bool anti_entropy::hash(net::monotonic_time now, protocol_output& out) {
             replace_damaged_copies(out);
         }
         const state_index::totals all = index_.summary();
-        digest_ = {round_, all.scope, all.objects, all.states.value(), all.products.value()};
+        digest_ = {round_, all.scope, all.objects, all.root};
         digest_->is_thorough = plan_.is_thorough;
         digest_->is_pairwise = plan_.partner.has_value();
         digest_->checks_memory = plan_.checks_memory;
@@ -215,6 +215,11 @@ bool anti_entropy::hash(net::monotonic_time now, protocol_output& out) {
                 link.begin_round(*digest_, out);
             }
         }
+    }
+    // Objects that were erased since the round began have changed the tree, too.
+    if (!is_hashing_ && digest_) {
+        index_.tree().update(bytes_a_turn);
+        return index_.tree().is_up_to_date();
     }
     return !is_hashing_;
 }
@@ -395,6 +400,7 @@ convergence_status anti_entropy::status() const {
         added.differing_ratio = static_cast<double>(added.differing_objects) /
                                 static_cast<double>(std::max<std::uint64_t>(all.objects, 1));
     }
+    all.root = digest_ ? digest_->root : digest256();
     all.compared_us = digest_ ? digest_->round : 0;
     all.repaired = repaired();
     return all;

@@ -6,7 +6,7 @@
 //
 // Delta synchronization keeps nodes equal unless a merge goes wrong or memory is damaged. This protocol checks their
 // equality in rounds. In each round, all nodes hash their changed objects at the same cluster time (state_index), and
-// send a digest to each peer. If two digests differ, the node with the lower id searches for the differing objects
+// send their Merkle roots to all peers. If two roots differ, the node with the lower id searches for the differing objects
 // (difference_search). Both nodes skip objects with changes in flight (membership::last_change_at). The searching node
 // requests the remaining differing objects, joins (merges) them, and offers its own copies to the peer
 // (object_fetcher).

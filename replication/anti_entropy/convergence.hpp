@@ -3,6 +3,7 @@
 
 #include <phoenix/crdt/replica.hpp>
 #include <phoenix/net/time.hpp>
+#include <phoenix/replication/core/sha256.hpp>
 
 #include <cstdint>
 #include <vector>
@@ -10,8 +11,8 @@
 namespace phoenix::replication {
 
 enum class agreement : std::uint8_t {
-    unknown, ///< not compared yet, or not comparable while members use different secrets or versions of a type
-    equal,   ///< equal, except for changes in flight
+    unknown, ///< not compared yet, or not comparable while members use different secrets, methods or type versions
+    equal,     ///< equal, except for changes in flight
     different, ///< differences were found, and are not repaired yet
 };
 
@@ -31,6 +32,8 @@ struct convergence_status {
     std::vector<peer_convergence> peers;
     /// Number of objects with content, as of the last comparison.
     std::uint64_t objects = 0;
+    /// The root of the Merkle tree of these objects (see to_hex()); zero before the first comparison.
+    digest256 root{};
     /// The cluster time of the last comparison; 0 before the first.
     std::uint64_t compared_us = 0;
     /// Number of repairs since the start. An object that is repaired with the copies of two peers counts twice.

@@ -1,12 +1,14 @@
 #include <phoenix/replication/anti_entropy/difference_search.hpp>
 
 #include <phoenix/config.hpp>
+#include <phoenix/replication/anti_entropy/difference_server.hpp>
 #include <phoenix/replication/core/error.hpp>
 
 #include <algorithm>
+#include <bit>
 #include <cmath>
-#include <cstddef>
 #include <iterator>
+#include <span>
 #include <string>
 #include <utility>
 
@@ -14,196 +16,205 @@ namespace phoenix::replication {
 
 namespace {
 
-static_assert(codec::sketch_sums_max == key_sketch::sum_count);
+static_assert(codec::sketch_capacity_max == key_sketch::capacity);
 static_assert(codec::name_bits == field_element::bits);
 
-/// The first question requests 2^6 sums, enough to estimate the number of differences if it is below about 150.
-constexpr unsigned first_sum_bits = 6;
-/// Maximum number of sums in an answer. If there are more ranges than this, only the first ranges are summed.
-constexpr std::uint32_t sums_max = 1024;
-/// If more than this fraction of the sums differs, the number of differences cannot be estimated reliably.
-constexpr double differing_part_max = 0.9;
-/// Maximum average number of differences in a range. A higher average would overflow many sketches.
-constexpr double differences_a_range = 15;
-constexpr unsigned sum_bits_max = 24;
-constexpr double objects_a_list = 100;
+/// Beside sketches, hashes are cut to this size. One differing subtree in 2^24 is then missed, but the roots still
+/// differ, and the next round finds its objects with the first sketch.
+constexpr std::size_t short_hash_bytes = 3;
+/// Without sketches, a subtree of up to this many objects is listed, which is no larger than the hashes of its children.
+constexpr double listed_objects_max = 32;
+/// Maximum average number of differences for one sketch. A higher average would overflow many sketches.
+constexpr double sketched_differences_max = 13;
+/// A subtree with a prefix of this length has at most two names, so its list never overflows.
+constexpr unsigned deepest_bits = 60;
+constexpr std::size_t search_steps_max = std::size_t{1} << 22;
 
-constexpr std::size_t ranges_max = 128;
-constexpr std::size_t ranges_left_max = std::size_t{1} << 22;
+/// Returns a capacity that nearly always suffices for this many differing subtrees.
+[[nodiscard]] std::size_t capacity_for(int subtrees, double density) noexcept {
+    // Names are random, so the differences in such a subtree have a zero-truncated Poisson distribution.
+    const double mean = density / -std::expm1(-density);
+    const double variance = mean * (1 + density - mean);
+    const double needed = std::ceil(subtrees * mean + 1.9 * std::sqrt(subtrees * variance));
+    return std::min(static_cast<std::size_t>(needed), key_sketch::capacity);
+}
 
-/// Returns how many power sums suffice for nearly all ranges, given the average number of differences per range.
-[[nodiscard]] std::size_t sums_for(double differences) noexcept {
-    // The number of differences in a range is Poisson distributed, so its standard deviation is `sqrt(mean)`.
-    constexpr double deviations = 1.9;
-    const auto needed =
-        static_cast<std::size_t>(std::ceil(differences + deviations * std::sqrt(differences)));
-    return 2 * std::clamp<std::size_t>(needed, 1, key_sketch::capacity) + 1;
+[[noreturn]] void refuse_merkle_reply(const std::string& reason) {
+    throw_error(errc::protocol_violation, "comparing objects: " + reason);
 }
 
 } // namespace
 
-std::optional<codec::range_sketches> difference_search::ask(const codec::limits& bounds) {
-    PHOENIX_ASSERT(!asked_, "one question is answered before the next", questions_);
-    codec::range_sketches question{.comparison = ++questions_};
-    if (sum_bits_) {
-        // An answer has two bytes for each sum.
-        request_sums(question, *sum_bits_, std::min(sums_max, bounds.frame_bytes_max / 4));
-    } else if (ranges_.empty()) {
-        return std::nullopt;
+difference_search::difference_search(const state_index& index, const key_range& part, double threshold)
+    : index_(index), part_(part), threshold_(threshold) {
+    const step whole{.query = codec::merkle_query::sketch, .range = part, .capacity = key_sketch::capacity};
+    if (index.has_sketches()) {
+        steps_.insert(whole);
     } else {
-        const unsigned bits = ranges_.begin()->bits;
-        question.bits = static_cast<std::uint8_t>(bits);
-        if (bits == part_.bits) {
-            request_sums(question, bits + first_sum_bits, sums_max);
+        descend(whole);
+    }
+}
+
+// --- Requests.
+
+std::optional<codec::merkle_request> difference_search::ask(const codec::limits& bounds) {
+    PHOENIX_ASSERT(asked_.empty(), "one request is answered before the next", requests_);
+    std::size_t room = std::size_t{bounds.frame_bytes_max} / 4 * 3;
+    while (!steps_.empty() && steps_.begin()->query == codec::merkle_query::list &&
+           bytes_of(*steps_.begin()) > room) {
+        descend(steps_.extract(steps_.begin()).value());
+    }
+    if (steps_.empty()) {
+        return std::nullopt;
+    }
+    codec::merkle_request request{.request = ++requests_,
+                                  .query = steps_.begin()->query,
+                                  .bits = static_cast<std::uint8_t>(steps_.begin()->range.bits)};
+    const auto fits = [&](const step& next) {
+        return next.query == request.query && next.range.bits == request.bits && bytes_of(next) <= room &&
+               asked_.size() < codec::merkle_ranges_max;
+    };
+    do {
+        const step& next = asked_.emplace_back(steps_.extract(steps_.begin()).value());
+        room -= std::min(room, bytes_of(next));
+        append(next, request);
+    } while (!steps_.empty() && fits(*steps_.begin()));
+    return request;
+}
+
+std::size_t difference_search::hash_bytes() const noexcept {
+    return index_.has_sketches() ? short_hash_bytes : sizeof(digest256);
+}
+
+std::size_t difference_search::bytes_of(const step& next) const noexcept {
+    if (next.query == codec::merkle_query::children) {
+        return merkle_tree::fanout * hash_bytes();
+    }
+    if (next.query == codec::merkle_query::sketch) {
+        return 8 * (2 * next.capacity + 3);
+    }
+    const std::size_t listed = index_.tree().size(next.range);
+    return 8 * (listed + difference_server::compared_objects_max(listed));
+}
+
+void difference_search::append(const step& next, codec::merkle_request& request) const {
+    request.prefixes.push_back(next.range.prefix);
+    if (next.query == codec::merkle_query::children) {
+        request.hash_bytes = static_cast<std::uint8_t>(hash_bytes());
+    } else if (next.query == codec::merkle_query::sketch) {
+        const key_sketch ours = index_.sketch(next.range);
+        request.capacities.push_back(static_cast<std::uint8_t>(next.capacity));
+        std::ranges::transform(std::span(ours.sums()).first(2 * next.capacity + 1),
+                               std::back_inserter(request.power_sums), &field_element::value);
+    } else {
+        for (const auto& [name, state] : index_.list(next.range)) {
+            request.names.push_back(name.value());
+            request.states.push_back(state.value());
         }
-        if (is_listing_) {
-            list_objects(question, bounds.frame_bytes_max / 4);
+    }
+}
+
+// --- Replies.
+
+std::vector<std::uint64_t> difference_search::take(const codec::merkle_reply& reply) {
+    if (asked_.empty() || reply.request != requests_) {
+        refuse_merkle_reply("expected the reply to request " + std::to_string(requests_) +
+                            ", found one to request " + std::to_string(reply.request));
+    }
+    const std::vector<step> asked = std::exchange(asked_, {});
+    if (asked.front().query == codec::merkle_query::children) {
+        take_children(asked, reply);
+    }
+    for (const std::uint64_t prefix : reply.overflowed) {
+        const auto failed =
+            std::ranges::find(asked, key_range{asked.front().range.bits, prefix}, &step::range);
+        if (failed == asked.end() || failed->query == codec::merkle_query::children ||
+            failed->range.bits == deepest_bits) {
+            refuse_merkle_reply(
+                "expected an overflow only of a requested sketch or list, found one of range " +
+                std::to_string(prefix));
+        }
+        if (failed->query == codec::merkle_query::sketch && failed->capacity + 3 <= key_sketch::capacity) {
+            step larger = *failed;
+            larger.capacity = key_sketch::capacity;
+            steps_.insert(larger);
         } else {
-            sketch_ranges(question, bounds.frame_bytes_max / 2);
+            descend(*failed);
         }
     }
-    return finish(std::move(question));
-}
-
-void difference_search::sketch_ranges(codec::range_sketches& question, std::size_t bytes_max) {
-    const std::size_t sums = question.bits == estimated_.bits ? estimated_.sums : key_sketch::sum_count;
-    const std::size_t bytes_a_range = 8 * (sums + 1);
-    const std::size_t most = std::clamp<std::size_t>(bytes_max / bytes_a_range, 1, ranges_max);
-    if (questions_ == 1) {
-        first_totals_ = index_.summary();
+    if (steps_.size() > search_steps_max) {
+        throw_error(errc::limit_exceeded, "comparing objects: expected at most " +
+                                              std::to_string(search_steps_max) + " differing ranges");
     }
-    question.omits_last =
-        questions_ == 2 && ranges_.size() >= 2 && ranges_.size() <= most && index_.summary() == first_totals_;
-    while (!ranges_.empty() && ranges_.begin()->bits == question.bits && question.prefixes.size() < most) {
-        const name_range next = ranges_.extract(ranges_.begin()).value();
-        question.prefixes.push_back(next.prefix);
-        if (!question.omits_last || !ranges_.empty()) {
-            const key_sketch ours = index_.sketch(next);
-            std::ranges::transform(std::span(ours.sums()).first(sums),
-                                   std::back_inserter(question.power_sums), &field_element::value);
-        }
+    return reply.names;
+}
+
+void difference_search::take_children(const std::vector<step>& parents, const codec::merkle_reply& reply) {
+    const std::size_t children = parents.size() * merkle_tree::fanout;
+    if (reply.hashes.size() != children * hash_bytes()) {
+        refuse_merkle_reply("expected " + std::to_string(children * hash_bytes()) +
+                            " bytes of hashes, found " + std::to_string(reply.hashes.size()));
     }
-}
-
-codec::range_sketches difference_search::finish(codec::range_sketches question) {
-    // The sketches and lists are left out, since take() needs only the ranges.
-    asked_ = {.comparison = question.comparison,
-              .bits = question.bits,
-              .prefixes = question.prefixes,
-              .power_sums = {},
-              .sum_bits = question.sum_bits,
-              .sum_first = question.sum_first,
-              .sum_count = question.sum_count};
-    return question;
-}
-
-void difference_search::list_objects(codec::range_sketches& question, std::size_t bytes_max) {
-    constexpr std::size_t bytes_an_object = 16;
-    // An answer contains up to 32 names for each range, plus up to three for each listed object.
-    const std::size_t most = std::clamp<std::size_t>(bytes_max / 512, 1, ranges_max);
-    while (!ranges_.empty() && question.prefixes.size() < most) {
-        const name_range next = *ranges_.begin();
-        if (question.prefixes.empty()) {
-            question.bits = static_cast<std::uint8_t>(next.bits);
-        } else if (next.bits != question.bits) {
-            return;
-        }
-        const auto objects = index_.list(next);
-        if ((question.names.size() + objects.size()) * bytes_an_object > bytes_max) {
-            if (!question.prefixes.empty()) {
-                return;
+    std::vector<unsigned> differing;
+    std::size_t equal = children;
+    std::span<const std::byte> theirs = reply.hashes;
+    for (const step& parent : parents) {
+        const auto ours = index_.tree().children(parent.range);
+        unsigned& mask = differing.emplace_back();
+        for (std::size_t index = 0; index < ours.size(); ++index, theirs = theirs.subspan(hash_bytes())) {
+            if (!std::ranges::equal(theirs.first(hash_bytes()), std::span(ours[index]).first(hash_bytes()))) {
+                mask |= 1U << index;
+                --equal;
             }
-            // The list of this range alone is too long.
-            const auto halves = next.halves();
-            ranges_.erase(ranges_.begin());
-            ranges_.insert(halves.begin(), halves.end());
+        }
+    }
+    // A child is equal with a probability of e^-density. If hardly any is, the result is only a lower bound.
+    const double density =
+        std::log(static_cast<double>(children) / static_cast<double>(std::max<std::size_t>(equal, 1)));
+    const bool is_estimated = equal >= 2;
+    for (std::size_t row = 0; row < parents.size(); ++row) {
+        const key_range& parent = parents[row].range;
+        const double objects = static_cast<double>(index_.tree().size(parent)) / merkle_tree::fanout;
+        const bool lists =
+            index_.has_sketches() ? density > threshold_ * objects : objects <= listed_objects_max;
+        if (!lists && index_.has_sketches() && is_estimated) {
+            plan_sketches(parent, differing[row], density);
             continue;
         }
-        question.prefixes.push_back(ranges_.extract(ranges_.begin()).value().prefix);
-        for (const auto& [name, state] : objects) {
-            question.names.push_back(name.value());
-            question.states.push_back(state.value());
+        for (unsigned left = differing[row]; left != 0; left &= left - 1) {
+            const step child{codec::merkle_query::list,
+                             merkle_tree::child(parent, static_cast<std::size_t>(std::countr_zero(left)))};
+            if (lists) {
+                steps_.insert(child);
+            } else {
+                descend(child);
+            }
         }
     }
 }
 
-void difference_search::request_sums(codec::range_sketches& question, unsigned bits,
-                                     std::uint32_t count_max) const noexcept {
-    question.sum_bits = static_cast<std::uint8_t>(bits);
-    question.sum_first = part_.prefix << (bits - part_.bits);
-    question.sum_count = std::min(count_max, std::uint32_t{1} << (bits - part_.bits));
+void difference_search::plan_sketches(const key_range& parent, unsigned differing, double density) {
+    unsigned more_bits = 0;
+    unsigned width = merkle_tree::fanout;
+    for (; width > 1 && width * density > sketched_differences_max; width /= 2) {
+        ++more_bits;
+    }
+    for (unsigned index = 0; differing != 0; ++index, differing >>= width) {
+        if (const unsigned children = differing % (1U << width)) {
+            steps_.insert({codec::merkle_query::sketch, parent.part(more_bits, index),
+                           parent.bits + merkle_tree::level_bits, children,
+                           capacity_for(std::popcount(children), density)});
+        }
+    }
 }
 
-std::vector<std::uint64_t> difference_search::take(const codec::range_differences& answer) {
-    if (!asked_ || answer.comparison != asked_->comparison) {
-        throw_error(errc::protocol_violation, "comparing objects: expected the answer to question " +
-                                                  std::to_string(questions_) + ", found one to question " +
-                                                  std::to_string(answer.comparison));
-    }
-    const codec::range_sketches asked = *std::exchange(asked_, std::nullopt);
-    sum_bits_.reset();
-    const bool has_sums = answer.sums.size() == asked.sum_count && asked.sum_count > 0;
-    if (has_sums) {
-        add_ranges(asked, answer);
-        return answer.names;
-    }
-    for (const std::uint64_t prefix : answer.overflowed) {
-        if (!std::ranges::binary_search(asked.prefixes, prefix) || asked.bits == field_element::bits) {
-            throw_error(errc::protocol_violation,
-                        "comparing objects: expected only ranges that were asked for, found another one");
-        }
-        const auto halves = name_range{asked.bits, prefix}.halves();
-        ranges_.insert(halves.begin(), halves.end());
-    }
-    if (ranges_.size() > ranges_left_max) {
-        throw_error(errc::limit_exceeded, "comparing objects: expected at most " +
-                                              std::to_string(ranges_left_max) + " differing ranges");
-    }
-    return answer.names;
-}
-
-void difference_search::add_ranges(const codec::range_sketches& asked,
-                                   const codec::range_differences& answer) {
-    const std::vector<field_element> ours = index_.sums(asked.sum_bits, asked.sum_first, asked.sum_count);
-    // Prefixes and lengths are relative to the part that is searched.
-    const unsigned sum_bits = asked.sum_bits - part_.bits;
-    std::vector<std::uint64_t> differing;
-    for (std::size_t prefix = 0; prefix < ours.size(); ++prefix) {
-        if (ours[prefix].last_bits() != answer.sums[prefix]) {
-            differing.push_back(prefix);
-        }
-    }
-    const auto sums = static_cast<double>(ours.size());
-    const double differing_part = static_cast<double>(differing.size()) / sums;
-    if (differing_part > differing_part_max && sum_bits < sum_bits_max) {
-        sum_bits_ = asked.sum_bits + first_sum_bits;
-        return;
-    }
-    // If differences are distributed at random, a range has none with probability `e^(-differences / ranges)`.
-    const double differences = -std::log1p(-std::min(differing_part, differing_part_max)) *
-                               std::ldexp(1, static_cast<int>(sum_bits));
-    const double objects =
-        std::ldexp(static_cast<double>(index_.summary().objects), -static_cast<int>(part_.bits));
-    is_listing_ = differences > threshold_ * objects;
-    const double wanted = is_listing_ ? objects / objects_a_list : differences / differences_a_range;
-    unsigned bits = 1;
-    while (std::ldexp(1, static_cast<int>(bits)) < wanted) {
-        ++bits;
-    }
-    estimated_ = {part_.bits + bits, sums_for(std::ldexp(differences, -static_cast<int>(bits)))};
-    const auto add = [&](std::uint64_t prefix) {
-        ranges_.insert(ranges_.end(), {part_.bits + bits, (part_.prefix << bits) + prefix});
-    };
-    const bool covers_all = ours.size() == std::size_t{1} << sum_bits;
-    if (covers_all && bits <= sum_bits) {
-        for (const std::uint64_t prefix : differing) {
-            add(prefix >> (sum_bits - bits));
-        }
-        return;
-    }
-    for (std::uint64_t prefix = 0; prefix < std::uint64_t{1} << bits; ++prefix) {
-        if (!covers_all || std::ranges::binary_search(differing, prefix >> (bits - sum_bits))) {
-            add(prefix);
+void difference_search::descend(const step& from) {
+    constexpr unsigned level = merkle_tree::level_bits;
+    const unsigned bits = std::max(from.subtree_bits, (from.range.bits + level - 1) / level * level);
+    for (unsigned index = 0; index < 1U << (bits - from.range.bits); ++index) {
+        if ((from.subtrees >> index & 1) != 0) {
+            steps_.insert({bits < deepest_bits ? codec::merkle_query::children : codec::merkle_query::list,
+                           from.range.part(bits - from.range.bits, index)});
         }
     }
 }

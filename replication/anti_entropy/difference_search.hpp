@@ -1,28 +1,28 @@
-// Finds the objects that differ between this node and a peer. state_index.hpp explains names and states.
+// Finds the objects that differ between this node and a peer, by a descent in their Merkle trees.
 //
 //   difference_search search(index);
-//   while (const auto question = search.ask(peer_limits)) {
-//       ... send the question, and wait for the answer ...
-//       for (const std::uint64_t name : search.take(answer)) { ... }
+//   while (const auto request = search.ask(peer_limits)) {
+//       ... send the request, and wait for the reply ...
+//       for (const std::uint64_t name : search.take(reply)) { ... }
 //   }
 //
-// The first question contains a sketch (key_sketch.hpp) of all objects. If there are too many differences for this
-// sketch, the peer divides its objects into ranges, and answers with the sum of the objects' hashes in each range. From
-// the number of sums that differ, this node estimates how many objects differ. Later questions contain sketches of
-// ranges with about ten differences each. A range that turns out to have too many differences is halved. If all ranges
-// fit into the second question, the last range's sketch is omitted: the peer derives it by subtracting the other
-// sketches from the sketch of all objects. If many of the objects differ, lists are smaller than sketches, so the
-// questions list all names and states instead.
+// The search requests the hashes of a subtree's children, and continues with those that differ. For a small subtree, it
+// sends a list of its objects instead, and the peer names those that differ. state_index.hpp explains names.
 //
-// The index may change between questions. At worst, a difference is missed until the next search. Not thread-safe.
+// If the index has sketches (key_sketch.hpp), they end the descent early. The first request is a sketch of all objects,
+// which resolves up to 20 differences. Later, the share of equal children shows how many differences the others have.
+// Neighbouring children then share a sketch of just that capacity. If a sketch overflows, the descent goes on.
+//
+// The index may change between requests. At worst, a difference is missed until the next search. Not thread-safe.
 #pragma once
 
 #include <phoenix/codec/limits.hpp>
 #include <phoenix/codec/repair_messages.hpp>
-#include <phoenix/replication/anti_entropy/name_range.hpp>
+#include <phoenix/replication/anti_entropy/key_range.hpp>
 #include <phoenix/replication/anti_entropy/repair_options.hpp>
 #include <phoenix/replication/anti_entropy/state_index.hpp>
 
+#include <cstddef>
 #include <cstdint>
 #include <optional>
 #include <set>
@@ -34,50 +34,53 @@ class difference_search {
 public:
     /// Searches only the objects in `part`. `index` must outlive the search, and be up to date at each call.
     /// `threshold` is repair_options::divergence_threshold.
-    explicit difference_search(const state_index& index, const name_range& part = {},
-                               double threshold = repair_options().divergence_threshold)
-        : index_(index), part_(part), threshold_(threshold), ranges_{part} {}
+    explicit difference_search(const state_index& index, const key_range& part = {},
+                               double threshold = repair_options().divergence_threshold);
 
-    [[nodiscard]] const name_range& part() const noexcept { return part_; }
+    [[nodiscard]] const key_range& part() const noexcept { return part_; }
 
-    /// Returns the next question; nothing if the search is over. Precondition: the previous question was answered.
-    [[nodiscard]] std::optional<codec::range_sketches> ask(const codec::limits& bounds);
+    /// Returns the next request; nothing if the search is over. Precondition: the previous request was answered.
+    [[nodiscard]] std::optional<codec::merkle_request> ask(const codec::limits& bounds);
 
-    /// Returns the names of the differing objects in an answer. Throws errc::protocol_violation if the answer does not
-    /// belong to the last question, and errc::limit_exceeded if too many ranges differ.
-    std::vector<std::uint64_t> take(const codec::range_differences& answer);
+    /// Returns the names of the differing objects in a reply. Throws errc::protocol_violation if the reply does not
+    /// fit the last request, and errc::limit_exceeded if too many ranges differ.
+    std::vector<std::uint64_t> take(const codec::merkle_reply& reply);
 
-    [[nodiscard]] bool is_waiting() const noexcept { return asked_.has_value(); }
+    [[nodiscard]] bool is_waiting() const noexcept { return !asked_.empty(); }
 
 private:
-    /// Remembers the question until it is answered.
-    [[nodiscard]] codec::range_sketches finish(codec::range_sketches question);
-    /// Adds the sketches of the next ranges to `question`, using at most `bytes_max` bytes.
-    void sketch_ranges(codec::range_sketches& question, std::size_t bytes_max);
-    /// Divides part() into ranges with prefixes of `bits` bits, and requests the sums of the first `count_max` ranges.
-    void request_sums(codec::range_sketches& question, unsigned bits, std::uint32_t count_max) const noexcept;
-    void add_ranges(const codec::range_sketches& asked, const codec::range_differences& answer);
-    /// Adds the objects of the next ranges to `question`, using at most `bytes_max` bytes.
-    void list_objects(codec::range_sketches& question, std::size_t bytes_max);
+    /// A range that is still to be compared. Steps that can share a request are neighbours in their order.
+    struct step {
+        codec::merkle_query query;
+        key_range range;
+        /// If the hashes of the range's subtrees were compared: the length of their prefixes, and a bit for each one
+        /// that differs.
+        unsigned subtree_bits = 0;
+        unsigned subtrees = ~0U;
+        /// The capacity of a sketch.
+        std::size_t capacity = 0;
+
+        friend auto operator<=>(const step&, const step&) = default;
+    };
+
+    /// The number of bytes of each hash that are compared.
+    [[nodiscard]] std::size_t hash_bytes() const noexcept;
+    /// Returns the bytes that a step can take in a request or in its reply, whichever is more.
+    [[nodiscard]] std::size_t bytes_of(const step& next) const noexcept;
+    void append(const step& next, codec::merkle_request& request) const;
+    void take_children(const std::vector<step>& parents, const codec::merkle_reply& reply);
+    /// Plans sketches for the `differing` children of a subtree. `density` is the mean number of differences per child.
+    void plan_sketches(const key_range& parent, unsigned differing, double density);
+    /// Plans to compare the children of a step's subtrees.
+    void descend(const step& from);
 
     const state_index& index_;
-    name_range part_;
+    key_range part_;
     double threshold_;
-    /// True if so many objects differ that the questions contain lists of all objects instead of sketches.
-    bool is_listing_ = false;
-    std::set<name_range> ranges_;
-    std::optional<codec::range_sketches> asked_;
-    /// If set, the next question requests the sums of ranges whose prefixes have this many bits.
-    std::optional<unsigned> sum_bits_;
-    std::uint64_t questions_ = 0;
-    /// The totals of the index at the first question.
-    state_index::totals first_totals_;
-
-    /// The prefix length and the number of power sums per range. Both follow from the estimated number of differences.
-    struct {
-        unsigned bits = 0;
-        std::size_t sums = key_sketch::sum_count;
-    } estimated_;
+    std::set<step> steps_;
+    /// The steps of the request that awaits its reply.
+    std::vector<step> asked_;
+    std::uint64_t requests_ = 0;
 };
 
 } // namespace phoenix::replication

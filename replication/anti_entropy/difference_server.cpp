@@ -10,86 +10,64 @@
 
 namespace phoenix::replication {
 
-void difference_server::begin(codec::range_sketches question) {
-    if (!question.omits_last || question.comparison != question_.comparison + 1 ||
-        question_.prefixes.size() != 1) {
-        remainder_.reset();
-    }
-    question_ = std::move(question);
-    is_busy_ = true;
-    done_ = listed_ = 0;
+void difference_server::begin(codec::merkle_request request) {
+    request_ = std::move(request);
+    reply_ = {.request = request_.request};
+    is_busy_ = request_.query != codec::merkle_query::end;
+    done_ = read_ = 0;
     found_.clear();
-    overflowed_.clear();
 }
 
 bool difference_server::work() {
     constexpr std::size_t ranges_a_turn = 8;
-    for (std::size_t left = ranges_a_turn; done_ < question_.prefixes.size() && left > 0; ++done_, --left) {
-        const name_range range{question_.bits, question_.prefixes[done_]};
-        if (question_.power_sums.empty()) {
-            compare_lists(range);
-        } else {
-            compare_sketches(range);
+    for (std::size_t left = ranges_a_turn; done_ < request_.prefixes.size() && left > 0; ++done_, --left) {
+        const key_range range{request_.bits, request_.prefixes[done_]};
+        if (request_.query == codec::merkle_query::children) {
+            for (const digest256& hash : index_.tree().children(range)) {
+                reply_.hashes.insert(reply_.hashes.end(), hash.begin(), hash.begin() + request_.hash_bytes);
+            }
+        } else if (!(request_.query == codec::merkle_query::sketch ? compare_sketches(range)
+                                                                   : compare_lists(range))) {
+            reply_.overflowed.push_back(range.prefix);
         }
     }
-    return done_ == question_.prefixes.size();
+    return done_ == request_.prefixes.size();
 }
 
-std::optional<key_sketch> difference_server::subtract_sketch(const name_range& range, std::size_t sums) {
-    if (remainder_ && remainder_->totals != index_.summary()) {
-        remainder_.reset();
+bool difference_server::compare_sketches(const key_range& range) {
+    if (!index_.has_sketches()) {
+        return false;
     }
-    if (done_ == question_.sketches()) {
-        return remainder_ ? std::optional(remainder_->sketch) : std::nullopt;
-    }
+    const std::size_t sums = 2 * std::size_t{request_.capacities[done_]} + 1;
     key_sketch::power_sums theirs{};
-    std::ranges::transform(std::span(question_.power_sums).subspan(done_ * sums, sums), theirs.begin(),
+    std::ranges::transform(std::span(request_.power_sums).subspan(read_, sums), theirs.begin(),
                            [](std::uint64_t each) { return field_element(each); });
-    key_sketch differing(theirs);
-    differing -= index_.sketch(range);
-    if (question_.prefixes.size() == 1) {
-        remainder_ = {differing, index_.summary()};
-    } else if (remainder_) {
-        remainder_->sketch -= differing;
-    }
-    return differing;
-}
-
-void difference_server::compare_sketches(const name_range& range) {
-    const std::size_t sums = question_.power_sums.size() / question_.sketches();
-    const std::optional<key_sketch> sketch = subtract_sketch(range, sums);
-    const auto differing = sketch ? sketch->decode(sums) : std::nullopt;
+    read_ += sums;
+    key_sketch sketch(theirs);
+    sketch -= index_.sketch(range);
+    const auto differing = sketch.decode(sums);
     if (!differing) {
-        if (!PHOENIX_PLANTED(sketch_overflow_trusted)) {
-            overflowed_.push_back(range.prefix);
-        }
-        return;
+        return PHOENIX_PLANTED(sketch_overflow_trusted);
     }
     for (const auto& [name, state] : *differing) {
-        // If the peer wrongly considered a range equal, a sketch derived from `remainder_` can have names from it.
-        if (range.contains(name)) {
+        // Only the sketch of a faulty peer has other names.
+        if (range.contains(tree_key(name))) {
             found_.push_back({name, state + index_.state_of(name)});
         }
     }
+    return true;
 }
 
-void difference_server::compare_lists(const name_range& range) {
+bool difference_server::compare_lists(const key_range& range) {
     std::map<field_element, field_element> theirs;
-    const std::size_t begin = listed_;
-    for (; listed_ < question_.names.size() && range.contains(field_element(question_.names[listed_]));
-         ++listed_) {
-        theirs.emplace(question_.names[listed_], question_.states[listed_]);
+    for (; read_ < request_.names.size() && range.contains(tree_key(field_element(request_.names[read_])));
+         ++read_) {
+        theirs.emplace(request_.names[read_], request_.states[read_]);
     }
-    // If this node has far more objects than the peer, the answer would not fit into a frame. The range is then halved.
-    const std::size_t objects_max = 2 * (listed_ - begin) + 32;
-    const bool is_far_larger = index_.summary().objects >> range.bits > 4 * objects_max;
-    const auto ours =
-        is_far_larger ? std::vector<std::pair<field_element, field_element>>() : index_.list(range);
-    if ((is_far_larger || ours.size() > objects_max) && range.bits < field_element::bits) {
-        overflowed_.push_back(range.prefix);
-        return;
+    if (index_.tree().size(range) > compared_objects_max(theirs.size())) {
+        return false;
     }
-    for (const auto& [name, state] : ours) {
+    for (const auto& [name, state] : index_.list(range)) {
         const auto [their, is_missing] = theirs.try_emplace(name);
         if (!is_missing && their->second == state) {
             theirs.erase(their);
@@ -98,20 +76,15 @@ void difference_server::compare_lists(const name_range& range) {
     for (const auto& [name, state] : theirs) {
         found_.push_back({name, state});
     }
+    return true;
 }
 
-codec::range_differences difference_server::finish() {
-    codec::range_differences answer{.comparison = question_.comparison};
+codec::merkle_reply difference_server::finish() {
     for (const difference& each : found_) {
-        answer.names.push_back(each.name.value());
+        reply_.names.push_back(each.name.value());
     }
-    if (question_.prefixes.empty() || !overflowed_.empty()) {
-        std::ranges::transform(index_.sums(question_.sum_bits, question_.sum_first, question_.sum_count),
-                               std::back_inserter(answer.sums), &field_element::last_bits);
-    }
-    answer.overflowed = std::move(overflowed_);
     is_busy_ = false;
-    return answer;
+    return std::move(reply_);
 }
 
 } // namespace phoenix::replication

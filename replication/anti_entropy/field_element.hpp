@@ -19,11 +19,6 @@ public:
 
     [[nodiscard]] constexpr std::uint64_t value() const noexcept { return value_; }
 
-    /// Returns the lowest 16 bits. Nodes use only these bits to compare sums of object hashes.
-    [[nodiscard]] constexpr std::uint16_t last_bits() const noexcept {
-        return static_cast<std::uint16_t>(value_);
-    }
-
     /// Precondition: the value is not 0.
     [[nodiscard]] constexpr field_element inverse() const noexcept {
         // By Fermat's little theorem, the inverse of `x` is `x^(prime - 2)`.

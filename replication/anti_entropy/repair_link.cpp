@@ -68,8 +68,7 @@ void repair_link::compare(const codec::state_digest& ours) {
     }
     if (digest_->scope != ours.scope) {
         set_state(agreement::unknown);
-    } else if (digest_->objects == ours.objects && digest_->states == ours.states &&
-               digest_->products == ours.products) {
+    } else if (digest_->root == ours.root) {
         end_comparison({});
     } else if (!is_busy() && with_.objects.self().node < peer().node) {
         search_.emplace(with_.index, next_part(), with_.options.divergence_threshold);
@@ -77,13 +76,13 @@ void repair_link::compare(const codec::state_digest& ours) {
     }
 }
 
-name_range repair_link::next_part() {
+key_range repair_link::next_part() {
     const std::uint64_t unsettled = with_.objects.changes() - last_settled();
     const auto needed = static_cast<unsigned>(std::bit_width(unsettled / unsettled_max));
     return parts_.next(std::min(needed, part_bits_max));
 }
 
-void repair_link::end_comparison(const name_range& part) {
+void repair_link::end_comparison(const key_range& part) {
     compared_ = part;
     set_state(found_ == 0 ? agreement::equal : agreement::different);
 }
@@ -98,7 +97,8 @@ void repair_link::set_state(agreement state) {
 
 std::optional<field_element> repair_link::state_of(field_element name) const {
     const bool has_all = differing_.size() < recorded_max && unknown_.size() < recorded_max;
-    if (!compared_ || !compared_->contains(name) || is_busy() || !has_all || unknown_.contains(name)) {
+    if (!compared_ || !compared_->contains(tree_key(name)) || is_busy() || !has_all ||
+        unknown_.contains(name)) {
         return std::nullopt;
     }
     if (const auto found = differing_.find(name); found != differing_.end()) {
@@ -197,7 +197,7 @@ void repair_link::finish_answer(protocol_output& out) {
         return !is_real;
     });
     found_ += found.size();
-    codec::range_differences answer = answers_.finish();
+    codec::merkle_reply answer = answers_.finish();
     answer.left_out = static_cast<std::uint32_t>(all - found.size());
     out.send(id_, codec::encode(answer, bounds_));
 }
@@ -210,11 +210,10 @@ void repair_link::continue_search(protocol_output& out) {
         out.send(id_, codec::encode(*question, bounds_));
         return;
     }
-    // The search is over. A last question without ranges tells the peer which part of the objects was compared.
-    const name_range part = search_->part();
-    codec::range_sketches end{.comparison = searched_round_};
-    end.sum_bits = static_cast<std::uint8_t>(part.bits);
-    end.sum_first = part.prefix;
+    // The search is over. A last request tells the peer which part of the objects was compared.
+    const key_range part = search_->part();
+    const codec::merkle_request end{
+        searched_round_, codec::merkle_query::end, static_cast<std::uint8_t>(part.bits), {part.prefix}};
     out.send(id_, codec::encode(end, bounds_));
     search_.reset();
     if (searched_round_ == round_) {
@@ -225,12 +224,12 @@ void repair_link::continue_search(protocol_output& out) {
 void repair_link::handle(net::monotonic_time now, const codec::frame& frame, protocol_output& out) {
     const auto payload = frame.payload();
     switch (frame.kind()) {
-    case codec::frame_kind::range_sketches:
-        take_question(codec::decode<codec::range_sketches>(payload, with_.frames));
+    case codec::frame_kind::merkle_request:
+        take_question(codec::decode<codec::merkle_request>(payload, with_.frames));
         break;
-    case codec::frame_kind::range_differences:
+    case codec::frame_kind::merkle_reply:
         if (search_) {
-            const auto answer = codec::decode<codec::range_differences>(payload, with_.frames);
+            const auto answer = codec::decode<codec::merkle_reply>(payload, with_.frames);
             has_left_out_ = has_left_out_ || answer.left_out > 0;
             for (const std::uint64_t name : search_->take(answer)) {
                 if (is_settled(field_element(name))) {
@@ -263,10 +262,10 @@ void repair_link::handle(net::monotonic_time now, const codec::frame& frame, pro
     }
 }
 
-void repair_link::take_question(codec::range_sketches question) {
-    if (question.prefixes.empty() && question.sum_count == 0) {
-        if (question.comparison == round_) {
-            end_comparison({question.sum_bits, question.sum_first});
+void repair_link::take_question(codec::merkle_request question) {
+    if (question.query == codec::merkle_query::end) {
+        if (question.request == round_) {
+            end_comparison({question.bits, question.prefixes.front()});
         }
     } else {
         answers_.begin(std::move(question));

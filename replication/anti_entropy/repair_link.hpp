@@ -12,7 +12,7 @@
 #include <phoenix/replication/anti_entropy/difference.hpp>
 #include <phoenix/replication/anti_entropy/difference_search.hpp>
 #include <phoenix/replication/anti_entropy/difference_server.hpp>
-#include <phoenix/replication/anti_entropy/name_range.hpp>
+#include <phoenix/replication/anti_entropy/key_range.hpp>
 #include <phoenix/replication/anti_entropy/object_fetcher.hpp>
 #include <phoenix/replication/anti_entropy/object_server.hpp>
 #include <phoenix/replication/anti_entropy/repair_options.hpp>
@@ -101,13 +101,13 @@ public:
 
 private:
     void handle(net::monotonic_time now, const codec::frame& frame, protocol_output& out);
-    void take_question(codec::range_sketches question);
+    void take_question(codec::merkle_request question);
     void take_copies(net::monotonic_time now, const codec::frame& frame, protocol_output& out);
     void record(const difference& found);
     void record_unknown(field_element name);
     /// Returns the objects to compare in this round: all of them, unless many changes are in flight.
-    [[nodiscard]] name_range next_part();
-    void end_comparison(const name_range& part);
+    [[nodiscard]] key_range next_part();
+    void end_comparison(const key_range& part);
     /// Returns the highest change number (object_store::changes) up to which the peer has all of this node's changes.
     [[nodiscard]] std::uint64_t last_settled() const noexcept;
     /// False if changes of the object are still in flight between this node and the peer.
@@ -140,7 +140,7 @@ private:
     /// The digest of the present round covers this node's changes up to this number (object_store::changes).
     std::uint64_t covered_ = 0;
     /// The objects that were compared in the present round; empty until the comparison has ended.
-    std::optional<name_range> compared_;
+    std::optional<key_range> compared_;
     /// Selects the next range to search when a round cannot compare all objects.
     range_cursor parts_;
     /// Number of differing objects in the present round.

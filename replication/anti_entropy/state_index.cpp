@@ -3,6 +3,7 @@
 #include <phoenix/config.hpp>
 
 #include <algorithm>
+#include <cstring>
 #include <utility>
 
 namespace phoenix::replication {
@@ -16,9 +17,18 @@ constexpr unsigned group_bits_step = 2;
 /// Hashing an object above this size can take many milliseconds, since its elements must be sorted first.
 constexpr std::size_t large_bytes = 64UL * 1024;
 
+/// The tree gets this share of each update(), in bytes, even if the objects have used up the budget.
+constexpr std::size_t tree_bytes_min = 4096;
+
+[[nodiscard]] std::uint64_t first_word(const digest256& hash) noexcept {
+    std::uint64_t word = 0;
+    std::memcpy(&word, hash.data(), sizeof(word));
+    return word;
+}
+
 /// Converts a hash to a field element that is never 0.
-[[nodiscard]] field_element to_element(const crdt::hash128& hash) noexcept {
-    const field_element made(hash.low);
+[[nodiscard]] field_element to_element(const digest256& hash) noexcept {
+    const field_element made(first_word(hash));
     return made == field_element() ? field_element(1) : made;
 }
 
@@ -28,8 +38,11 @@ constexpr std::size_t large_bytes = 64UL * 1024;
 
 } // namespace
 
-state_index::state_index(object_store& objects, std::span<const std::byte> key)
-    : objects_(objects), hash_(key), key_check_(hash_({}).low ^ version), groups_(1) {
+state_index::state_index(object_store& objects, std::span<const std::byte> key, repair_method method,
+                         std::optional<std::vector<std::uint64_t>> types)
+    : objects_(objects), has_sketches_(method == repair_method::tree_and_sketches), types_(std::move(types)),
+      hash_(key, method), key_check_(first_word(hash_({})) ^ version),
+      tree_(has_sketches_ ? sizeof(field_element) : sizeof(digest256)), groups_(1) {
     objects_.add_erasure_observer(*this);
 }
 
@@ -45,7 +58,7 @@ void state_index::erasing(const stored_object& object) noexcept {
     if (partial_ && partial_->place == place) {
         partial_.reset();
     }
-    set_state(place, {});
+    set_value(place, {});
     unlink(place);
     if (rows_[place].is_deferred) {
         std::erase(deferred_, place);
@@ -53,11 +66,15 @@ void state_index::erasing(const stored_object& object) noexcept {
     rows_.erase(place);
 }
 
+bool state_index::covers(const object_type& type) const noexcept {
+    return objects_.is_current_everywhere(type) && (!types_ || std::ranges::count(*types_, type.id()) > 0);
+}
+
 std::uint64_t state_index::find_scope() const {
     // The ids are sorted, since nodes may register the same types in different orders.
     std::vector<std::uint64_t> types;
     for (const auto& each : objects_.types().all()) {
-        if (objects_.is_current_everywhere(*each)) {
+        if (covers(*each)) {
             types.push_back(each->id());
         }
     }
@@ -65,7 +82,7 @@ std::uint64_t state_index::find_scope() const {
     crdt::byte_writer out;
     out.write_fixed64(key_check_);
     std::ranges::for_each(types, [&out](std::uint64_t each) { out.write_fixed64(each); });
-    return hash_(out.bytes()).low;
+    return first_word(hash_(out.bytes()));
 }
 
 bool state_index::update(std::size_t bytes, std::uint64_t changes) {
@@ -76,8 +93,13 @@ bool state_index::update(std::size_t bytes, std::uint64_t changes) {
         rows_.for_each([](row& each) { each.changed = 0; });
     }
     budget left(bytes, work_);
-    return hash_partial(left) && hash_changed(left, changes) && hash_deferred(left) && !partial_ &&
-           link_objects(left);
+    if (!hash_partial(left) || !hash_changed(left, changes) || !hash_deferred(left) || partial_ ||
+        !link_objects(left)) {
+        return false;
+    }
+    PHOENIX_ASSERT(tree_.size() <= rows_.size(), "each object is counted once", tree_.size(), rows_.size());
+    left.spend(tree_.update(std::max(left.bytes(), tree_bytes_min)));
+    return tree_.is_up_to_date();
 }
 
 void state_index::begin_round(bool is_thorough) noexcept {
@@ -134,7 +156,6 @@ bool state_index::hash_changed(budget& left, std::uint64_t changes) {
         covered_ = next_covered_;
         place_ = 0;
     }
-    PHOENIX_ASSERT(with_content_ <= rows_.size(), "each object is counted once", with_content_, rows_.size());
     return true;
 }
 
@@ -155,23 +176,53 @@ field_element state_index::hash(const stored_object& object) {
         return {};
     }
     if (content_.is_flat()) {
-        return to_state(name, hash_(content_.bytes()));
+        return to_element(to_value(name, hash_(content_.bytes())));
     }
     partial_hash whole = begin_partial(object);
     whole.advance(whole.content.size());
-    return to_state(name, whole.hash.result());
+    return to_element(to_value(name, whole.hash.finish()));
 }
 
 bool state_index::write_content(const stored_object& object) {
-    return objects_.is_current_everywhere(object.type()) && object.write_content(content_);
+    return covers(object.type()) && object.write_content(content_);
 }
 
-field_element state_index::to_state(field_element name, const crdt::hash128& content) {
+digest256 state_index::to_value(field_element name, const digest256& content) {
     content_.clear();
     content_.write_fixed64(name.value());
-    content_.write_fixed64(content.high);
-    content_.write_fixed64(content.low);
-    return to_element(hash_(content_.bytes()));
+    content_.write_raw(std::span(content).first(hash_.size()));
+    digest256 value = hash_(content_.bytes());
+    const std::uint64_t state = to_element(value).value();
+    std::memcpy(value.data(), &state, sizeof(state));
+    return value;
+}
+
+std::size_t state_index::partial_hash::advance(std::size_t bytes) {
+    const std::size_t before = done;
+    while (done - before < bytes && done < content.size()) {
+        const std::span<const std::byte> next = content.piece(done, bytes - (done - before));
+        hash.add(next);
+        done += next.size();
+    }
+    return done - before;
+}
+
+state_index::partial_hash state_index::begin_partial(const stored_object& object) {
+    return {object.place(), object.changed(), content_.split_off(), object_hash::stream(hash_)};
+}
+
+bool state_index::hash_partial(budget& left) {
+    if (!partial_) {
+        return true;
+    }
+    left.spend(partial_->advance(left.bytes()));
+    if (partial_->done < partial_->content.size()) {
+        return false;
+    }
+    partial_hash whole = *std::exchange(partial_, std::nullopt);
+    set_hashed(whole.place, whole.changed,
+               {to_value(rows_[whole.place].name, whole.hash.finish()), whole.done});
+    return true;
 }
 
 void state_index::hash_object(std::size_t place, budget& left) {
@@ -192,27 +243,29 @@ void state_index::hash_object(std::size_t place, budget& left) {
         set_hashed(place, object.changed(), {});
     } else if (const std::size_t bytes = content_.size(); content_.is_flat()) {
         left.spend(bytes);
-        set_hashed(place, object.changed(), {to_state(known.name, hash_(content_.bytes())), bytes});
+        set_hashed(place, object.changed(), {to_value(known.name, hash_(content_.bytes())), bytes});
     } else {
         partial_ = begin_partial(object);
         hash_partial(left);
     }
 }
 
-void state_index::set_hashed(std::size_t place, std::uint64_t changed, const hashed_content& found) noexcept {
+void state_index::set_hashed(std::size_t place, std::uint64_t changed, const hashed_content& found) {
     row& known = rows_.at(place);
     // A corrupt copy stays corrupt even if it is written to later.
-    set_state(place, known.is_corrupt ? field_element() : found.state);
+    set_value(place, known.is_corrupt ? digest256() : found.value);
     known.changed = changed;
     known.bytes = static_cast<std::uint32_t>(
         std::min<std::size_t>(found.bytes, std::numeric_limits<std::uint32_t>::max()));
 }
 
-void state_index::set_state(std::size_t place, field_element state) noexcept {
+void state_index::set_value(std::size_t place, const digest256& value) {
     row& known = rows_.at(place);
-    with_content_ += state != field_element() ? 1 : 0;
-    if (known.state != field_element() && !PHOENIX_PLANTED(violates_digest)) {
-        --with_content_;
+    const field_element state(first_word(value));
+    if (state != field_element()) {
+        tree_.insert(tree_key(PHOENIX_PLANTED(violates_digest) ? state : known.name), value);
+    } else if (known.state != field_element()) {
+        tree_.erase(tree_key(known.name));
     }
     if (place < linked_) {
         add_state(known.name, state - known.state);
@@ -234,13 +287,13 @@ bool state_index::is_corrupt(std::size_t place) {
     // If the scope has changed, the index covers other types, so a different hash does not mean damage.
     if (is_changed && find_scope() == scope_) {
         known.is_corrupt = true;
-        set_state(place, {});
+        set_value(place, {});
     }
     return known.is_corrupt;
 }
 
 void state_index::abandon(std::size_t place) {
-    set_state(place, {});
+    set_value(place, {});
     unlink(place);
     row& known = rows_.at(place);
     known.is_corrupt = true;
@@ -250,9 +303,9 @@ void state_index::abandon(std::size_t place) {
 }
 
 void state_index::add_state(field_element name, field_element state) noexcept {
-    group_of(name).sketch.add(name, state);
-    states_ += state;
-    products_ += name * state;
+    if (has_sketches_) {
+        group_of(name).sketch.add(name, state);
+    }
 }
 
 void state_index::link(std::size_t place) {
@@ -276,7 +329,6 @@ bool state_index::link_objects(budget& left) {
             group_bits_ += group_bits_step;
         }
         groups_ = std::vector<group>(std::size_t{1} << group_bits_);
-        states_ = products_ = {};
         linked_ = 0;
     }
     while (linked_ < places_) {
@@ -294,65 +346,32 @@ bool state_index::link_objects(budget& left) {
     return true;
 }
 
-template <class Visit>
-void state_index::visit_objects(const name_range& range, Visit&& visit) const {
-    for (const group& each : groups_in(range)) {
-        for (const member& of : each.members) {
-            if (range.contains(rows_[of.place].name)) {
-                visit(of.place);
-            }
-        }
-    }
-}
-
-std::span<const state_index::group> state_index::groups_in(const name_range& range) const noexcept {
-    if (range.bits > group_bits_) {
-        return std::span(groups_).subspan(range.prefix >> (range.bits - group_bits_), 1);
-    }
-    const std::size_t count = std::size_t{1} << (group_bits_ - range.bits);
-    return std::span(groups_).subspan(range.prefix * count, count);
-}
-
-std::vector<std::pair<field_element, field_element>> state_index::list(const name_range& of) const {
+std::vector<std::pair<field_element, field_element>> state_index::list(const key_range& of) const {
     std::vector<std::pair<field_element, field_element>> found;
-    visit_objects(of, [&](std::size_t place) {
-        if (rows_[place].state != field_element()) {
-            found.emplace_back(rows_[place].name, rows_[place].state);
-        }
-    });
-    std::ranges::sort(found);
+    for (const merkle_tree::entry& each : tree_.entries(of)) {
+        found.emplace_back(key_range::of(each.key, field_element::bits).prefix, first_word(each.value));
+    }
     return found;
 }
 
-key_sketch state_index::sketch(const name_range& of) const {
+key_sketch state_index::sketch(const key_range& of) const {
+    PHOENIX_ASSERT(has_sketches_, "only an index with sketches is asked for one");
     key_sketch all;
     if (of.bits <= group_bits_) {
-        for (const group& each : groups_in(of)) {
+        const std::size_t count = std::size_t{1} << (group_bits_ - of.bits);
+        for (const group& each : std::span(groups_).subspan(of.prefix * count, count)) {
             all += each.sketch;
         }
     } else {
-        visit_objects(of, [&](std::size_t place) { all.add(rows_[place].name, rows_[place].state); });
-    }
-    return all;
-}
-
-std::vector<field_element> state_index::sums(unsigned bits, std::uint64_t first, std::size_t count) const {
-    std::vector<field_element> all(count);
-    for (std::size_t at = 0; at < count; ++at) {
-        const name_range range{bits, first + at};
-        if (bits <= group_bits_) {
-            for (const group& each : groups_in(range)) {
-                all[at] += each.sketch.sums()[0];
-            }
-        } else {
-            visit_objects(range, [&](std::size_t place) { all[at] += rows_[place].state; });
+        for (const auto& [name, state] : list(of)) {
+            all.add(name, state);
         }
     }
     return all;
 }
 
 std::optional<std::size_t> state_index::find(field_element name) const noexcept {
-    for (const member& each : groups_[name_range::of(name, group_bits_).prefix].members) {
+    for (const member& each : groups_[key_range::of(tree_key(name), group_bits_).prefix].members) {
         if (each.name_end == end_of(name) && rows_[each.place].name == name) {
             return each.place;
         }

@@ -3,7 +3,7 @@
 //   state_index all(objects, secret);
 //   while (!all.update(64 * 1024)) {}         // hashes the objects that have changed, in slices of about 64 KiB
 //   if (all.summary() != theirs) {
-//       const key_sketch ours = all.sketch(name_range());
+//       const auto hashes = all.tree().children();
 //       ...
 //   }
 //
@@ -11,16 +11,17 @@
 // the record of seen writes, so nodes can compact at different times. It also omits a type as long as members use
 // different versions of that type, since the older version cannot hold all the content.
 //
-// Each object has a name, which is a hash of its type and key, and a state, which is a hash of its content. Objects are
-// divided into groups by the first bits of their names. The index keeps a sketch per group. Sketches are linear, so the
-// sketch of a larger range is the sum of its groups' sketches. Use only on the store's thread.
+// Each object has a name, which is a hash of its type and key, and a state, which is a hash of its content. A Merkle
+// tree maps names to states. Objects are also divided into groups by the first bits of their names, with a sketch for each
+// group. Sketches are linear, so the sketch of a larger range is the sum of its groups' sketches. Use only on the
+// store's thread.
 #pragma once
 
 #include <phoenix/crdt/bytes.hpp>
-#include <phoenix/crdt/keyed_hash.hpp>
 #include <phoenix/replication/anti_entropy/field_element.hpp>
 #include <phoenix/replication/anti_entropy/key_sketch.hpp>
-#include <phoenix/replication/anti_entropy/name_range.hpp>
+#include <phoenix/replication/anti_entropy/merkle_tree.hpp>
+#include <phoenix/replication/anti_entropy/object_hash.hpp>
 #include <phoenix/replication/anti_entropy/sparse_array.hpp>
 #include <phoenix/replication/store/object_store.hpp>
 
@@ -36,29 +37,33 @@
 
 namespace phoenix::replication {
 
+/// Returns the key of an object in the Merkle tree, which begins with the bits of its name.
+[[nodiscard]] constexpr std::uint64_t tree_key(field_element name) noexcept {
+    return name.value() << (64 - field_element::bits);
+}
+
 class state_index final : private erasure_observer {
 public:
     /// The version of the hashed encoding. Increase it whenever that encoding changes. It is part of totals::scope, so
     /// nodes with different versions do not compare their objects.
-    static constexpr std::uint8_t version = 3;
+    static constexpr std::uint8_t version = 4;
 
-    /// A summary of the index. If two object stores have the same content, their totals are equal. If the content
-    /// differs, the totals are equal only with a probability of about 2^-122.
+    /// A summary of the index. If two object stores have the same content, their totals are equal.
     struct totals {
         /// A hash of the secret key and of the covered types. Only indexes with equal scopes can be compared.
         std::uint64_t scope = 0;
         /// Number of objects with content.
         std::uint64_t objects = 0;
-        /// The sums of `state` and of `name * state`, over all objects.
-        field_element states;
-        field_element products;
+        digest256 root{};
 
         friend bool operator==(const totals&, const totals&) = default;
     };
 
-    /// `objects` must outlive the index. Nodes that compare their objects need the same key.
-    state_index(object_store& objects, std::span<const std::byte> key);
-
+    /// `objects` must outlive the index. Nodes that compare their objects need the same key and method. If `types` is
+    /// set, the index covers only the types with these ids.
+    state_index(object_store& objects, std::span<const std::byte> key,
+                repair_method method = repair_method::tree_and_sketches,
+                std::optional<std::vector<std::uint64_t>> types = {});
     state_index(const state_index&) = delete;
     state_index& operator=(const state_index&) = delete;
     ~state_index() override;
@@ -80,17 +85,18 @@ public:
     /// The index covers all changes up to this number, except those of large objects that keep changing.
     [[nodiscard]] std::uint64_t covered() const noexcept { return covered_; }
 
-    [[nodiscard]] totals summary() const noexcept { return {scope_, with_content_, states_, products_}; }
+    [[nodiscard]] totals summary() const { return {scope_, tree_.size(), tree_.root()}; }
 
-    [[nodiscard]] key_sketch sketch(const name_range& of) const;
+    /// The objects with content, by tree_key(). Each value begins with the object's state.
+    [[nodiscard]] const merkle_tree& tree() const noexcept { return tree_; }
+
+    [[nodiscard]] bool has_sketches() const noexcept { return has_sketches_; }
+
+    /// Precondition: has_sketches().
+    [[nodiscard]] key_sketch sketch(const key_range& of) const;
 
     /// Returns the names and states of the objects in a range, sorted by name. Omits objects without content.
-    [[nodiscard]] std::vector<std::pair<field_element, field_element>> list(const name_range& of) const;
-
-    /// Returns the sum of the states in each of `count` ranges. The ranges have consecutive prefixes of `bits` bits,
-    /// starting at `first`.
-    [[nodiscard]] std::vector<field_element> sums(unsigned bits, std::uint64_t first,
-                                                  std::size_t count) const;
+    [[nodiscard]] std::vector<std::pair<field_element, field_element>> list(const key_range& of) const;
 
     /// Returns the place (store/object_table.hpp) of an object, even an empty one; nothing if the name is unknown.
     [[nodiscard]] std::optional<std::size_t> find(field_element name) const noexcept;
@@ -161,7 +167,8 @@ private:
     };
 
     struct hashed_content {
-        field_element state = {};
+        /// Zero if the object has no content.
+        digest256 value{};
         std::size_t bytes = 0;
     };
 
@@ -171,11 +178,11 @@ private:
         /// The value of stored_object::changed() at the time `content` was encoded.
         std::uint64_t changed;
         crdt::byte_rope content;
-        crdt::keyed_hash::stream hash;
+        object_hash::stream hash;
         std::size_t done = 0;
 
         /// Continues hashing for at most `bytes` bytes. Returns the number of bytes hashed.
-        std::size_t advance(std::size_t bytes) noexcept;
+        std::size_t advance(std::size_t bytes);
     };
 
     /// Work that update() may still do, in bytes.
@@ -213,10 +220,11 @@ private:
     [[nodiscard]] bool write_content(const stored_object& object);
     [[nodiscard]] partial_hash begin_partial(const stored_object& object);
     /// Returns the state of an object, given its name and the hash of its content.
-    [[nodiscard]] field_element to_state(field_element name, const crdt::hash128& content);
-    void set_hashed(std::size_t place, std::uint64_t changed, const hashed_content& found) noexcept;
+    [[nodiscard]] digest256 to_value(field_element name, const digest256& content);
+    void set_hashed(std::size_t place, std::uint64_t changed, const hashed_content& found);
     [[nodiscard]] field_element find_name(const stored_object& object);
-    void set_state(std::size_t place, field_element state) noexcept;
+    /// Does not throw if the value is zero.
+    void set_value(std::size_t place, const digest256& value);
     void add_state(field_element name, field_element state) noexcept;
     /// link() adds an object to its group, and unlink() removes it. Objects from place `linked_` on are in no group.
     void link(std::size_t place);
@@ -225,32 +233,26 @@ private:
     bool link_objects(budget& left);
 
     [[nodiscard]] group& group_of(field_element name) noexcept {
-        return groups_[name_range::of(name, group_bits_).prefix];
+        return groups_[key_range::of(tree_key(name), group_bits_).prefix];
     }
 
-    /// Returns the groups that contain the objects in the range, and perhaps others.
-    [[nodiscard]] std::span<const group> groups_in(const name_range& range) const noexcept;
-
-    /// Calls visit(place) for each object in the range.
-    template <class Visit>
-    void visit_objects(const name_range& range, Visit&& visit) const;
+    [[nodiscard]] bool covers(const object_type& type) const noexcept;
 
     object_store& objects_;
-    crdt::keyed_hash hash_;
+    const bool has_sketches_;
+    const std::optional<std::vector<std::uint64_t>> types_;
+    object_hash hash_;
     std::uint64_t key_check_;
     std::uint64_t scope_ = 0;
     /// A row for each object that was hashed.
     sparse_array<row> rows_;
     /// The number of places when the present pass began.
     std::size_t places_ = 0;
+    merkle_tree tree_;
     std::vector<group> groups_;
     unsigned group_bits_ = 0;
-    /// The same sums as in `totals`, but only of the objects that are already in groups.
-    field_element states_;
-    field_element products_;
     /// The objects before this place are in groups.
     std::size_t linked_ = 0;
-    std::uint64_t with_content_ = 0;
     std::uint64_t work_ = 0;
     /// The index covers all changes up to number `covered_`. The present pass over the objects has reached
     /// `place_`. For the objects before that place, the index covers all changes up to `next_covered_`.

@@ -33,8 +33,8 @@ net::monotonic_time visitor_link::serve(net::monotonic_time now, protocol_output
         case codec::frame_kind::state_digest:
             out.send(id_, digest());
             break;
-        case codec::frame_kind::range_sketches:
-            answers_.begin(codec::decode<codec::range_sketches>(question->payload(), with_.frames));
+        case codec::frame_kind::merkle_request:
+            answers_.begin(codec::decode<codec::merkle_request>(question->payload(), with_.frames));
             break;
         case codec::frame_kind::object_request:
             out.send(id_,
@@ -54,9 +54,8 @@ net::monotonic_time visitor_link::serve(net::monotonic_time now, protocol_output
 
 codec::frame visitor_link::digest() const {
     const state_index::totals all = with_.index.summary();
-    codec::state_digest made{
-        with_.objects.wall_time(),     all.scope, all.objects, all.states.value(), all.products.value(),
-        to_wire(with_.others.joined())};
+    codec::state_digest made{with_.objects.wall_time(), all.scope, all.objects, all.root,
+                             to_wire(with_.others.joined())};
     const std::size_t room = std::min<std::size_t>(bounds_.vector_entries_max, bounds_.frame_bytes_max / 32);
     made.has.resize(std::min(made.has.size(), room));
     return codec::encode(made, bounds_);

@@ -1,7 +1,7 @@
 // Answers the questions of a visitor: a process that is not a node, but compares the objects of nodes (comparison.hpp).
 //
 // A visitor first sends an empty `state_digest`, and gets the digest of the node's present objects. It then sends
-// `range_sketches` and `object_request` frames. The answers may include changes made after the digest. The visitor must
+// `merkle_request` and `object_request` frames. The answers may include changes made after the digest. The visitor must
 // wait for each answer before it asks again. Not thread-safe.
 #pragma once
 

@@ -20,25 +20,7 @@ void expect_success(bool succeeded, const char* what) {
     }
 }
 
-struct free_context {
-    void operator()(EVP_MD_CTX* context) const noexcept { EVP_MD_CTX_free(context); }
-};
-
 } // namespace
-
-digest256 sha256(std::initializer_list<std::span<const std::byte>> parts) {
-    const std::unique_ptr<EVP_MD_CTX, free_context> context(EVP_MD_CTX_new());
-    expect_success(context != nullptr && EVP_DigestInit_ex(context.get(), EVP_sha256(), nullptr) == 1,
-                   "SHA-256");
-    for (const auto& part : parts) {
-        expect_success(EVP_DigestUpdate(context.get(), part.data(), part.size()) == 1, "SHA-256");
-    }
-    digest256 made{};
-    expect_success(
-        EVP_DigestFinal_ex(context.get(), reinterpret_cast<unsigned char*>(made.data()), nullptr) == 1,
-        "SHA-256");
-    return made;
-}
 
 digest256 hmac_sha256(std::string_view secret, std::string_view label, std::span<const std::byte> message) {
     std::vector<unsigned char> all(label.begin(), label.end());

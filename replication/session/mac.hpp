@@ -1,10 +1,11 @@
-// HMAC-SHA-256, SHA-256 and AES-GMAC, from OpenSSL.
+// HMAC-SHA-256 and AES-GMAC, from OpenSSL.
 #pragma once
+
+#include <phoenix/replication/core/sha256.hpp>
 
 #include <array>
 #include <cstddef>
 #include <cstdint>
-#include <initializer_list>
 #include <memory>
 #include <span>
 #include <string_view>
@@ -12,11 +13,6 @@
 struct evp_cipher_ctx_st;
 
 namespace phoenix::replication {
-
-using digest256 = std::array<std::byte, 32>;
-
-/// Returns the hash of the concatenated parts.
-[[nodiscard]] digest256 sha256(std::initializer_list<std::span<const std::byte>> parts);
 
 /// Returns the HMAC (RFC 2104) of `label` followed by `message`.
 [[nodiscard]] digest256 hmac_sha256(std::string_view secret, std::string_view label,

@@ -38,7 +38,8 @@ constexpr std::string_view rival = "range-based";
 /// A node without a network.
 struct side {
     side(const replication::type_registry& types, std::uint64_t node)
-        : objects(types, {node, 1}), index(objects, {}) {
+        : objects(types, {node, 1}), index(objects, {}),
+          tree_alone(objects, {}, replication::repair_method::tree) {
         objects.set_wall_time(1'700'000'000'000'000);
     }
 
@@ -50,6 +51,7 @@ struct side {
 
     object_store objects;
     replication::state_index index;
+    replication::state_index tree_alone;
     std::uint64_t writes = 0;
 };
 
@@ -74,11 +76,13 @@ Message send(const Message& message, cost& total) {
     return codec::decode<Message>(sent.payload(), {});
 }
 
-cost find_by_sketches(side& ours, side& theirs) {
+cost find_differences(replication::state_index& ours, replication::state_index& theirs) {
+    (void)ours.update();
+    (void)theirs.update();
     cost total;
     const double from = processor_time_ns();
-    replication::difference_search search(ours.index);
-    replication::difference_server answers(theirs.index);
+    replication::difference_search search(ours);
+    replication::difference_server answers(theirs);
     while (const auto question = search.ask({})) {
         ++total.round_trips;
         answers.begin(send(*question, total));
@@ -128,21 +132,22 @@ void measure(side& ours, side& theirs, std::size_t keys, std::size_t differing) 
             ours.write(std::to_string(number * 7919 % keys));
         }
     }
-    (void)ours.index.update();
-    (void)theirs.index.update();
-
-    const cost found = find_by_sketches(ours, theirs);
+    const cost found = find_differences(ours.index, theirs.index);
+    const cost by_tree = find_differences(ours.tree_alone, theirs.tree_alone);
     const cost by_ranges = find_by_ranges(ours, theirs);
     // If an object has a different value on each side, range-based reconciliation counts two differences.
-    if (found.found != differing || by_ranges.found < differing) {
-        std::fprintf(stderr, "expected %zu differences, found %zu and %zu\n", differing, found.found,
-                     by_ranges.found);
+    if (found.found != differing || by_tree.found != differing || by_ranges.found < differing) {
+        std::fprintf(stderr, "expected %zu differences, found %zu, %zu and %zu\n", differing, found.found,
+                     by_tree.found, by_ranges.found);
         std::exit(1);
     }
     const crdt::bench::report to(crdt::bench::scene_name("repair", differing, "differing keys"));
     to.line("bytes", "bytes", found.bytes, rival.data(), by_ranges.bytes);
     to.line("round trips", "", found.round_trips, rival.data(), by_ranges.round_trips);
     to.line("CPU of both sides", "us", found.cpu_us, rival.data(), by_ranges.cpu_us);
+    to.line("bytes, the tree alone", "bytes", by_tree.bytes, rival.data(), by_ranges.bytes);
+    to.line("round trips, the tree alone", "", by_tree.round_trips, rival.data(), by_ranges.round_trips);
+    to.line("CPU of both sides, the tree alone", "us", by_tree.cpu_us, rival.data(), by_ranges.cpu_us);
 
     for (std::size_t place = 0; place < ours.objects.places(); ++place) {
         if (ours.index.state(place) != theirs.index.state_of(ours.index.name(place))) {
@@ -257,8 +262,9 @@ int main(int count, char** words) {
     hashing.time(keys, [&] { (void)ours.index.update(); });
     const crdt::bench::report general("repair");
     general.line("hash a changed object", "ns", hashing.each_ns());
-    general.line("heartbeat", "bytes",
-                 static_cast<double>(encode(codec::state_digest{1, 2, 3, 4, 5}).bytes().size()));
+    general.line(
+        "heartbeat", "bytes",
+        static_cast<double>(encode(codec::state_digest{1, 2, 3, ours.index.tree().root()}).bytes().size()));
     for (const std::size_t differing : {0, 1, 20, 100, 10'000, 100'000}) {
         if (differing <= keys / 10) {
             measure(ours, theirs, keys, differing);

@@ -91,8 +91,8 @@ BOOST_AUTO_TEST_CASE(every_message_survives_encoding_and_decoding) {
     expect_same_after_decoding<presence_fetch>(from);
     expect_same_after_decoding<presence_page>(from);
     expect_same_after_decoding<state_digest>(from);
-    expect_same_after_decoding<range_sketches>(from);
-    expect_same_after_decoding<range_differences>(from);
+    expect_same_after_decoding<merkle_request>(from);
+    expect_same_after_decoding<merkle_reply>(from);
     expect_same_after_decoding<object_request>(from);
     expect_same_after_decoding<object_offer>(from);
     expect_same_after_decoding<raft_hello>(from);

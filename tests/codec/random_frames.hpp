@@ -523,41 +523,39 @@ inline members some(random_frames& from) {
 
 template <>
 inline state_digest some(random_frames& from) {
-    return {from.number(),      from.number(), from.number(), from.some_hash(), from.some_hash(),
-            from.some_vector(), from.coin(),   from.coin(),   from.coin()};
-}
-
-template <>
-inline range_sketches some(random_frames& from) {
-    range_sketches made{.comparison = from.number(), .bits = static_cast<std::uint8_t>(3 + from.below(59))};
-    const std::size_t sums = from.coin() ? 2 * from.below(21) + 1 : 0;
-    if (sums == 0) {
-        made.names = from.some_names();
-        std::ranges::generate_n(std::back_inserter(made.states),
-                                static_cast<std::ptrdiff_t>(made.names.size()),
-                                [&] { return from.some_hash(); });
-    }
-    for (std::uint64_t prefix = from.below(4); prefix < 8; prefix += 1 + from.below(4)) {
-        made.prefixes.push_back(prefix);
-        for (std::size_t left = sums; left > 0; --left) {
-            made.power_sums.push_back(from.some_hash());
-        }
-    }
-    made.omits_last = sums > 0 && made.prefixes.size() > 1 && from.coin();
-    made.power_sums.resize(made.sketches() * sums);
-    made.sum_bits = static_cast<std::uint8_t>(from.below(10));
-    made.sum_count = static_cast<std::uint32_t>(from.below((std::size_t{1} << made.sum_bits) + 1));
-    made.sum_first = from.below((std::size_t{1} << made.sum_bits) - made.sum_count + 1);
+    state_digest made{from.number(),      from.number(), from.number(), {},
+                      from.some_vector(), from.coin(),   from.coin(),   from.coin()};
+    std::ranges::generate(made.root, [&] { return static_cast<std::byte>(from.number()); });
     return made;
 }
 
 template <>
-inline range_differences some(random_frames& from) {
-    range_differences made{.comparison = from.number(), .names = from.some_names()};
-    made.overflowed = from.some_types();
-    for (std::size_t left = from.below(5); left > 0; --left) {
-        made.sums.push_back(static_cast<std::uint16_t>(from.number()));
+inline merkle_request some(random_frames& from) {
+    merkle_request made{from.number(), static_cast<merkle_query>(from.below(4))};
+    const bool wants_children = made.query == merkle_query::children;
+    made.bits = static_cast<std::uint8_t>(wants_children ? 4 + 4 * from.below(14) : 3 + from.below(58));
+    made.hash_bytes = static_cast<std::uint8_t>(wants_children ? 1 + from.below(32) : 0);
+    for (std::uint64_t prefix = from.below(4); prefix < 8;
+         prefix += made.query == merkle_query::end ? 8 : 1 + from.below(4)) {
+        made.prefixes.push_back(prefix);
+        if (made.query == merkle_query::sketch) {
+            made.capacities.push_back(static_cast<std::uint8_t>(from.below(21)));
+            std::ranges::generate_n(std::back_inserter(made.power_sums), 2 * made.capacities.back() + 1,
+                                    [&] { return from.some_hash(); });
+        } else if (made.query == merkle_query::list && from.coin()) {
+            made.names.push_back((prefix << (name_bits - made.bits)) + 1);
+            made.states.push_back(from.some_hash());
+        }
     }
+    return made;
+}
+
+template <>
+inline merkle_reply some(random_frames& from) {
+    merkle_reply made{.request = from.number(), .names = from.some_names()};
+    made.overflowed = from.some_types();
+    made.hashes.resize(48 * from.below(3));
+    std::ranges::generate(made.hashes, [&] { return static_cast<std::byte>(from.number()); });
     made.left_out = static_cast<std::uint32_t>(from.below(3));
     return made;
 }
@@ -702,9 +700,9 @@ inline raft_snapshot_ack some(random_frames& from) {
     case 16:
         return encode(some<state_digest>(from));
     case 17:
-        return encode(some<range_sketches>(from));
+        return encode(some<merkle_request>(from));
     case 18:
-        return encode(some<range_differences>(from));
+        return encode(some<merkle_reply>(from));
     case 19:
         return encode(some<object_request>(from));
     case 20:

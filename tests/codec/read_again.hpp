@@ -129,10 +129,10 @@ inline void copy_entries(entries_writer& to, const entries_view& from) {
         return encode(decode<members>(payload, reading), writing);
     case frame_kind::state_digest:
         return encode(decode<state_digest>(payload, reading), writing);
-    case frame_kind::range_sketches:
-        return encode(decode<range_sketches>(payload, reading), writing);
-    case frame_kind::range_differences:
-        return encode(decode<range_differences>(payload, reading), writing);
+    case frame_kind::merkle_request:
+        return encode(decode<merkle_request>(payload, reading), writing);
+    case frame_kind::merkle_reply:
+        return encode(decode<merkle_reply>(payload, reading), writing);
     case frame_kind::object_request:
         return encode(decode<object_request>(payload, reading), writing);
     case frame_kind::object_copies:

@@ -24,6 +24,7 @@ int main(int count, char** arguments) {
          {"repair",
           "objects are replaced by earlier states, or their memory is damaged: all copies become equal again",
           &run_repair},
+         {"repair_tree", "like repair, with the Merkle tree alone", &run_repair_tree},
          {"durable",
           "nodes keep their objects on disks that fail, and lose power, also all at once: no durable write "
           "is lost",

@@ -147,9 +147,7 @@ std::string judge_agreement(const cluster& nodes, damage kind) {
     return {};
 }
 
-} // namespace
-
-net::sim::outcome run_repair(const net::sim::run_options& how) {
+net::sim::outcome run_repair_by(replication::repair_method method, const net::sim::run_options& how) {
     constexpr std::array kinds{damage::lost_changes, damage::flipped_bits, damage::none};
     const damage kind = kinds[how.seed % kinds.size()];
     const bool is_orderly = kind == damage::flipped_bits;
@@ -164,6 +162,7 @@ net::sim::outcome run_repair(const net::sim::run_options& how) {
         shape.keys *= random.between(1, 5);
     }
     shape.compares_only_content = true;
+    shape.repair.method = method;
     shape.repair.interval = 2s;
     shape.repair.scrub_interval = 3s;
     const net::sim::plan plan =
@@ -174,6 +173,16 @@ net::sim::outcome run_repair(const net::sim::run_options& how) {
                         .judge = [kind](const cluster& nodes) {
                             return judge_agreement(nodes, kind);
                         }});
+}
+
+} // namespace
+
+net::sim::outcome run_repair(const net::sim::run_options& how) {
+    return run_repair_by(replication::repair_options().method, how);
+}
+
+net::sim::outcome run_repair_tree(const net::sim::run_options& how) {
+    return run_repair_by(replication::repair_method::tree, how);
 }
 
 } // namespace phoenix::simulation

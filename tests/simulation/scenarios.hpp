@@ -15,6 +15,7 @@ namespace phoenix::simulation {
 [[nodiscard]] net::sim::outcome run_clocks(const net::sim::run_options& how);
 [[nodiscard]] net::sim::outcome run_former(const net::sim::run_options& how);
 [[nodiscard]] net::sim::outcome run_repair(const net::sim::run_options& how);
+[[nodiscard]] net::sim::outcome run_repair_tree(const net::sim::run_options& how);
 [[nodiscard]] net::sim::outcome run_durable(const net::sim::run_options& how);
 [[nodiscard]] net::sim::outcome run_forgetting(const net::sim::run_options& how);
 [[nodiscard]] net::sim::outcome run_sessions(const net::sim::run_options& how);

@@ -29,7 +29,8 @@ const type_registry& types() {
 }
 
 struct side {
-    explicit side(std::uint64_t node) : objects(types(), {node, 1}), index(objects, {}) {}
+    side(std::uint64_t node, repair_method method)
+        : objects(types(), {node, 1}), index(objects, {}, method) {}
 
     void write(std::size_t key, const std::string& text) {
         objects.change<value>(std::to_string(key), [&](auto& state, auto& /*self*/) {
@@ -45,6 +46,7 @@ struct side {
 struct search_result {
     std::set<std::string, std::less<>> keys;
     std::size_t bytes = 0;
+    std::vector<codec::merkle_query> queries;
 };
 
 search_result run(
@@ -54,14 +56,15 @@ search_result run(
     difference_server answers(theirs.index);
     while (const auto question = search.ask(bounds)) {
         const codec::frame sent = codec::encode(*question, bounds);
-        answers.begin(codec::decode<codec::range_sketches>(sent.payload(), bounds));
+        answers.begin(codec::decode<codec::merkle_request>(sent.payload(), bounds));
         while (!answers.work()) {
         }
         const codec::frame reply = codec::encode(answers.finish(), bounds);
         after_answer();
+        all.queries.push_back(question->query);
         all.bytes += sent.bytes().size() + reply.bytes().size();
         for (const std::uint64_t name :
-             search.take(codec::decode<codec::range_differences>(reply.payload(), bounds))) {
+             search.take(codec::decode<codec::merkle_reply>(reply.payload(), bounds))) {
             const side& holder = ours.index.find(field_element(name)) ? ours : theirs;
             all.keys.emplace(holder.objects.at(*holder.index.find(field_element(name))).key());
         }
@@ -72,7 +75,8 @@ search_result run(
 /// Two stores with 5,000 objects. The parameter `differing` is the number of objects that differ. Each such object is
 /// missing on one side, or has different values on the two sides.
 struct two_sides {
-    explicit two_sides(std::size_t differing) {
+    explicit two_sides(std::size_t differing, repair_method method = repair_method::tree_and_sketches)
+        : ours(1, method), theirs(2, method) {
         for (std::size_t key = 0; key < 5000; ++key) {
             if (key >= differing || key % 3 != 0) {
                 ours.write(key, "tea");
@@ -84,8 +88,8 @@ struct two_sides {
         BOOST_TEST_REQUIRE((ours.index.update() && theirs.index.update()));
     }
 
-    side ours{1};
-    side theirs{2};
+    side ours;
+    side theirs;
 };
 
 } // namespace
@@ -95,28 +99,47 @@ BOOST_AUTO_TEST_CASE(all_differences_are_found) {
     small.frame_bytes_max = 4096;
     codec::limits smallest;
     smallest.frame_bytes_max = 1024;
-    for (const codec::limits& bounds : {codec::limits(), small, smallest}) {
+    for (const repair_method method : {repair_method::tree_and_sketches, repair_method::tree}) {
         for (const std::size_t differing : {0, 1, 20, 21, 150, 1000, 3000, 5000}) {
-            const two_sides both(differing);
-            difference_search search(both.ours.index);
-            BOOST_TEST(run(search, both.ours, both.theirs, bounds).keys.size() == differing);
+            const two_sides both(differing, method);
+            for (const codec::limits& bounds : {codec::limits(), small, smallest}) {
+                difference_search search(both.ours.index);
+                BOOST_TEST(run(search, both.ours, both.theirs, bounds).keys.size() == differing);
+            }
         }
+        const two_sides full(0, method);
+        side empty(3, method);
+        BOOST_TEST_REQUIRE(empty.index.update());
+        difference_search from_empty(empty.index);
+        difference_search from_full(full.ours.index);
+        BOOST_TEST(run(from_empty, empty, full.ours, smallest).keys.size() == 5000U);
+        BOOST_TEST(run(from_full, full.ours, empty, smallest).keys.size() == 5000U);
     }
 }
 
-BOOST_AUTO_TEST_CASE(the_second_question_omits_one_sketch_because_it_can_be_derived_from_the_others) {
-    const two_sides both(30);
-    difference_search search(both.ours.index);
-    difference_server answers(both.theirs.index);
-    const auto answer = [&](const codec::range_sketches& question) {
-        answers.begin(question);
-        BOOST_TEST_REQUIRE(answers.work());
-        return search.take(answers.finish()).size();
+BOOST_AUTO_TEST_CASE(sketches_end_the_descent_early_unless_the_tree_is_used_alone) {
+    using enum codec::merkle_query;
+    const auto search = [](std::size_t differing, repair_method method) {
+        const two_sides both(differing, method);
+        difference_search whole(both.ours.index);
+        return run(whole, both.ours, both.theirs);
     };
-    BOOST_TEST(answer(search.ask({}).value()) == 0U);
-    const codec::range_sketches second = search.ask({}).value();
-    BOOST_TEST(second.omits_last);
-    BOOST_TEST(answer(second) == 30U);
+    BOOST_TEST((search(20, repair_method::tree_and_sketches).queries == std::vector{sketch}));
+    BOOST_TEST((search(20, repair_method::tree).queries == std::vector{children, children, list}));
+    const search_result many = search(100, repair_method::tree_and_sketches);
+    BOOST_TEST((many.queries.at(1) == children && many.queries.back() == sketch));
+    BOOST_TEST(many.bytes <= 5850U);
+}
+
+BOOST_AUTO_TEST_CASE(replies_that_do_not_fit_the_request_are_refused) {
+    const two_sides both(1, repair_method::tree);
+    const std::vector<std::byte> hashes(16 * 32UL);
+    for (const codec::merkle_reply& reply :
+         {codec::merkle_reply{2, hashes}, codec::merkle_reply{1}, codec::merkle_reply{1, hashes, {}, {0}}}) {
+        difference_search search(both.ours.index);
+        BOOST_TEST_REQUIRE(search.ask({}).has_value());
+        BOOST_CHECK_THROW(search.take(reply), std::system_error);
+    }
 }
 
 BOOST_AUTO_TEST_CASE(an_object_that_becomes_equal_after_the_first_question_is_not_reported) {
@@ -166,7 +189,7 @@ BOOST_AUTO_TEST_CASE(partial_searches_of_alternating_sizes_skip_no_name) {
     range_cursor parts;
     std::vector<bool> is_covered(16);
     for (unsigned search = 0; search < 16; ++search) {
-        const name_range part = parts.next(search % 2 == 0 ? 4 : 3);
+        const key_range part = parts.next(search % 2 == 0 ? 4 : 3);
         for (std::uint64_t sixteenth = 0; sixteenth < 16; ++sixteenth) {
             is_covered[sixteenth] = is_covered[sixteenth] || sixteenth >> (4 - part.bits) == part.prefix;
         }

@@ -55,9 +55,9 @@ private:
         case 0:
             return codec::encode(some<codec::state_digest>(random_));
         case 1:
-            return codec::encode(some<codec::range_sketches>(random_));
+            return codec::encode(some<codec::merkle_request>(random_));
         case 2:
-            return codec::encode(some<codec::range_differences>(random_));
+            return codec::encode(some<codec::merkle_reply>(random_));
         case 3:
             return codec::encode(some<codec::object_request>(random_));
         case 4:

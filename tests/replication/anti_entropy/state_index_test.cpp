@@ -156,7 +156,7 @@ BOOST_AUTO_TEST_CASE(sketches_find_the_objects_in_which_two_stores_differ) {
     state_index others(theirs, key);
     BOOST_TEST(ours.update());
     BOOST_TEST(others.update());
-    const auto differences_in = [&](const name_range& range) {
+    const auto differences_in = [&](const key_range& range) {
         key_sketch left = ours.sketch(range);
         left -= others.sketch(range);
         return left.decode().value();
@@ -170,33 +170,42 @@ BOOST_AUTO_TEST_CASE(sketches_find_the_objects_in_which_two_stores_differ) {
         BOOST_TEST(others.find(each.name).has_value() == !is_missing);
         // A range covers all names with one prefix, of any length. Its sketch shows only differences in that range.
         for (unsigned bits = 1; bits <= field_element::bits; bits += 4) {
-            const auto near = differences_in(name_range::of(each.name, bits));
+            const auto near = differences_in(key_range::of(tree_key(each.name), bits));
             BOOST_TEST(std::ranges::count(near, each) == 1);
-            BOOST_TEST(differences_in({bits, name_range::of(each.name, bits).prefix ^ 1}).size() +
+            BOOST_TEST(differences_in({bits, key_range::of(tree_key(each.name), bits).prefix ^ 1}).size() +
                            near.size() <=
                        2U);
         }
     }
 }
 
-BOOST_AUTO_TEST_CASE(the_sums_of_ranges_add_up_to_the_totals) {
+BOOST_AUTO_TEST_CASE(an_index_can_be_limited_to_some_types) {
+    type_registry only_sets;
+    only_sets.add<text_set>("set");
+    object_store few(only_sets, {1, 10});
+    object_store many(types(), {2, 20});
+    add(few, "basket", "tea");
+    copy(few, many);
+    many.edit<crdt::pn_counter>("hits", [](auto counter) { counter.increment(); });
+    state_index limited(many, key, repair_method::tree_and_sketches, only_sets.ids());
+    BOOST_TEST(limited.update());
+    BOOST_TEST((limited.summary() == totals_of(few)));
+    BOOST_TEST((limited.summary() != totals_of(many)));
+}
+
+BOOST_AUTO_TEST_CASE(the_tree_alone_holds_the_sha256_of_each_object) {
     object_store objects(types(), {1, 10});
-    for (int i = 0; i < 1000; ++i) {
-        add(objects, std::to_string(i), "tea");
-    }
-    state_index all(objects, key);
+    add(objects, "basket", "tea");
+    state_index all(objects, key, repair_method::tree);
     BOOST_TEST(all.update());
-    for (const unsigned bits : {0U, 2U, 4U, 9U}) {
-        field_element sum;
-        const std::size_t half = bits == 0 ? 0 : std::size_t{1} << (bits - 1);
-        for (const auto& part :
-             {all.sums(bits, 0, half), all.sums(bits, half, (std::size_t{1} << bits) - half)}) {
-            for (const field_element each : part) {
-                sum += each;
-            }
-        }
-        BOOST_TEST((sum == all.summary().states), "with " << bits << " bits");
-    }
+    crdt::byte_writer content;
+    objects.at(0).write_content(content);
+    const std::uint64_t name = all.name(0).value();
+    const digest256 expected =
+        sha256({key, std::as_bytes(std::span(&name, 1)), sha256({key, content.bytes()})});
+    const digest256 found = all.tree().entries().at(0).value;
+    BOOST_TEST(std::ranges::equal(std::span(found).subspan(8), std::span(expected).subspan(8)));
+    BOOST_TEST(all.summary().scope != totals_of(objects).scope);
 }
 
 BOOST_AUTO_TEST_CASE(a_large_object_is_hashed_only_when_it_has_stopped_changing) {
