@@ -42,6 +42,10 @@ foreach(folder IN LISTS PHOENIX_FOLDERS)
     FILES_MATCHING PATTERN "*.hpp" ${left_out})
 endforeach()
 install(FILES "${PHOENIX_INCLUDE_DIR}/phoenix/config.hpp" DESTINATION "${CMAKE_INSTALL_INCLUDEDIR}/phoenix")
+if(NOT PHOENIX_NET_ONLY)
+  install(DIRECTORY "${PROJECT_SOURCE_DIR}/codec/schema" DESTINATION "${CMAKE_INSTALL_DATADIR}/phoenix"
+    FILES_MATCHING PATTERN "*.fbs" PATTERN released EXCLUDE)
+endif()
 
 configure_package_config_file("${PROJECT_SOURCE_DIR}/cmake/phoenix-config.cmake.in"
   "${PROJECT_BINARY_DIR}/phoenix-config.cmake" INSTALL_DESTINATION "${package_dir}")

@@ -78,11 +78,15 @@ void check_keys(const entry_columns& columns, const limits& bounds) {
 }
 
 template <class Table>
+[[nodiscard]] entry_columns entry_columns_of(const Table& flat) {
+    return {column("entries.types", flat.types()),           column("entries.type_ends", flat.type_ends()),
+            column("entries.key_ends", flat.key_ends()),     bytes(flat.keys()),
+            column("entries.delta_ends", flat.delta_ends()), bytes(flat.deltas())};
+}
+
+template <class Table>
 [[nodiscard]] entry_columns read_entries(const Table& flat, const limits& bounds) {
-    const entry_columns columns{
-        column("entries.types", flat.types()),           column("entries.type_ends", flat.type_ends()),
-        column("entries.key_ends", flat.key_ends()),     bytes(flat.keys()),
-        column("entries.delta_ends", flat.delta_ends()), bytes(flat.deltas())};
+    const entry_columns columns = entry_columns_of(flat);
     const std::size_t count = columns.key_ends.size();
     require_at_most("entries.key_ends", bounds.entries_max, count);
     detail::require_rows("entries.delta_ends", count, columns.delta_ends.size());
@@ -222,6 +226,14 @@ batch_view batch_view::read(std::span<const std::byte> payload, const limits& bo
     view.head_ = detail::read_head(flat);
     detail::check_head("batch", view.head_);
     view.entries_ = entries_view(read_entries(flat, bounds));
+    return view;
+}
+
+batch_view batch_view::read_trusted(std::span<const std::byte> payload) {
+    const auto& flat = *flatbuffers::GetRoot<wire::Batch>(payload.data());
+    batch_view view;
+    view.head_ = detail::read_head(flat);
+    view.entries_ = entries_view(entry_columns_of(flat));
     return view;
 }
 

@@ -202,6 +202,9 @@ public:
     /// (errc::malformed_message or errc::limit_exceeded), whose message names the invalid field.
     [[nodiscard]] static batch_view read(std::span<const std::byte> payload, const limits& bounds);
 
+    /// Like read(), but in constant time. Precondition: this process has encoded or verified the payload.
+    [[nodiscard]] static batch_view read_trusted(std::span<const std::byte> payload);
+
     [[nodiscard]] const batch_head& head() const noexcept { return head_; }
 
     [[nodiscard]] const entries_view& entries() const noexcept { return entries_; }

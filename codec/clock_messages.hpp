@@ -2,8 +2,6 @@
 //
 //   const frame question = encode(clock_readings{.asks = 1});
 //   const frame answer = encode(clock_readings{.answers = 1, .rows = {{.node = 7, .time_us = now}}});
-//
-// Send this message only to peers that support codec::feature::clocks.
 #pragma once
 
 #include <phoenix/codec/message.hpp>

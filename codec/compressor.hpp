@@ -52,7 +52,7 @@ public:
 
     /// Decompresses a block to exactly `raw_length` bytes (at most `packed_bytes_max`). The result is valid
     /// until the next call. It is aligned to 8 bytes if the lengths of all earlier blocks are multiples of 8. Throws
-    /// std::system_error (errc::malformed_frame) if the block is damaged, has another length, or refers to bytes
+    /// std::system_error (errc::bad_compression) if the block is damaged, has another length, or refers to bytes
     /// outside the window. The decompressor cannot be used after such an error.
     [[nodiscard]] virtual std::span<const std::byte> decompress(std::span<const std::byte> packed,
                                                                 std::uint32_t raw_length) = 0;

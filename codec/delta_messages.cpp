@@ -23,8 +23,6 @@ using detail::require_rows;
 using detail::rows;
 using detail::verified;
 
-/// Set by earlier releases; ignored.
-constexpr std::uint8_t former_flag = 1;
 constexpr std::uint8_t tells_neighbours_flag = 2;
 
 /// The columns of a report. The columns `has` and `neighbours` each concatenate the lists of all rows.
@@ -66,8 +64,8 @@ void check_report(const report_columns& columns, const limits& bounds) {
     detail::require_ends("report.neighbour_ends", columns.neighbour_ends, columns.neighbours.size());
     detail::require_ascending("report.about", columns.about);
     for (std::size_t row = 0; row < count; ++row) {
-        if ((columns.flags[row] & ~(former_flag | tells_neighbours_flag)) != 0) {
-            refuse("report.flags", "only the flags 1 and 2", columns.flags[row]);
+        if ((columns.flags[row] & ~tells_neighbours_flag) != 0) {
+            refuse("report.flags", "0 or 2", columns.flags[row]);
         }
         if ((columns.flags[row] & tells_neighbours_flag) == 0 && !columns.neighbours_of(row).empty()) {
             refuse("report.neighbours", "none in a row without flag 2", columns.neighbours_of(row).size());
@@ -106,6 +104,37 @@ void check_has(std::string_view place, std::span<const vector_entry> has, const 
                                          message.latest.wall_us, message.latest.logical, joined_us,
                                          settled_us, static_cast<std::uint8_t>(message.phase), message.asks,
                                          message.answers, message.tells_more));
+}
+
+[[nodiscard]] report_columns report_columns_of(const wire::Report& flat) {
+    return {rows<identity>("report.about", flat.about()),
+            column("report.flags", flat.flags()),
+            column("report.has_ends", flat.has_ends()),
+            rows<vector_entry>("report.has", flat.has()),
+            column("report.neighbour_ends", flat.neighbour_ends()),
+            column("report.neighbours", flat.neighbours()),
+            column("report.joined_us", flat.joined_us()),
+            column("report.settled_us", flat.settled_us())};
+}
+
+void copy_report(const wire::Report& flat, const report_columns& columns, report& message) {
+    message.latest = {flat.latest_wall_us(), flat.latest_logical()};
+    message.phase = static_cast<node_phase>(flat.phase());
+    message.asks = flat.asks();
+    message.answers = flat.answers();
+    message.tells_more = flat.tells_more();
+    message.peers.resize(columns.about.size());
+    for (std::size_t index = 0; index < columns.about.size(); ++index) {
+        const auto has = columns.has_of(index);
+        const auto neighbours = columns.neighbours_of(index);
+        peer_report& row = message.peers[index];
+        row.about = columns.about[index];
+        row.has.assign(has.begin(), has.end());
+        row.tells_neighbours = (columns.flags[index] & tells_neighbours_flag) != 0;
+        row.neighbours.assign(neighbours.begin(), neighbours.end());
+        row.joined_us = columns.joined_us.empty() ? 0 : columns.joined_us[index];
+        row.settled_us = columns.settled_us.empty() ? 0 : columns.settled_us[index];
+    }
 }
 
 template <class Row>
@@ -156,34 +185,19 @@ frame encode(const report& message, const limits& bounds) {
 template <>
 report decode<report>(std::span<const std::byte> payload, const limits& bounds) {
     const auto& flat = verified<wire::Report>(report::kind, payload, bounds);
-    const report_columns columns{rows<identity>("report.about", flat.about()),
-                                 column("report.flags", flat.flags()),
-                                 column("report.has_ends", flat.has_ends()),
-                                 rows<vector_entry>("report.has", flat.has()),
-                                 column("report.neighbour_ends", flat.neighbour_ends()),
-                                 column("report.neighbours", flat.neighbours()),
-                                 column("report.joined_us", flat.joined_us()),
-                                 column("report.settled_us", flat.settled_us())};
+    const report_columns columns = report_columns_of(flat);
     check_report(columns, bounds);
     if (flat.phase() > static_cast<std::uint8_t>(node_phase::stopping)) {
         refuse("report.phase", "0, 1 or 2", flat.phase());
     }
     report message;
-    message.latest = {flat.latest_wall_us(), flat.latest_logical()};
-    message.phase = static_cast<node_phase>(flat.phase());
-    message.asks = flat.asks();
-    message.answers = flat.answers();
-    message.tells_more = flat.tells_more();
-    message.peers.reserve(columns.about.size());
-    for (std::size_t row = 0; row < columns.about.size(); ++row) {
-        message.peers.push_back({.about = columns.about[row],
-                                 .has = owned(columns.has_of(row)),
-                                 .tells_neighbours = (columns.flags[row] & tells_neighbours_flag) != 0,
-                                 .neighbours = owned(columns.neighbours_of(row)),
-                                 .joined_us = columns.joined_us.empty() ? 0 : columns.joined_us[row],
-                                 .settled_us = columns.settled_us.empty() ? 0 : columns.settled_us[row]});
-    }
+    copy_report(flat, columns, message);
     return message;
+}
+
+void decode_trusted(std::span<const std::byte> payload, report& message) {
+    const auto& flat = *flatbuffers::GetRoot<wire::Report>(payload.data());
+    copy_report(flat, report_columns_of(flat), message);
 }
 
 frame encode(const batch_prune& message, const limits& bounds) {

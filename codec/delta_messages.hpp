@@ -56,8 +56,7 @@ struct report {
     friend bool operator==(const report&, const report&) = default;
 };
 
-/// Tells the receiver that the sender gets the batches of a node sooner from another peer. The peer must support
-/// feature::partial_meshes.
+/// Tells the receiver that the sender gets the batches of a node sooner from another peer.
 struct batch_prune {
     static constexpr frame_kind kind = frame_kind::batch_prune;
 
@@ -78,8 +77,7 @@ struct batch_ack {
     friend bool operator==(const batch_ack&, const batch_ack&) = default;
 };
 
-/// Asks for an immediate report that acknowledges all batches sent before this message. Only for peers that support
-/// feature::delayed_reports.
+/// Asks for an immediate report that acknowledges all batches sent before this message.
 struct report_request {
     static constexpr frame_kind kind = frame_kind::report_request;
 
@@ -235,6 +233,9 @@ struct watermark {
 [[nodiscard]] frame encode(const transfer_ack& message, const limits& bounds = {});
 [[nodiscard]] frame encode(const transfer_end& message, const limits& bounds = {});
 [[nodiscard]] frame encode(const transfer_cancel& message, const limits& bounds = {});
+
+/// Decodes a report without checks, and reuses the memory of `message`. Precondition: encode() has made the payload.
+void decode_trusted(std::span<const std::byte> payload, report& message);
 
 template <>
 report decode<report>(std::span<const std::byte> payload, const limits& bounds);

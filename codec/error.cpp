@@ -26,6 +26,8 @@ public:
             return "the stream cannot be read after an earlier error: close the connection";
         case errc::invalid_options:
             return "invalid options";
+        case errc::bad_compression:
+            return "the frame cannot be decompressed: check the sender's format and the size of its window";
         }
         return "unknown error " + std::to_string(value);
     }
@@ -34,6 +36,7 @@ public:
         switch (static_cast<errc>(value)) {
         case errc::malformed_frame:
         case errc::bad_checksum:
+        case errc::bad_compression:
         case errc::malformed_message:
             return condition == std::errc::bad_message;
         case errc::unsupported_compression:

@@ -24,6 +24,7 @@ enum class errc : int {
     limit_exceeded,          ///< a size or count above its limit
     stream_lost,             ///< a frame_reader was called again after an error
     invalid_options,         ///< an options struct failed validate(); equals std::errc::invalid_argument
+    bad_compression,         ///< an intact frame whose payload cannot be decompressed
 };
 
 [[nodiscard]] const std::error_category& category() noexcept;

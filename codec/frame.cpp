@@ -154,6 +154,8 @@ std::string_view to_text(frame_kind kind) noexcept {
         return "watermark";
     case frame_kind::short_batch:
         return "short_batch";
+    case frame_kind::short_envelope:
+        return "short_envelope";
     case frame_kind::short_report:
         return "short_report";
     }

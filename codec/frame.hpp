@@ -85,6 +85,7 @@ enum class frame_kind : std::uint8_t {
     placement_frames = 171,
     placement_request = 172,
     placement_reply = 173,
+    short_envelope = 174,
     compact_report = 176,
     batch_prune = 177,
     cache_request = 178,
@@ -103,6 +104,23 @@ inline constexpr frame_kind first_application_kind{192};
 
 [[nodiscard]] constexpr bool is_optional(frame_kind kind) noexcept {
     return kind >= first_optional_kind;
+}
+
+/// True for the kinds that are compressed forms of other frames. Only sessions see them. Every other kind of Phoenix has
+/// a FlatBuffers table as its payload.
+[[nodiscard]] constexpr bool is_compressed(frame_kind kind) noexcept {
+    switch (kind) {
+    case frame_kind::packed:
+    case frame_kind::packed_batch:
+    case frame_kind::packed_objects:
+    case frame_kind::short_batch:
+    case frame_kind::short_report:
+    case frame_kind::compact_report:
+    case frame_kind::short_envelope:
+        return true;
+    default:
+        return false;
+    }
 }
 
 /// Frames of one lane arrive in the order in which they were queued. Control frames may overtake bulk frames.

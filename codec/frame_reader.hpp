@@ -38,6 +38,13 @@ public:
     received_frame(const frame& whole) noexcept // NOLINT(google-explicit-constructor)
         : received_frame(whole.bytes().data(), whole.header()) {}
 
+    /// Returns a view whose share() copies no bytes. Valid until `owner` itself is changed or destroyed.
+    [[nodiscard]] static received_frame sharing(const frame& owner) noexcept {
+        received_frame view(owner);
+        view.owner_ = &owner;
+        return view;
+    }
+
     [[nodiscard]] frame_kind kind() const noexcept { return header_.kind; }
 
     [[nodiscard]] lane on() const noexcept { return header_.lane; }
@@ -54,7 +61,7 @@ public:
         return {data_, frame_bytes(header_.length)};
     }
 
-    [[nodiscard]] frame share() const { return frame::copy_of(bytes()); }
+    [[nodiscard]] frame share() const { return owner_ != nullptr ? *owner_ : frame::copy_of(bytes()); }
 
 private:
     friend class frame_reader;
@@ -64,6 +71,7 @@ private:
 
     const std::byte* data_;
     frame_header header_;
+    const frame* owner_ = nullptr;
 };
 
 class frame_reader {

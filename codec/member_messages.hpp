@@ -3,8 +3,6 @@
 //   members known;
 //   known.rows.push_back({.node = 7, .incarnation = 1'700'000'000'000'000, .types = ids});
 //   const frame sent = encode(known, bounds);
-//
-// Send this message only to peers that support codec::feature::members.
 #pragma once
 
 #include <phoenix/codec/identity.hpp>

@@ -52,7 +52,7 @@ std::optional<received_frame> unpacker::next() {
         return std::nullopt;
     }
     if (received->kind() == frame_kind::packed) {
-        throw_error(errc::malformed_frame, "expected no packed frame inside of a packed frame");
+        throw_error(errc::bad_compression, "expected no packed frame inside of a packed frame");
     }
     if (received->kind() == frame_kind::packed_batch || received->kind() == frame_kind::packed_objects) {
         restored_ = detail::with_ends(*received);

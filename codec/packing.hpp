@@ -45,7 +45,7 @@ public:
     unpacker(const limits& bounds, std::uint32_t window_bytes)
         : window_bytes_(window_bytes), reader_(bounds) {}
 
-    /// Decompresses a frame of kind `packed`. Throws std::system_error (errc::malformed_frame) if that fails.
+    /// Decompresses a frame of kind `packed`. Throws std::system_error (errc::bad_compression) if that fails.
     /// Precondition: next() has returned all frames from the previous call of unpack().
     void unpack(const received_frame& packed);
 

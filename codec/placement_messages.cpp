@@ -3,8 +3,6 @@
 #include <phoenix/codec/detail/flat.hpp>
 
 #include <algorithm>
-#include <cstring>
-#include <memory>
 #include <utility>
 
 #include <placement_generated.h>
@@ -12,8 +10,6 @@
 namespace phoenix::codec {
 
 namespace {
-
-static_assert(sizeof(channel_address) == 32, "an address is copied to and from the wire as it is");
 
 template <class Enum>
 [[nodiscard]] Enum checked_enum(std::string_view place, std::uint8_t found, Enum last) {
@@ -136,31 +132,33 @@ placement_reply decode<placement_reply>(std::span<const std::byte> payload, cons
 
 frame encode_envelope(const channel_address& address, std::span<const frame> frames, const limits& bounds) {
     PHOENIX_ASSERT(!frames.empty(), "an envelope contains at least one frame");
-    std::size_t length = sizeof(address);
+    std::size_t length = 0;
     for (const frame& each : frames) {
         PHOENIX_ASSERT(each.on() == frames.front().on(), "the frames of an envelope have one lane",
                        each.kind());
         length += each.bytes().size();
     }
     detail::require_at_most("placement_frames in bytes", bounds.frame_bytes_max, length);
-    auto words = std::make_shared_for_overwrite<std::uint64_t[]>(frame_bytes(length) / sizeof(std::uint64_t));
-    std::byte* next = reinterpret_cast<std::byte*>(words.get()) + frame_header::size;
-    next = std::ranges::copy(std::as_bytes(std::span(&address, 1)), next).out;
+    detail::message_builder out(frame_kind::placement_frames, bounds, length);
+    out.set_lane(frames.front().on());
+    // The first vector ends with the payload. So its frames are aligned, and the receiver reads them in place.
+    std::uint8_t* content = nullptr;
+    const auto enclosed = out.flat().CreateUninitializedVector(length, &content);
+    auto* next = reinterpret_cast<std::byte*>(content);
     for (const frame& each : frames) {
         next = std::ranges::copy(each.bytes(), next).out;
     }
-    return frame::seal(std::move(words), frame_kind::placement_frames, frames.front().on(),
-                       static_cast<std::uint32_t>(length));
+    return out.finish(wire::CreatePlacementFrames(out.flat(), address.space, address.group,
+                                                  address.sender_offer, address.receiver_offer, enclosed));
 }
 
-placement_envelope read_envelope(std::span<const std::byte> payload) {
-    placement_envelope opened;
-    if (payload.size() < sizeof(channel_address) + frame_header::size) {
-        detail::refuse("placement_frames", "an address and a frame, at least 48 bytes", payload.size());
+placement_envelope read_envelope(std::span<const std::byte> payload, const limits& bounds) {
+    const auto& flat = detail::verified<wire::PlacementFrames>(frame_kind::placement_frames, payload, bounds);
+    const std::span<const std::byte> frames = detail::bytes(flat.frames());
+    if (frames.size() < frame_header::size) {
+        detail::refuse("placement_frames.frames", "a frame, at least 16 bytes", frames.size());
     }
-    std::memcpy(&opened.address, payload.data(), sizeof(channel_address));
-    opened.frames = payload.subspan(sizeof(channel_address));
-    return opened;
+    return {{flat.space(), flat.group(), flat.sender_offer(), flat.receiver_offer()}, frames};
 }
 
 } // namespace phoenix::codec

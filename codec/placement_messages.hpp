@@ -2,7 +2,7 @@
 //
 //   const frame told = encode(placement_copies{.space = id, .groups = 64, .factor = 3, .view = view});
 //   const frame wrapped = encode_envelope(address, frames_of_one_lane, bounds);
-//   const placement_envelope opened = read_envelope(received.payload());
+//   const placement_envelope opened = read_envelope(received.payload(), bounds);
 //
 // Except for placement_copies, send these messages only to a peer that has announced a copy of the group.
 #pragma once
@@ -73,8 +73,10 @@ struct channel_address {
 
 /// A view of the payload of a `placement_frames` frame.
 struct placement_envelope {
+    /// An upper bound for the size of a payload without its frames.
+    static constexpr std::uint32_t table_bytes = 72;
     /// An upper bound for the difference between the payload sizes of an envelope and of the only frame in it.
-    static constexpr std::uint32_t overhead_bytes = 64;
+    static constexpr std::uint32_t overhead_bytes = table_bytes + frame_bytes(1);
 
     channel_address address;
     /// Whole frames, not verified yet: pass them to a frame_reader.
@@ -140,7 +142,7 @@ placement_reply decode<placement_reply>(std::span<const std::byte> payload, cons
 [[nodiscard]] frame encode_envelope(const channel_address& address, std::span<const frame> frames,
                                     const limits& bounds = {});
 
-/// The result refers to `payload`. Throws errc::malformed_message.
-[[nodiscard]] placement_envelope read_envelope(std::span<const std::byte> payload);
+/// The result refers to `payload`. Throws errc::malformed_message or errc::limit_exceeded.
+[[nodiscard]] placement_envelope read_envelope(std::span<const std::byte> payload, const limits& bounds = {});
 
 } // namespace phoenix::codec

@@ -2,8 +2,6 @@
 //
 //   const frame asked = encode(presence_fetch{.owner = owner, .number = 1});
 //   const auto page = decode<presence_page>(received, bounds);
-//
-// Send them only to peers that announce feature::presence.
 #pragma once
 
 #include <phoenix/codec/identity.hpp>
@@ -17,7 +15,7 @@
 
 namespace phoenix::codec {
 
-/// A node announces feature::presence only if it accepts frames of this size.
+/// A node takes part in presence only if it accepts frames of this size.
 inline constexpr std::uint32_t presence_frame_bytes_min = 8192;
 /// Maximum size of an entry's room and value together.
 inline constexpr std::size_t presence_entry_bytes_max = 4096;

@@ -20,6 +20,10 @@ using detail::require_at_most;
 using detail::text;
 using detail::verified;
 
+/// Marks the beginning of a connection in captures. No schema declares it, since some generators would then demand it
+/// of every message.
+constexpr const char* hello_identifier = "PHNX";
+
 template <std::size_t Size>
 [[nodiscard]] std::array<std::byte, Size> exactly(std::string_view place,
                                                   const flatbuffers::Vector<std::uint8_t>* values) {
@@ -80,7 +84,7 @@ void check_welcome(std::string_view software, std::uint32_t frame_bytes_max, std
 }
 
 void check_packing(std::uint32_t compressions, std::uint32_t window_bytes) {
-    if (compressions != 0 && window_bytes < packing_window_min) {
+    if ((compressions & ~short_forms_bit) != 0 && window_bytes < packing_window_min) {
         refuse("welcome.packing_window_bytes", std::to_string(packing_window_min) + " or more", window_bytes);
     }
 }
@@ -99,12 +103,12 @@ frame encode(const hello& message, const limits& bounds) {
     return out.finish(wire::CreateHello(out.flat(), message.wire_min, message.wire_max, cluster,
                                         message.self.node, message.self.incarnation, message.wall_us, nonce,
                                         message.features),
-                      wire::HelloIdentifier());
+                      hello_identifier);
 }
 
 template <>
 hello decode<hello>(std::span<const std::byte> payload, const limits& bounds) {
-    const auto& flat = verified<wire::Hello>(hello::kind, payload, bounds, wire::HelloIdentifier());
+    const auto& flat = verified<wire::Hello>(hello::kind, payload, bounds);
     check_hello(flat.wire_min(), flat.wire_max(), text(flat.cluster()), bounds);
     return {.wire_min = flat.wire_min(),
             .wire_max = flat.wire_max(),

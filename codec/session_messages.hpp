@@ -17,6 +17,10 @@
 
 namespace phoenix::codec {
 
+/// The lowest and the highest version of WIRE.md that this library supports.
+inline constexpr std::uint16_t wire_version_min = 3;
+inline constexpr std::uint16_t wire_version_max = 3;
+
 /// Bits of hello::features. Unlike those of a welcome, they are covered by the proofs.
 namespace hello_feature {
 
@@ -31,8 +35,8 @@ inline constexpr std::uint64_t no_secret = 2;
 struct hello {
     static constexpr frame_kind kind = frame_kind::hello;
 
-    std::uint16_t wire_min = 1;
-    std::uint16_t wire_max = 1;
+    std::uint16_t wire_min = wire_version_min;
+    std::uint16_t wire_max = wire_version_max;
     std::string cluster = {};
     identity self = {};
     /// The cluster's time, in microseconds since 1970; 0 while the sender is still loading its state.
@@ -63,41 +67,24 @@ struct type_entry {
 /// The node id that all visitors use. A visitor is a program that only inspects objects (feature::visitor).
 inline constexpr std::uint64_t visitor_node = ~std::uint64_t{0};
 
-/// Bits of welcome::features: optional parts of the protocol that the sender supports.
+/// Bits of welcome::features: the parts of the protocol that depend on the sender's configuration.
 namespace feature {
 
-/// Frames of kind `members`.
-inline constexpr std::uint64_t members = 1;
-/// The messages in repair_messages.hpp.
-inline constexpr std::uint64_t repair = 2;
 /// The sender is not a node: it only asks about the receiver's objects.
 inline constexpr std::uint64_t visitor = 4;
-/// Frames of kind `durable_batches`.
-inline constexpr std::uint64_t durability = 8;
-/// The sender's batches may be acknowledged with a delay, unless a `report_request` follows them.
-inline constexpr std::uint64_t delayed_reports = 16;
-/// Frames of the kinds `barrier` and `watermark`.
-inline constexpr std::uint64_t forgetting = 32;
-/// Frames of the kinds `short_batch` and `short_report` (short_frames.hpp).
-inline constexpr std::uint64_t short_frames = 64;
-/// Frames of kind `batch_trace`.
+/// The sender traces writes, and wants frames of kind `batch_trace`.
 inline constexpr std::uint64_t tracing = 128;
-/// Frames of kind `sync_request`.
-inline constexpr std::uint64_t sync_requests = 512;
 /// The messages in list_messages.hpp. Only nodes that use an agreed member list announce this bit.
 inline constexpr std::uint64_t agreed_list = 1024;
-/// The messages in presence_messages.hpp.
-inline constexpr std::uint64_t presence = 2048;
-/// Frames of the kinds `compact_report` (compact_report.hpp) and `batch_prune`.
-inline constexpr std::uint64_t partial_meshes = 8192;
 /// The sender answers a visitor's `conflict_request` (state_messages.hpp).
 inline constexpr std::uint64_t conflicts = 32768;
-/// Frames of kind `clock_readings`.
-inline constexpr std::uint64_t clocks = 65536;
 /// The sender has a Raft service, which answers each `raft_survey` once it has started.
 inline constexpr std::uint64_t raft_survey = 1048576;
 
 } // namespace feature
+
+/// The bit of welcome::compressions that stands for the short forms (frame_shortener.hpp).
+inline constexpr std::uint32_t short_forms_bit = 1U << 16U;
 
 /// The types that one or more nodes can read, and their limits. A limit of 0 is unknown.
 struct abilities {
@@ -149,11 +136,11 @@ struct welcome {
     std::uint32_t entries_max = limits{}.entries_max;
     std::uint32_t key_bytes_max = limits{}.key_bytes_max;
     std::uint64_t object_bytes_max = limits{}.object_bytes_max;
-    /// Ids of all type versions that the sender can read, ascending. Earlier releases leave this list empty.
+    /// Ids of all type versions that the sender can read, ascending.
     std::vector<std::uint64_t> type_ids = {};
-    /// A bit set of the compression methods that the sender accepts. Bit n stands for value n of codec::compression.
+    /// The compressions that the sender accepts: `short_forms_bit`, and bit n for value n of codec::compression.
     std::uint32_t compressions = 0;
-    /// The largest compression window that the sender accepts. At least 4 KiB, unless `compressions` is 0.
+    /// The largest compression window that the sender accepts. At least 4 KiB, if it accepts `packed` frames.
     std::uint32_t packing_window_bytes = 0;
     admission_terms terms = {};
 

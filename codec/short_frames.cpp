@@ -133,8 +133,7 @@ using check_bytes = std::array<std::byte, 2>;
 
 } // namespace
 
-detail::batch_reference::batch_reference(const batch_head& of, const entries_view& entries) noexcept
-    : head(of) {
+batch_reference::batch_reference(const batch_head& of, const entries_view& entries) noexcept : head(of) {
     if (!entries.empty()) {
         const entry last = entries[entries.size() - 1];
         type = last.type;
@@ -144,13 +143,15 @@ detail::batch_reference::batch_reference(const batch_head& of, const entries_vie
     }
 }
 
-frame batch_shortener::shorten(const batch_head& head, const entries_view& entries) {
-    detail::batch_reference before = std::exchange(previous_, {head, entries});
+bool are_small(const entries_view& entries) noexcept {
+    return entries.content_bytes() <= std::max(small_batch_bytes, entries.size() * small_entry_bytes);
+}
+
+frame batch_shortener::shorten(const batch_head& head, const entries_view& entries, batch_reference before) {
     const std::size_t content_bytes = entries.content_bytes();
     const bool follows = before.head.last != 0 && head.origin == before.head.origin &&
                          head.first == before.head.last + 1 && head.last == head.first;
-    if (!follows || head.group_last != 0 ||
-        content_bytes > std::max(small_batch_bytes, entries.size() * small_entry_bytes)) {
+    if (!follows || head.group_last != 0 || !are_small(entries)) {
         return {};
     }
     // The head takes less than three words. An entry adds two words, plus one partial word each for its key and delta.
@@ -178,11 +179,11 @@ frame batch_shortener::shorten(const batch_head& head, const entries_view& entri
                : frame();
 }
 
-frame batch_expander::expand(std::span<const std::byte> payload) {
-    if (previous_.head.last == 0) {
+frame batch_expander::expand(std::span<const std::byte> payload, batch_reference& previous) {
+    if (previous.head.last == 0) {
         detail::refuse("short_batch", "an earlier `batch` on this connection", "none");
     }
-    detail::batch_reference before = previous_;
+    batch_reference before = previous;
     sparse_reader in("short_batch", payload);
     batch_head head{
         .origin = before.head.origin, .first = before.head.last + 1, .last = before.head.last + 1};
@@ -229,7 +230,10 @@ frame batch_expander::expand(std::span<const std::byte> payload) {
     const entry_columns columns{types_,      type_ends_,
                                 key_ends_,   std::span(keys_).first(key_end),
                                 delta_ends_, std::span(deltas_).first(delta_end)};
-    return detail::encode_batch(head, columns, bounds_);
+    frame restored = detail::encode_batch(head, columns, bounds_);
+    previous = count != 0 ? before : batch_reference();
+    previous.head = head;
+    return restored;
 }
 
 frame shorten(const report& message, const identity& sender, const identity& receiver) {

@@ -1,17 +1,13 @@
 // Short forms of the two most frequent frames: batches of small changes, and the reports that acknowledge them.
 //
-//   batch_shortener shortener;
-//   const frame sent = shortener.shorten(head, writer.entries());     // empty if the batch has no short form
-//
-//   batch_expander expander(bounds);
-//   expander.remember(batch);                                         // for each `batch` of the connection
-//   const frame restored = expander.expand(received.payload());       // for a `short_batch`
+//   const frame sent = shortener.shorten(head, entries, previous);    // empty if the batch has no short form
+//   const frame restored = expander.expand(sent.payload(), previous);
 //
 // Neighbouring entries of a batch have much in common: a prefix of their keys, the writer's identity, and most bytes of
 // a timestamp. A `short_batch` contains only the bytes in which each entry differs from the one before it. The first
 // entry refers to the previous batch on the connection. Unlike compression, shortening takes only a few nanoseconds per
 // entry, and also works for a batch with a single entry. The receiver restores the ordinary frame, so logs and journals
-// never contain short forms. WIRE.md specifies the formats.
+// never contain short forms. frame_shortener.hpp applies them to a connection, and WIRE.md specifies the formats.
 #pragma once
 
 #include <phoenix/codec/batch.hpp>
@@ -33,6 +29,8 @@ namespace detail {
 /// The beginning of a key or a delta, padded with zeros.
 using field_words = std::array<std::uint64_t, 8>;
 
+} // namespace detail
+
 /// The parts of a batch that the next `short_batch` refers to: its head and its last entry.
 struct batch_reference {
     batch_reference() = default;
@@ -43,21 +41,23 @@ struct batch_reference {
     std::uint64_t type = 0;
     /// The size of the key in the lower half, and the size of the delta in the upper half.
     std::uint64_t sizes = 0;
-    field_words key{};
-    field_words delta{};
+    detail::field_words key{};
+    detail::field_words delta{};
+
+    friend bool operator==(const batch_reference&, const batch_reference&) = default;
 };
 
-} // namespace detail
+/// True if the keys and deltas are small enough to benefit from shortening.
+[[nodiscard]] bool are_small(const entries_view& entries) noexcept;
 
 /// Makes the short forms of consecutive batches.
 class batch_shortener {
 public:
-    /// Returns the `short_batch` for a batch, relative to the batch of the previous call. Returns an empty frame if the
+    /// Returns the `short_batch` for a batch, relative to the batch `before` it. Returns an empty frame if the
     /// new batch is not the direct successor, belongs to a group, or has entries that are too large to benefit.
-    [[nodiscard]] frame shorten(const batch_head& head, const entries_view& entries);
+    [[nodiscard]] frame shorten(const batch_head& head, const entries_view& entries, batch_reference before);
 
 private:
-    detail::batch_reference previous_;
     std::vector<std::byte> payload_;
 };
 
@@ -66,19 +66,13 @@ class batch_expander {
 public:
     explicit batch_expander(const limits& bounds) noexcept : bounds_(bounds) {}
 
-    /// Must be called for each `batch` frame of the connection, including those that expand() returns.
-    void remember(const batch_view& batch) noexcept { previous_ = {batch.head(), batch.entries()}; }
-
-    /// The head of the last remembered batch. A `short_batch` has the same origin, and the number `last + 1`.
-    [[nodiscard]] const batch_head& previous() const noexcept { return previous_.head; }
-
-    /// Returns the `batch` frame for the payload of a `short_batch`. The result must be verified by batch_view::read(),
-    /// like any received batch. Throws std::system_error (errc::malformed_message or errc::limit_exceeded).
-    [[nodiscard]] frame expand(std::span<const std::byte> payload);
+    /// Returns the `batch` frame for the payload of a `short_batch`, and makes it the `previous` one. The result must be
+    /// verified by batch_view::read(), like any received batch. Throws std::system_error (errc::malformed_message or
+    /// errc::limit_exceeded).
+    [[nodiscard]] frame expand(std::span<const std::byte> payload, batch_reference& previous);
 
 private:
     limits bounds_;
-    detail::batch_reference previous_;
     /// The columns of the batch. They are members so that their memory is reused.
     std::vector<std::uint64_t> types_;
     std::vector<std::uint32_t> type_ends_;

@@ -338,8 +338,8 @@ public:
     /// repair_options::interval. node_status::convergence shows the result within a few seconds.
     void repair_now();
 
-    /// Like repair_now(), but with a single peer. Does nothing and returns false if that peer is not linked, or if its
-    /// release does not support repairs. If objects are repaired, a comparison with all peers follows.
+    /// Like repair_now(), but with a single peer. Does nothing and returns false if that peer is not linked.
+    /// If objects are repaired, a comparison with all peers follows.
     bool repair_now(std::uint64_t peer);
 
     /// Removes a node from the members after it has left the cluster, so that the others no longer wait for it. If the

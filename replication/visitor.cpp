@@ -99,9 +99,6 @@ net::task<> visitor::connect(net::endpoint where) {
         std::rethrow_exception(met.failure);
     }
     own.node = *met.welcomed;
-    if ((own.node.features & codec::feature::repair) == 0) {
-        throw_error(errc::refused, "expected a node that can compare its objects, found an earlier release");
-    }
 }
 
 net::task<codec::frame> visitor::ask(codec::frame question, codec::frame_kind expected) {

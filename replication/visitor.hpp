@@ -44,7 +44,7 @@ public:
     ~visitor();
 
     /// Connects to a node. May be called again only after a failure. Throws std::system_error, e.g. `session_closed`
-    /// if the node refuses the visitor, or `errc::refused` if the node's release does not support visitors.
+    /// if the node refuses the visitor.
     [[nodiscard]] net::task<> connect(net::endpoint where);
 
     /// The connected node.

@@ -35,7 +35,7 @@ class Scope:
 
 
 # The other end-to-end tests have time limits that need an optimized build.
-UNIT_TESTS = Scope("all", "^(net|codec|crdt|replication|resp|compatibility)/|^house/(mistakes|char|package|service)"
+UNIT_TESTS = Scope("all", "^(net|codec|crdt|replication|resp)/|^house/(mistakes|char|package|service)"
                           "|^peers/(config|arguments)")
 RUNTIME = Scope("phoenix_tests_net phoenix_tests_codec", "^(net|codec)/")
 CODEC = Scope("phoenix_tests_codec", "^codec/")

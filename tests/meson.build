@@ -12,7 +12,6 @@ foreach folder : get_option('test_folders')
 endforeach
 if get_option('examples')
   subdir('simulation')
-  subdir('compatibility')
 endif
 subdir('house')
 subdir('peers')

@@ -46,7 +46,8 @@ std::shared_ptr<std::uint64_t[]> frame_memory::words_before(const std::uint8_t* 
 }
 
 message_builder::message_builder(frame_kind kind, const limits& bounds, std::size_t bytes)
-    : kind_(kind), bytes_max_(bounds.frame_bytes_max), builder_(table_bytes + bytes, &memory_) {
+    : kind_(kind), lane_(lane_of(kind)), bytes_max_(bounds.frame_bytes_max),
+      builder_(table_bytes + bytes, &memory_) {
     // Makes Finish() pad the message to a multiple of 8 bytes, so that its beginning is aligned like its end.
     if (!PHOENIX_PLANTED(violates_payload_alignment)) {
         builder_.Align(sizeof(std::uint64_t));
@@ -58,7 +59,7 @@ frame message_builder::seal() {
     if (length > bytes_max_) {
         refuse_limit(std::string(to_text(kind_)) + " in bytes", bytes_max_, length);
     }
-    const lane on = PHOENIX_PLANTED(violates_lane) ? lane::control : lane_of(kind_);
+    const lane on = PHOENIX_PLANTED(violates_lane) ? lane::control : lane_;
     return frame::seal(memory_.words_before(builder_.GetBufferPointer()), kind_, on, length);
 }
 

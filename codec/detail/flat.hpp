@@ -40,6 +40,9 @@ public:
 
     [[nodiscard]] flatbuffers::FlatBufferBuilder& flat() noexcept { return builder_; }
 
+    /// Replaces lane_of() for an optional kind.
+    void set_lane(lane on) noexcept { lane_ = on; }
+
     template <class Number>
     [[nodiscard]] flatbuffers::Offset<flatbuffers::Vector<Number>> column(std::span<const Number> values) {
         return values.empty() ? 0 : builder_.CreateVector(values.data(), values.size());
@@ -72,6 +75,7 @@ private:
     [[nodiscard]] frame seal();
 
     frame_kind kind_;
+    lane lane_;
     std::uint32_t bytes_max_;
     frame_memory memory_;
     flatbuffers::FlatBufferBuilder builder_;
@@ -84,22 +88,23 @@ private:
 [[noreturn, gnu::cold]] void refuse_buffer(frame_kind kind, std::size_t size);
 
 template <class Table>
-[[nodiscard]] const Table& verified(frame_kind kind, std::span<const std::byte> payload, const limits& bounds,
-                                    const char* identifier = nullptr) {
+[[nodiscard]] const Table& verified(frame_kind kind, std::span<const std::byte> payload,
+                                    const limits& bounds) {
     flatbuffers::Verifier verifier = make_verifier(kind, payload, bounds);
-    if (!verifier.VerifyBuffer<Table>(identifier)) [[unlikely]] {
+    if (!verifier.VerifyBuffer<Table>(nullptr)) [[unlikely]] {
         refuse_buffer(kind, payload.size());
     }
     return *flatbuffers::GetRoot<Table>(payload.data());
 }
 
 /// Checks the alignment of a vector's elements. FlatBuffers' verifier checks only the alignment of the vector's length.
+/// Empty vectors are exempt, since many builders do not align them.
 void require_aligned(std::string_view place, const void* at, std::size_t alignment);
 
 template <class Number>
 [[nodiscard]] std::span<const Number> column(std::string_view place,
                                              const flatbuffers::Vector<Number>* values) {
-    if (values == nullptr) {
+    if (values == nullptr || values->size() == 0) {
         return {};
     }
     require_aligned(place, values->Data(), alignof(Number));
@@ -110,7 +115,7 @@ template <class Row, class Struct>
 [[nodiscard]] std::span<const Row> rows(std::string_view place,
                                         const flatbuffers::Vector<const Struct*>* values) {
     static_assert(sizeof(Struct) == sizeof(Row) && alignof(Struct) == alignof(Row));
-    if (values == nullptr) {
+    if (values == nullptr || values->size() == 0) {
         return {};
     }
     require_aligned(place, values->Data(), alignof(Row));

@@ -105,10 +105,6 @@ public:
     /// The second step of a fold. Returns true if the folded share has replaced the former shares.
     bool complete_fold(const replica_id& here, share_table& delta);
 
-    /// First lowers a lane's total to its floor if no units of the lane have arrived. Then sets the start of every
-    /// nonzero total to 0.
-    void drop_starts();
-
     // --- The requirements of delta_crdt and decomposable (lattice.hpp).
 
     void join(const share_table& theirs) { shares_.join(theirs.shares_); }
@@ -337,22 +333,6 @@ bool share_table<Lanes>::complete_fold(const replica_id& here, share_table& delt
     delta.join(change);
     *this = std::move(after);
     return is_unchanged;
-}
-
-template <std::size_t Lanes>
-void share_table<Lanes>::drop_starts() {
-    table kept;
-    for (const share& each : shares_) {
-        numbers all = each.total;
-        for (const std::size_t lane : {up, down}) {
-            all[total_of(lane)] = all[start_of(lane)] != 0 ? all[total_of(lane)] : all[floor_of(lane)];
-            all[start_of(lane)] = all[total_of(lane)] > 0 ? highest : 0;
-        }
-        if (all != numbers{}) {
-            kept.append(each.key, all);
-        }
-    }
-    shares_ = std::move(kept);
 }
 
 template <std::size_t Lanes>

@@ -202,10 +202,6 @@ void field_counters::reset_all(field_counters& delta) {
     write_each(delta, [](counter_totals& mine, counter_totals& told) { mine.reset(told); });
 }
 
-void field_counters::drop_starts() {
-    change_each([](const std::string& /*field*/, counter_totals& mine) { mine.drop_starts(); });
-}
-
 void field_counters::join(const field_counters& theirs) {
     if (&theirs == this) {
         return;

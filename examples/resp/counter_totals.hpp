@@ -94,8 +94,6 @@ public:
         return shares_.complete_fold(here, delta.shares_);
     }
 
-    void drop_starts() { shares_.drop_starts(); }
-
     void join(const counter_totals& theirs) { shares_.join(theirs.shares_); }
 
     [[nodiscard]] counter_totals delta_and_merge(const counter_totals& theirs);
@@ -164,7 +162,6 @@ public:
     void complete_fold(const crdt::replica_id& here, field_counters& delta);
     /// Like reset(), but also resets counters for which is_present() is false, to remove their incomplete folds.
     void reset_all(field_counters& delta);
-    void drop_starts();
 
     void join(const field_counters& theirs);
     [[nodiscard]] field_counters delta_and_merge(const field_counters& theirs);

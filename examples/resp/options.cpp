@@ -261,7 +261,7 @@ parsed_options parse_options(int argc, char** argv) {
         ->capture_default_str();
     app.add_option("--compression", compression,
                    "How changes are compressed on the way to peers: auto (only if that speeds up the "
-                   "transfer), none, "
+                   "transfer), none (plain FlatBuffers in both directions), "
                    "zlib, lz4, snappy or zstd")
         ->check(CLI::IsMember({"auto", "none", "zlib", "lz4", "snappy", "zstd"}))
         ->capture_default_str();

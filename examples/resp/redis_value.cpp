@@ -423,26 +423,8 @@ void redis_value::editor::remove_field(std::string_view name) {
     mine_.fields_counted_.reset(name, delta_.fields_counted_);
 }
 
-/// Version 1 of the encoding: the same as version 2, but the starts of all counters are 0 (crdt/core/share_table.hpp).
-struct redis_value_1 {
-    explicit redis_value_1(redis_value later = {}) : value(std::move(later)) {
-        value.counted_.drop_starts();
-        value.fields_counted_.drop_starts();
-    }
-
-    explicit operator redis_value() const { return value; }
-
-    void write(crdt::byte_writer& out) const { value.write(out); }
-
-    [[nodiscard]] static redis_value_1 read(crdt::byte_reader& in) {
-        return redis_value_1(redis_value::read(in));
-    }
-
-    redis_value value;
-};
-
 void add_redis_value(phoenix::replication::type_registry& types, phoenix::replication::durability kept) {
-    types.add<redis_value, redis_value_1>("redis_value", 2, kept);
+    types.add<redis_value>("redis_value", 2, kept);
 }
 
 } // namespace resp

@@ -189,8 +189,6 @@ public:
     [[nodiscard]] static redis_value read(crdt::byte_reader& in);
 
 private:
-    friend struct redis_value_1;
-
     /// True if the replica's entry in `deadlines_` is still needed. The entry is needed if it holds a deadline that was
     /// not replaced, or if it marks a current string as covered (deadlines.hpp).
     [[nodiscard]] bool needs_deadlines_of(const crdt::replica_id& replica) const;
@@ -270,7 +268,7 @@ void redis_value::edit(const crdt::replica_id& here, redis_value& delta, Edit&& 
 static_assert(crdt::decomposable<redis_value> && crdt::foldable<redis_value> && crdt::retiring<redis_value> &&
               crdt::attributable<redis_value>);
 
-/// Registers redis_value, in both versions of its encoding. Version 1 is described in redis_value.cpp.
+/// Registers redis_value as version 2 of the type "redis_value".
 void add_redis_value(phoenix::replication::type_registry& types,
                      phoenix::replication::durability kept = phoenix::replication::durability::interval);
 

@@ -48,9 +48,6 @@ void anti_entropy::link_up(net::monotonic_time now, link_id link, const link_pee
         visitors_.try_emplace(link, context_, link, peer);
         return;
     }
-    if ((peer.features & codec::feature::repair) == 0) {
-        return;
-    }
     links_.try_emplace(link, context_, link, peer);
     has_news_ = true;
     if (regular_due_ == net::no_deadline && options_.interval > net::nanoseconds(0)) {

@@ -91,9 +91,8 @@ public:
 
     /// Queues a frame behind all earlier frames of its lane. Frames wait in memory until the peer reads them, and the
     /// node closes a link whose backlog exceeds a limit (protocol::bulk_window). So a protocol must limit the number of
-    /// its unacknowledged frames. Frames of an optional kind (codec/frame.hpp) are not sent to peers of the previous
-    /// release, which would refuse them. A frame that is larger than link_peer::abilities.frame_bytes_max is not sent
-    /// either: the node logs an error instead.
+    /// its unacknowledged frames. A frame that is larger than link_peer::abilities.frame_bytes_max is not sent: the
+    /// node logs an error instead.
     void send(link_id link, codec::frame frame) { frames.push_back({link, std::move(frame)}); }
 
     /// Closes a link because the peer is too slow, or because it violated the protocol. The node then calls

@@ -9,7 +9,7 @@
 
 namespace phoenix::replication {
 
-/// Returns the number that identifies a type in the handshake of earlier releases.
+/// Returns the hash of a name and a version, by which a `welcome` states the version of each named type.
 [[nodiscard]] inline std::uint64_t type_fingerprint(const std::string& name, std::uint32_t version) {
     return crdt::bytes_hash(std::pair(name, version));
 }

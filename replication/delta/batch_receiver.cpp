@@ -59,33 +59,25 @@ std::optional<std::size_t> batch_receiver::join(net::monotonic_time now, const c
 // --- Whole batches.
 
 void batch_receiver::receive_batch(net::monotonic_time now, const codec::received_frame& frame) {
-    receive_whole(now, frame.share());
-}
-
-void batch_receiver::receive_short(net::monotonic_time now, const codec::received_frame& frame) {
-    receive_whole(now, expander_.expand(frame.payload()));
-}
-
-void batch_receiver::receive_whole(net::monotonic_time now, const codec::frame& frame) {
     if (parts_) {
         throw_error(errc::protocol_violation, "expected the next part of a batch, found another batch");
     }
     const auto batch = codec::batch_view::read(frame.payload(), with_.options.frames);
     with_.reports.check_types(from_, batch.entries());
-    expander_.remember(batch);
     const bool is_wanted = begin_batch(now, batch.head());
     if (group_) {
         ++frames_received_;
         if (is_wanted) {
-            hold(frame);
+            hold(frame.share());
         }
         end_member(now, batch.head());
     } else if (is_wanted) {
+        std::vector<codec::frame> frames{frame.share()};
         if (join(now, batch.head(), [&](batch_joiner& joiner) { joiner.join(batch); })) {
-            log(now, batch.head(), batch.entries().size(), {frame});
+            log(now, batch.head(), batch.entries().size(), std::move(frames));
         }
     } else if (PHOENIX_PLANTED(echo_loop)) {
-        with_.out.send(from_.id, frame);
+        with_.out.send(from_.id, frame.share());
     }
     check();
 }
@@ -116,8 +108,7 @@ void batch_receiver::prune_sender(net::monotonic_time now, const crdt::replica_i
                                   std::uint64_t duplicate) {
     const logged_batch* const first = with_.joined.log.find(origin, duplicate);
     // If the origin delivers its batches itself, the other peers already delay them.
-    if (!from_.accepts_prunes || first == nullptr || first->from_node == origin.node ||
-        from_.peer.node == origin.node) {
+    if (first == nullptr || first->from_node == origin.node || from_.peer.node == origin.node) {
         return;
     }
     if (with_.tree.should_prune(now, origin.node, first->from_node, from_.peer.node)) {

@@ -12,7 +12,7 @@
 
 #include <phoenix/codec/batch.hpp>
 #include <phoenix/codec/frame.hpp>
-#include <phoenix/codec/short_frames.hpp>
+#include <phoenix/codec/frame_reader.hpp>
 #include <phoenix/net/time.hpp>
 #include <phoenix/replication/delta/batch_sender.hpp>
 #include <phoenix/replication/delta/delta_context.hpp>
@@ -33,22 +33,17 @@ public:
     /// `sender` sends batches to the same peer. All arguments must outlive the receiver.
     batch_receiver(delta_context& with, batch_sender& sender, uncovered_objects& uncovered,
                    peer_link& from) noexcept
-        : with_(with), sender_(sender), uncovered_(uncovered), from_(from), expander_(with.options.frames) {}
+        : with_(with), sender_(sender), uncovered_(uncovered), from_(from) {}
 
     /// Receives a single-frame batch. Throws std::system_error if the peer violated the protocol. Joins made before the
     /// error are not undone.
     void receive_batch(net::monotonic_time now, const codec::received_frame& frame);
-    /// Like receive_batch(), for a `short_batch`.
-    void receive_short(net::monotonic_time now, const codec::received_frame& frame);
     /// Like receive_batch(), for one part of a batch that spans several frames.
     void receive_part(net::monotonic_time now, const codec::received_frame& frame);
 
     /// Acknowledges the frames of a group or multi-part batch that have arrived so far, so that the sender sees
     /// progress before the group or batch is complete.
     void acknowledge();
-
-    /// The head of the batch to which the next `short_batch` refers. Its numbers are 0 if there is none.
-    [[nodiscard]] const codec::batch_head& previous_batch() const noexcept { return expander_.previous(); }
 
     [[nodiscard]] std::size_t held_bytes() const noexcept {
         return (parts_ ? parts_->object.bytes().size() : 0) + (group_ ? group_->bytes : 0);
@@ -84,7 +79,6 @@ private:
     void prune_sender(net::monotonic_time now, const crdt::replica_id& origin, std::uint64_t duplicate);
     /// Like is_new(), for a batch that may belong to a group.
     [[nodiscard]] bool begin_batch(net::monotonic_time now, const codec::batch_head& head);
-    void receive_whole(net::monotonic_time now, const codec::frame& frame);
     /// Calls `feed(batch_joiner&)`. Returns the number of changes; nothing if the batch must not be logged.
     template <class Feed>
     [[nodiscard]] std::optional<std::size_t> join(net::monotonic_time now, const codec::batch_head& head,
@@ -110,7 +104,6 @@ private:
     batch_sender& sender_;
     uncovered_objects& uncovered_;
     peer_link& from_;
-    codec::batch_expander expander_;
     std::optional<incoming_batch> parts_;
     std::optional<incoming_group> group_;
     /// Number of frames received for multi-part batches and for groups, and how many of them were acknowledged.

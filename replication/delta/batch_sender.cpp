@@ -122,41 +122,27 @@ void batch_sender::send(net::monotonic_time now, const crdt::replica_id& origin,
     if (window_.empty()) {
         progress_ = now;
     }
-    if (const codec::frame* const shortened = find_short_form(origin, batch)) {
-        with_.out.send(to_.id, *shortened);
-    } else {
-        for (const codec::frame& each : batch.frames) {
-            const bool is_part = batch.frames.size() > 1 || each.kind() == codec::frame_kind::batch_part;
-            parts_sent_ += is_part ? 1 : 0;
-            with_.out.send(to_.id, each);
-        }
+    for (const codec::frame& each : batch.frames) {
+        const bool is_part = batch.frames.size() > 1 || each.kind() == codec::frame_kind::batch_part;
+        parts_sent_ += is_part ? 1 : 0;
+        with_.out.send(to_.id, each);
     }
     if (batch.large != nullptr) [[unlikely]] {
         large_.emplace(batch.large);
     }
     window_.sent(origin, batch.last, batch.bytes);
-    // A peer without feature::delayed_reports reports at once, so no report is ever requested from it.
-    unrequested_bytes_ += to_.requests_reports ? batch.bytes : 0;
+    unrequested_bytes_ += batch.bytes;
     sent_.advance(origin, batch.last);
     if (!pruned_.empty()) [[unlikely]] {
         // The peer's parent has not delivered this batch in time, so this link replaces it.
         pruned_.erase(origin.node);
     }
     served_last_ = origin;
-    served_number_ = batch.last;
     if (to_.awaits_report) {
         // Send an acknowledgement together with this batch, so that the peer need not delay its own next batch.
         to_.is_acknowledgement_due = true;
     }
     ++with_.counters.batches_sent;
-}
-
-const codec::frame* batch_sender::find_short_form(const crdt::replica_id& origin,
-                                                  const logged_batch& batch) const noexcept {
-    const bool follows = origin == served_last_ && batch.first == served_number_ + 1;
-    return to_.reads_short_frames && origin == with_.objects.self() && follows
-               ? with_.joined.shortened.find(batch.last)
-               : nullptr;
 }
 
 void batch_sender::send_parts() {

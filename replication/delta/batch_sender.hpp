@@ -94,9 +94,6 @@ private:
     [[nodiscard]] bool send_batches_of(net::monotonic_time now, const crdt::replica_id& origin,
                                        net::monotonic_time& due);
     void send(net::monotonic_time now, const crdt::replica_id& origin, const logged_batch& batch);
-    /// Returns null unless the batch can be sent as a `short_batch`, which refers to the last batch sent on this link.
-    [[nodiscard]] const codec::frame* find_short_form(const crdt::replica_id& origin,
-                                                      const logged_batch& batch) const noexcept;
     /// Sends more frames of `large_` if the peer has acknowledged enough. Resets `large_` after its last frame.
     void send_parts();
     [[nodiscard]] bool has_room_for_part() const noexcept;
@@ -139,9 +136,8 @@ private:
     std::uint64_t parts_acknowledged_ = 0;
     /// The large batch that is being sent. It is in `window_` already. No other batch may come between its frames.
     std::optional<large_batch::reader> large_;
-    /// The origin and number of the last batch that was sent. The next serve() starts after that origin.
+    /// The origin of the last batch that was sent. The next serve() starts after that origin.
     crdt::replica_id served_last_;
-    std::uint64_t served_number_ = 0;
 };
 
 } // namespace phoenix::replication

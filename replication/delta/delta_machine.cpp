@@ -52,8 +52,7 @@ std::span<const frame_kind> delta_machine::kinds() const noexcept {
         frame_kind::batch_ack,      frame_kind::behind,        frame_kind::transfer_request,
         frame_kind::transfer_begin, frame_kind::transfer_part, frame_kind::transfer_objects,
         frame_kind::transfer_ack,   frame_kind::transfer_end,  frame_kind::transfer_cancel,
-        frame_kind::report_request, frame_kind::short_batch,   frame_kind::short_report,
-        frame_kind::compact_report, frame_kind::batch_prune,
+        frame_kind::report_request, frame_kind::batch_prune,
     };
     return all;
 }
@@ -69,12 +68,6 @@ void delta_machine::link_up(net::monotonic_time now, link_id link, const link_pe
         "there is one link to each process: take the old one down first", peer.replica.node,
         peer.replica.incarnation);
     peer_link& reported = reports_.link_up(now, link, peer.replica);
-    reported.requests_reports = (peer.features & codec::feature::delayed_reports) != 0;
-    reported.reads_short_frames = (peer.features & codec::feature::short_frames) != 0;
-    if ((peer.features & codec::feature::partial_meshes) != 0) {
-        reported.compactor.emplace();
-        reported.accepts_prunes = true;
-    }
     links_.emplace(std::piecewise_construct, std::tuple(link),
                    std::forward_as_tuple(context_, reported, peer, uncovered_, interrupted_));
     check();
@@ -111,8 +104,6 @@ void delta_machine::receive_on(net::monotonic_time now, link_state& link,
     switch (frame.kind()) {
     case frame_kind::batch:
         return link.receiver.receive_batch(now, frame);
-    case frame_kind::short_batch:
-        return link.receiver.receive_short(now, frame);
     case frame_kind::batch_part:
         return link.receiver.receive_part(now, frame);
     case frame_kind::batch_ack:
@@ -120,11 +111,6 @@ void delta_machine::receive_on(net::monotonic_time now, link_state& link,
                                              codec::decode<codec::batch_ack>(frame.payload(), frames).parts);
     case frame_kind::report:
         return receive_report(now, link, codec::decode<codec::report>(frame.payload(), frames));
-    case frame_kind::short_report:
-        return receive_report(
-            now, link, codec::expand_report(frame.payload(), to_wire(link.peer.peer), to_wire(self())));
-    case frame_kind::compact_report:
-        return receive_report(now, link, link.expander.expand(frame.payload(), frames));
     case frame_kind::batch_prune:
         return link.sender.prune(codec::decode<codec::batch_prune>(frame.payload(), frames).origin);
     case frame_kind::report_request:
@@ -202,7 +188,6 @@ void delta_machine::tick(net::monotonic_time now, protocol_output& out) {
             }
         }
     }
-    joined_.shortened.clear();
     wake_at(note_changes(now));
     trim_log();
     serve_large_values(now);
@@ -379,7 +364,6 @@ bool delta_machine::try_publish_leftovers(net::monotonic_time now) {
 void delta_machine::begin_incarnation(net::monotonic_time now, std::uint64_t incarnation) {
     own_.close(now);
     own_.begin_incarnation();
-    joined_.shortened.reset();
     objects_.set_self({objects_.self().node, incarnation});
     reports_.guard().reset_overtaken();
     check();

@@ -60,7 +60,6 @@ public:
         batch_sender sender;
         batch_receiver receiver;
         outgoing_transfer transfer;
-        codec::report_expander expander;
     };
 
     /// `objects` must outlive the machine, and only the machine may take the store's pending changes. For

@@ -45,10 +45,6 @@ struct delta_options {
     /// end of the turn. The objects are then encoded while they are still in the CPU cache.
     std::size_t batch_objects_max = 256;
 
-    /// Sends batches of small changes in their short form (codec/short_frames.hpp). This is a kind of compression, so a
-    /// node turns it off if session_options::compression is `none`.
-    bool shortens_batches = true;
-
     /// Maximum total size of a group of changes, which other nodes apply in one step (object_store::keep_together). The
     /// lowest `frames.object_bytes_max` in the cluster is a further limit. If the total exceeds either limit, the
     /// changes are applied batch by batch, so that a single step does not block a node for long.

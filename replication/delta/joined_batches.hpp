@@ -5,7 +5,6 @@
 
 #include <phoenix/config.hpp>
 #include <phoenix/replication/delta/batch_log.hpp>
-#include <phoenix/replication/delta/short_batches.hpp>
 #include <phoenix/replication/membership/state_sources.hpp>
 #include <phoenix/replication/membership/tracked_vector.hpp>
 
@@ -57,7 +56,6 @@ struct joined_batches {
     tracked_vector vector;
     state_sources sources;
     batch_log log;
-    short_batches shortened;
     batch_observer* observer = nullptr;
 };
 

@@ -73,7 +73,6 @@ std::uint64_t own_batches::close(net::monotonic_time now) {
         end_group(now, run);
         settle(run, run.all.size());
     } catch (...) {
-        with_.joined.shortened.reset();
         with_.objects.sweep_pending();
         throw;
     }
@@ -152,11 +151,6 @@ void own_batches::end_batch(net::monotonic_time now, closing& run, std::size_t e
         return add_to_group(now, run, std::move(added), bytes);
     }
     const codec::batch_head head = next_head();
-    if (with_.options.shortens_batches && std::ranges::any_of(with_.reports.links(), [](const auto& each) {
-            return each.second.reads_short_frames;
-        })) {
-        with_.joined.shortened.add(head, writer_.entries());
-    }
     const std::size_t changes = writer_.size();
     log(now, head.first, head.last, changes, {writer_.finish(head)});
     settle(run, end);

@@ -38,12 +38,6 @@ namespace {
     return {how.id, how.incarnation != 0 ? how.incarnation : incarnation_at(wall_us(owner))};
 }
 
-[[nodiscard]] delta_options delta_options_of(const node_options& how) {
-    delta_options made = how.delta;
-    made.shortens_batches = made.shortens_batches && how.session.compression != link_compression::none;
-    return made;
-}
-
 /// A guard that keeps a flag set while run() is active. Its destructor freezes the store: nothing is sent later.
 class running_mark {
 public:
@@ -70,8 +64,8 @@ private:
 
 node_impl::node_impl(net::loop& owner, type_registry types, const node_options& how)
     : loop_(owner), cluster_(how.cluster), types_(std::move(types)),
-      objects_(types_, begin_life(owner, how), how.store),
-      delta_(objects_, delta_options_of(how), how.members), domains_(domain_settings_of(how)),
+      objects_(types_, begin_life(owner, how), how.store), delta_(objects_, how.delta, how.members),
+      domains_(domain_settings_of(how)),
       repair_(objects_, delta_.reports(), how.repair, how.delta.frames, domains_.repair_key),
       timed_repair_(owner, repair_), durable_(objects_.self(), delta_.reports().guard(), how.delta.frames),
       quorum_(delta_.reports()), writes_(owner, delta_, durable_, quorum_),
@@ -108,7 +102,6 @@ node_impl::node_impl(net::loop& owner, type_registry types, const node_options& 
     add(members_);
     // Added before `delta_`, so that a peer's time arrives before the report that ends loading.
     add(clocks_);
-    mesh_.announce_feature(codec::feature::clocks);
     add(delta_.marks());
     add(tracing_.tracer());
     add(delta_);

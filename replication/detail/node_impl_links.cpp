@@ -21,11 +21,6 @@ namespace {
            kind == codec::frame_kind::transfer_objects;
 }
 
-[[nodiscard]] bool is_report(codec::frame_kind kind) noexcept {
-    return kind == codec::frame_kind::report || kind == codec::frame_kind::short_report ||
-           kind == codec::frame_kind::compact_report;
-}
-
 } // namespace
 
 void node_impl::received(session& from, const codec::received_frame& frame) {
@@ -51,7 +46,7 @@ void node_impl::received(session& from, const codec::received_frame& frame) {
         log_skipped_types(from);
         publish_abilities();
     }
-    if (is_report(frame.kind())) {
+    if (frame.kind() == codec::frame_kind::report) {
         refused_by_ = refused_by_ == from.peer().replica.node ? 0 : refused_by_;
     }
     work_.set();
@@ -145,20 +140,13 @@ void node_impl::check_overtaken() {
 
 void node_impl::trace(const session& from, const codec::received_frame& frame) {
     const std::string sender = " from node " + std::to_string(from.peer().replica.node);
-    const auto log_batch = [&](const codec::identity& origin, std::uint64_t first, std::uint64_t last) {
-        loop_.log(net::log_level::trace, node_component, "batch_received",
-                  "batch " + to_text(from_wire(origin)) + ":" + std::to_string(first) + ".." +
-                      std::to_string(last) + sender);
-    };
-    const auto link = delta_.links().find(protocol_host::link_of(from));
     if (frame.kind() == codec::frame_kind::batch) {
         const codec::batch_head head =
             codec::batch_view::read(frame.payload(), delta_.options().frames).head();
-        log_batch(head.origin, head.first, head.last);
-    } else if (frame.kind() == codec::frame_kind::short_batch && link != delta_.links().end()) {
-        const codec::batch_head& previous = link->second.receiver.previous_batch();
-        log_batch(previous.origin, previous.last + 1, previous.last + 1);
-    } else if (frame.kind() != codec::frame_kind::batch_ack && !is_report(frame.kind())) {
+        loop_.log(net::log_level::trace, node_component, "batch_received",
+                  "batch " + to_text(from_wire(head.origin)) + ":" + std::to_string(head.first) + ".." +
+                      std::to_string(head.last) + sender);
+    } else if (frame.kind() != codec::frame_kind::batch_ack && frame.kind() != codec::frame_kind::report) {
         loop_.log(net::log_level::trace, node_component, "frame_received",
                   std::string(codec::to_text(frame.kind())) + sender);
     }

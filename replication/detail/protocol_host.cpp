@@ -21,15 +21,9 @@ constexpr std::uint8_t first_own_kind = 192;
 
 constexpr net::nanoseconds retry_pause = std::chrono::seconds(1);
 
-/// Nodes of the previous release announce no features, and refuse optional frames.
-[[nodiscard]] bool is_accepted(codec::frame_kind kind, const session_peer& peer) noexcept {
-    return !codec::is_optional(kind) || peer.features != 0;
-}
-
 [[nodiscard]] bool is_acknowledgement(codec::frame_kind kind) noexcept {
     using enum codec::frame_kind;
-    return kind == report || kind == short_report || kind == compact_report || kind == batch_ack ||
-           kind == transfer_ack;
+    return kind == report || kind == batch_ack || kind == transfer_ack;
 }
 
 [[nodiscard]] link_peer describe_peer(session& with) {
@@ -166,7 +160,7 @@ bool protocol_host::tick(net::monotonic_time now, const closer& close) {
 void protocol_host::flush(const closer& close, traffic& sent) {
     for (protocol_output::outgoing& each : out_.frames) {
         session* const to = find(each.link);
-        if (to == nullptr || !is_accepted(each.frame.kind(), to->peer())) {
+        if (to == nullptr) {
             continue;
         }
         const std::uint32_t bytes = each.frame.header().length;

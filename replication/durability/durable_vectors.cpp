@@ -22,10 +22,7 @@ std::span<const codec::frame_kind> durable_vectors::kinds() const noexcept {
 }
 
 void durable_vectors::link_up(net::monotonic_time /*now*/, link_id link, const link_peer& peer) {
-    if ((peer.features & codec::feature::durability) != 0) {
-        links_.try_emplace(link,
-                           link_state{peer.replica, (peer.features & codec::feature::sync_requests) != 0});
-    }
+    links_.try_emplace(link, link_state{peer.replica});
 }
 
 void durable_vectors::link_down(net::monotonic_time /*now*/, link_id link) noexcept {
@@ -67,7 +64,7 @@ bool durable_vectors::is_sync_wanted() const noexcept {
 void durable_vectors::send_requests(protocol_output& out) {
     const std::uint64_t last = wanted_elsewhere_.at(self_);
     for (auto& [id, link] : links_) {
-        if (link.takes_sync_requests && link.requested < last) {
+        if (link.requested < last) {
             link.requested = last;
             out.send(id, codec::encode(codec::sync_request{last}, frames_));
         }

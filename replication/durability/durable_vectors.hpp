@@ -69,7 +69,6 @@ public:
 private:
     struct link_state {
         crdt::replica_id peer;
-        bool takes_sync_requests = false;
         /// True once the peer has sent a vector, which may be empty.
         bool has_disk = false;
         crdt::version_vector has = {};

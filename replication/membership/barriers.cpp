@@ -28,12 +28,10 @@ std::span<const codec::frame_kind> barriers::kinds() const noexcept {
     return all;
 }
 
-void barriers::link_up(net::monotonic_time /*now*/, link_id link, const link_peer& peer) {
+void barriers::link_up(net::monotonic_time /*now*/, link_id link, const link_peer& /*peer*/) {
     ++changes_;
-    if ((peer.features & codec::feature::forgetting) != 0) {
-        links_[link].unsent.insert(self_.node);
-        is_busy_ = true;
-    }
+    links_[link].unsent.insert(self_.node);
+    is_busy_ = true;
 }
 
 void barriers::link_down(net::monotonic_time /*now*/, link_id link) noexcept {

@@ -178,14 +178,7 @@ clock_poll clock_exchange::make_poll(net::monotonic_time now, const vote_map& vo
         poll.others.push_back(vote);
         poll.members += std::ranges::binary_search(quorum_, node) ? 0 : 1;
     }
-    std::set<std::uint64_t> abstaining;
-    for (const auto& [id, link] : links_) {
-        if (!link.has_clock && !votes.contains(link.peer.node) &&
-            std::ranges::binary_search(quorum_, link.peer.node)) {
-            abstaining.insert(link.peer.node);
-        }
-    }
-    poll.members += quorum_.size() - abstaining.size();
+    poll.members += quorum_.size();
     poll.expected = poll.members;
     if (floor_) {
         poll.floor = lead_of(floor_->at(now), at(now));
@@ -333,8 +326,7 @@ std::span<const codec::frame_kind> clock_exchange::kinds() const noexcept {
 }
 
 void clock_exchange::link_up(net::monotonic_time now, link_id link, const link_peer& peer) {
-    links_.emplace(
-        link, link_state{.peer = peer.replica, .has_clock = (peer.features & codec::feature::clocks) != 0});
+    links_.emplace(link, link_state{.peer = peer.replica});
     send_due_ = now;
 }
 
@@ -343,9 +335,8 @@ void clock_exchange::link_down(net::monotonic_time /*now*/, link_id link) noexce
 }
 
 bool clock_exchange::awaits_answer() const noexcept {
-    return is_provisional() && std::ranges::any_of(links_, [](const auto& each) {
-               return each.second.has_clock && !each.second.has_answered;
-           });
+    return is_provisional() &&
+           std::ranges::any_of(links_, [](const auto& each) { return !each.second.has_answered; });
 }
 
 void clock_exchange::receive(net::monotonic_time now, link_id link, const codec::received_frame& frame) {
@@ -424,9 +415,6 @@ void clock_exchange::send_due_frames(net::monotonic_time now, protocol_output& o
     std::optional<vote_map> votes;
     net::monotonic_time next = net::no_deadline;
     for (auto& [id, link] : links_) {
-        if (!link.has_clock) {
-            continue;
-        }
         codec::clock_readings message{.answers = std::exchange(link.peer_question, 0)};
         if (message.answers != 0) {
             if (!votes) {

@@ -97,7 +97,6 @@ private:
 
     struct link_state {
         crdt::replica_id peer;
-        bool has_clock = false;
         bool has_answered = false;
         /// The unanswered question of this node, and that of the peer; 0 for none.
         std::uint64_t question = 0;

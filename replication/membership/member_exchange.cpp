@@ -125,8 +125,7 @@ void member_exchange::link_up(net::monotonic_time /*now*/, link_id link, const l
         guard_->check_incarnation(peer.replica, peer.replica);
     }
     check_rows({&peer.abilities, 1});
-    links_[link] = {peer.replica.node, 0, (peer.features & codec::feature::members) != 0,
-                    peer.replica.incarnation};
+    links_[link] = {peer.replica.node, 0, peer.replica.incarnation};
     merge(peer.abilities);
 }
 
@@ -187,7 +186,7 @@ void member_exchange::restore(const codec::member& row) {
 
 void member_exchange::tick(net::monotonic_time /*now*/, protocol_output& out) {
     for (auto& [id, link] : links_) {
-        if (link.takes_part && link.changes_sent != members_.changes().count()) {
+        if (link.changes_sent != members_.changes().count()) {
             send_changes(id, link, out);
         }
     }

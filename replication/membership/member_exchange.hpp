@@ -3,8 +3,7 @@
 //   member_exchange exchange(members, limits, nodes_max, [] { ... });     // called when the list has changed
 //   self.add(exchange);
 //
-// Each peer receives the whole list first, and then the changes. Peers of the previous release do not support this
-// protocol, and receive nothing. Not thread-safe.
+// Each peer receives the whole list first, and then the changes. Not thread-safe.
 #pragma once
 
 #include <phoenix/codec/limits.hpp>
@@ -45,8 +44,7 @@ public:
     void restore(const codec::member& row);
 
     /// Like member_list::forget(), but also returns false if the node is linked to this one. Set `is_reported` if the
-    /// node appears in a peer's report. The node can then be forgotten even without a row in the member list; peers of
-    /// the previous release send no rows.
+    /// node appears in a peer's report. The node can then be forgotten even if its row has not arrived.
     bool forget(std::uint64_t node, bool is_reported = false, bool is_for_good = false);
 
     /// Like member_list::exclude(). Precondition: the node is not linked to this one.
@@ -56,7 +54,6 @@ private:
     struct link_state {
         std::uint64_t node = 0;
         std::uint64_t changes_sent = 0;
-        bool takes_part = false;
         std::uint64_t incarnation = 0;
     };
 

@@ -5,8 +5,7 @@
 //   if (const std::uint64_t node = members.find_without(type)) { ... }      // `node` does not know the type yet
 //
 // New types and higher limits are used only once every listed node supports them, whether it is linked or not. A node
-// whose types are unknown is assumed to support all types, and the same holds for limits. A node of the previous
-// release announces its types only to its peers; peers of a newer release relay them to the other members.
+// whose types are unknown is assumed to support all types, and the same holds for limits.
 //
 // Each row describes one node. Rows form a lattice: nodes that have received the same rows, in any order, have
 // equal lists. A long absence alone never removes a node. Once an agreed list (list_exchange.hpp) is adopted, it alone

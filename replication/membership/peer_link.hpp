@@ -1,7 +1,6 @@
 // The state of the reports that are exchanged on one link.
 #pragma once
 
-#include <phoenix/codec/compact_report.hpp>
 #include <phoenix/codec/delta_messages.hpp>
 #include <phoenix/crdt/replica.hpp>
 #include <phoenix/crdt/version_vector.hpp>
@@ -59,15 +58,6 @@ struct peer_link {
     relay others;
     /// True once the peer was told of every node that was known when its link came up.
     bool has_told_all = false;
-    /// True if reports may be delayed, because the peer asks when it needs one at once
-    /// (codec::feature::delayed_reports).
-    bool requests_reports = false;
-    /// True if the peer can read short batches and reports (codec::feature::short_frames).
-    bool reads_short_frames = false;
-    /// Empty unless the peer supports codec::feature::partial_meshes.
-    std::optional<codec::report_compactor> compactor;
-    /// True if the peer can be told to delay the forwarding of batches (delta/forwarding_tree.hpp).
-    bool accepts_prunes = false;
     /// True if the peer has sent a batch since the last report to it.
     bool awaits_report = false;
     /// True if the peer's batches must be acknowledged in this turn.

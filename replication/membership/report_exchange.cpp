@@ -141,7 +141,7 @@ void report_exchange::acknowledge(peer_link& to) {
     to.awaits_report = to.is_acknowledgement_due = false;
     codec::peer_report own{.about = to_wire(objects_.self()), .has = to.own.take_unreported(joined_)};
     if (!own.has.empty()) {
-        report_writer writer(empty_report(), frames_, out_, objects_.self(), to);
+        report_writer writer(empty_report(), frames_, out_, to.id);
         writer.add(std::move(own));
         writer.finish(!to.has_told_all);
     }
@@ -190,7 +190,7 @@ void report_exchange::send(net::monotonic_time now, peer_link& to) {
     codec::report head = empty_report();
     head.asks = to.questions.take_question();
     head.answers = to.questions.take_unanswered();
-    report_writer writer(std::move(head), frames_, out_, objects_.self(), to);
+    report_writer writer(std::move(head), frames_, out_, to.id);
     writer.add(std::move(own));
     for (codec::peer_report& each : rows) {
         writer.add(std::move(each));
@@ -343,8 +343,7 @@ void report_exchange::receive_batch(net::monotonic_time now, peer_link& from, co
                                     std::uint64_t number) {
     from.has.advance(origin, number);
     from.awaits_report = true;
-    from.report_due =
-        std::min(from.report_due, from.requests_reports ? net::later(now, options_.interval) : now);
+    from.report_due = std::min(from.report_due, net::later(now, options_.interval));
     if (peers_.raise_vector(from.peer, origin, number)) {
         schedule(net::later(now, options_.interval));
     }

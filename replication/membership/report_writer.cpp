@@ -1,7 +1,5 @@
 #include <phoenix/replication/membership/report_writer.hpp>
 
-#include <phoenix/codec/short_frames.hpp>
-#include <phoenix/replication/core/identity.hpp>
 #include <phoenix/replication/membership/relay.hpp>
 
 #include <algorithm>
@@ -14,10 +12,9 @@ std::size_t entries_per_frame(const codec::limits& limits) noexcept {
 }
 
 report_writer::report_writer(codec::report head, const codec::limits& limits, protocol_output& out,
-                             const crdt::replica_id& self, peer_link& to)
-    : limits_(limits), out_(out), self_(self), to_(to), message_(std::move(head)),
-      asks_(std::exchange(message_.asks, 0)), answers_(std::exchange(message_.answers, 0)),
-      room_(entries_per_frame(limits)) {
+                             link_id to)
+    : limits_(limits), out_(out), to_(to), message_(std::move(head)), asks_(std::exchange(message_.asks, 0)),
+      answers_(std::exchange(message_.answers, 0)), room_(entries_per_frame(limits)) {
     message_.tells_more = true;
 }
 
@@ -51,14 +48,7 @@ void report_writer::finish(bool tells_more) {
 
 void report_writer::send() {
     std::ranges::sort(message_.peers, {}, &codec::peer_report::about);
-    codec::frame shortened;
-    if (to_.reads_short_frames) {
-        shortened = codec::shorten(message_, to_wire(self_), to_wire(to_.peer));
-    }
-    if (shortened.empty() && to_.compactor) {
-        shortened = to_.compactor->compact(message_, limits_);
-    }
-    out_.send(to_.id, shortened.empty() ? codec::encode(message_, limits_) : std::move(shortened));
+    out_.send(to_, codec::encode(message_, limits_));
     message_.peers.clear();
     used_ = 0;
 }

@@ -1,6 +1,6 @@
 // Writes the rows of a report into one or more frames.
 //
-//   report_writer writer(head, limits, out, self, link);
+//   report_writer writer(head, limits, out, link);
 //   writer.add(std::move(row));
 //   writer.finish(has_more);
 //
@@ -10,9 +10,7 @@
 
 #include <phoenix/codec/delta_messages.hpp>
 #include <phoenix/codec/limits.hpp>
-#include <phoenix/crdt/replica.hpp>
 #include <phoenix/replication/core/protocol.hpp>
-#include <phoenix/replication/membership/peer_link.hpp>
 
 #include <cstddef>
 
@@ -24,8 +22,7 @@ namespace phoenix::replication {
 class report_writer {
 public:
     /// `head` has no rows. Its question and answer (question_log.hpp) are sent in the last frame.
-    report_writer(codec::report head, const codec::limits& limits, protocol_output& out,
-                  const crdt::replica_id& self, peer_link& to);
+    report_writer(codec::report head, const codec::limits& limits, protocol_output& out, link_id to);
 
     void add(codec::peer_report row);
 
@@ -37,8 +34,7 @@ private:
 
     const codec::limits& limits_;
     protocol_output& out_;
-    crdt::replica_id self_;
-    peer_link& to_;
+    link_id to_;
     codec::report message_;
     std::uint64_t asks_;
     std::uint64_t answers_;

@@ -50,8 +50,8 @@ std::span<const codec::frame_kind> watermarks::kinds() const noexcept {
     return all;
 }
 
-void watermarks::link_up(net::monotonic_time /*now*/, link_id link, const link_peer& peer) {
-    links_[link] = {.takes_part = (peer.features & codec::feature::forgetting) != 0};
+void watermarks::link_up(net::monotonic_time /*now*/, link_id link, const link_peer& /*peer*/) {
+    links_[link] = {};
     is_unsettled_ = true;
 }
 
@@ -119,17 +119,7 @@ bool watermarks::serve(peer_link& peer, link_state& link, protocol_output& out) 
             continue;
         }
         peer.lacks_watermark = true;
-        const auto is_in_mark = [&](const auto& each) {
-            return mark.at(each.replica) > 0;
-        };
-        if (!link.takes_part && std::ranges::any_of(peer.has, is_in_mark)) {
-            out.fail(peer.id,
-                     "node " + std::to_string(peer.peer.node) +
-                         " has missed removals that were forgotten, and its release cannot reload data: "
-                         "upgrade it, or restart it without its data");
-            return false;
-        }
-        if (link.takes_part && peer.has_reported && link.told != revision_) {
+        if (peer.has_reported && link.told != revision_) {
             for (codec::frame& each : encode_watermark(mark, frames_)) {
                 out.send(peer.id, std::move(each));
             }

@@ -82,7 +82,6 @@ public:
 
 private:
     struct link_state {
-        bool takes_part = false;
         /// The value of `revision_` when the peer was last told the watermarks that it lacks.
         std::uint64_t told = 0;
         /// The peer's watermarks that this node lacks. `partial` holds a watermark whose frames are still arriving.

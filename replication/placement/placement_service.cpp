@@ -168,7 +168,7 @@ void placement_service::receive(net::monotonic_time now, link_id link, const cod
             space->receive(now, link, message);
         }
     } else if (frame.kind() == codec::frame_kind::placement_frames) {
-        const codec::placement_envelope envelope = codec::read_envelope(frame.payload());
+        const codec::placement_envelope envelope = codec::read_envelope(frame.payload(), bounds);
         announced(envelope.address.space).receive(now, link, envelope);
     } else if (frame.kind() == codec::frame_kind::placement_request) {
         auto request = codec::decode<codec::placement_request>(frame, bounds);

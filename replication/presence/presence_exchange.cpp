@@ -36,8 +36,7 @@ std::span<const codec::frame_kind> presence_service::kinds() const noexcept {
 
 void presence_service::link_up(net::monotonic_time /*now*/, link_id link, const link_peer& peer) {
     observe_self();
-    if ((peer.features & codec::feature::presence) == 0 ||
-        lowered(frames_, peer.abilities).frame_bytes_max < codec::presence_frame_bytes_min) {
+    if (lowered(frames_, peer.abilities).frame_bytes_max < codec::presence_frame_bytes_min) {
         return;
     }
     link_state& added = links_.emplace(link, link_state{peer}).first->second;

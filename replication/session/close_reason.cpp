@@ -18,12 +18,8 @@ std::string to_text(close_reason reason) {
         return "wrong proof";
     case close_reason::own_node:
         return "the same node id";
-    case close_reason::clock_skew:
-        return "clocks too far apart";
     case close_reason::overtaken:
         return "overtaken by a later process";
-    case close_reason::types_differ:
-        return "types differ";
     case close_reason::replaced:
         return "another connection is used instead";
     case close_reason::too_slow:

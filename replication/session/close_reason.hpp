@@ -27,13 +27,11 @@ enum class close_reason : std::uint16_t {
     other_cluster,      ///< the clusters have different names
     wrong_proof,        ///< the secrets differ, or a proof was replayed
     own_node,           ///< both sides have the same node id
-    clock_skew,         ///< only from earlier releases: the cluster times of the two nodes are too far apart
-    overtaken,          ///< the peer has just started, but a later process with its node id is known
-    types_differ, ///< one side runs the previous release, and has a type that the other side lacks or has changed
-    replaced,     ///< another connection to the same peer is used instead
-    too_slow,     ///< the peer missed a deadline, or left too many frames unread
-    cut,          ///< an operator has cut the link to this peer
-    not_member, ///< an agreed member list does not contain one of the two nodes
+    overtaken = 7,      ///< the peer has just started, but a later process with its node id is known
+    replaced = 9,       ///< another connection to the same peer is used instead
+    too_slow,           ///< the peer missed a deadline, or left too many frames unread
+    cut,                ///< an operator has cut the link to this peer
+    not_member,         ///< an agreed member list does not contain one of the two nodes
     unprotected, ///< one side requires TLS, a secret or authenticated frames, and the other side does not use that
     tls_failed,        ///< the TLS handshake has failed, or a certificate is no longer accepted
     wrong_certificate, ///< a certificate is not for the cluster and the node id that its holder claims

@@ -11,6 +11,7 @@ namespace phoenix::replication {
 
 void frame_packer::add(codec::frame added) {
     PHOENIX_ASSERT(!is_full(), "a frame is added to a block with room", block_.size(), block_bytes_);
+    last_lane_ = added.on();
     rest_ = codec::compressible(std::move(added));
     rest_packed_ = 0;
     fill();

@@ -7,7 +7,7 @@
 //   while (!packer.empty()) { send(packer.pack(codec::compression::lz4)); }
 //
 // A frame that does not fit into a block continues in the next ones. Uncompressed control frames can be sent between
-// the blocks, but a bulk frame must not overtake the bytes that are still in the packer. Not thread-safe.
+// the blocks of a bulk frame. Nothing else may overtake the bytes that are still in the packer. Not thread-safe.
 #pragma once
 
 #include <phoenix/codec/compressor.hpp>
@@ -37,6 +37,9 @@ public:
 
     /// True if a part of the last frame did not fit into the block.
     [[nodiscard]] bool has_rest() const noexcept { return !rest_.empty(); }
+
+    /// The lane of the last frame that was added.
+    [[nodiscard]] codec::lane last_lane() const noexcept { return last_lane_; }
 
     /// Number of bytes that were added and not packed yet.
     [[nodiscard]] std::size_t waiting_bytes() const noexcept {
@@ -68,6 +71,7 @@ private:
     /// The last frame, if only a part of it fitted into the block; otherwise empty.
     codec::frame rest_;
     std::size_t rest_packed_ = 0;
+    codec::lane last_lane_ = codec::lane::bulk;
 };
 
 } // namespace phoenix::replication

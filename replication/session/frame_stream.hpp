@@ -56,6 +56,8 @@ public:
     /// The total uncompressed size of the packed frames received so far, in bytes.
     [[nodiscard]] std::uint64_t unpacked_bytes() const noexcept { return unpacked_bytes_; }
 
+    [[nodiscard]] const codec::limits& limits() const noexcept { return bounds_; }
+
     /// Applies from the next frame on. Call before accept_packed().
     void set_limits(const codec::limits& bounds) {
         bounds_ = bounds;

@@ -1,7 +1,6 @@
 #include <phoenix/replication/session/handshake.hpp>
 
 #include <phoenix/codec/compressor.hpp>
-#include <phoenix/codec/presence_messages.hpp>
 #include <phoenix/config.hpp>
 #include <phoenix/replication/core/options_check.hpp>
 #include <phoenix/replication/core/type_id.hpp>
@@ -15,10 +14,11 @@ namespace phoenix::replication {
 
 namespace {
 
-/// The previous release supports only version 1.
-constexpr std::uint16_t wire_version_min = 1;
-constexpr std::uint16_t wire_version_max = 2;
 constexpr std::size_t secret_bytes_min = 16;
+
+[[nodiscard]] std::string describe_versions(std::uint16_t lowest, std::uint16_t highest) {
+    return std::to_string(lowest) + (lowest != highest ? " to " + std::to_string(highest) : "");
+}
 
 } // namespace
 
@@ -52,14 +52,13 @@ handshake::handshake(side which, const handshake_options& how, const moment& at,
       admit_(std::move(admit)), secret_(at.secret) {
     how_.validate();
     codec::hello mine;
-    mine.wire_min = wire_version_min;
-    mine.wire_max = wire_version_max;
     mine.cluster = how_.cluster;
     mine.self = {how_.self.node, how_.self.incarnation};
     mine.wall_us = at_.time_us;
     mine.nonce = at_.nonce;
     mine.features = hello_features();
     hello_ = codec::encode(mine, how_.frames);
+    peer_.local_replica = how_.self;
     check_invariants();
 }
 
@@ -107,14 +106,14 @@ std::vector<codec::frame> handshake::take_hello(const codec::frame& frame) {
     const auto theirs = codec::decode<codec::hello>(frame.payload(), how_.frames);
     peer_.replica = {theirs.self.node, theirs.self.incarnation};
     check_certificate(theirs);
-    if (theirs.wire_min > wire_version_max || theirs.wire_max < wire_version_min) {
-        throw handshake_refused(close_reason::wire_version, "expected version " +
-                                                                std::to_string(wire_version_min) + " or " +
-                                                                std::to_string(wire_version_max) +
-                                                                ", found " + std::to_string(theirs.wire_min) +
-                                                                " to " + std::to_string(theirs.wire_max));
+    if (theirs.wire_min > codec::wire_version_max || theirs.wire_max < codec::wire_version_min) {
+        const bool is_older = theirs.wire_max < codec::wire_version_min;
+        throw handshake_refused(close_reason::wire_version,
+                                "expected version " +
+                                    describe_versions(codec::wire_version_min, codec::wire_version_max) +
+                                    ", found " + describe_versions(theirs.wire_min, theirs.wire_max) +
+                                    ": upgrade " + describe(is_older ? theirs.self.node : how_.self.node));
     }
-    wire_version_ = std::min(theirs.wire_max, wire_version_max);
     if (theirs.cluster != how_.cluster) {
         throw handshake_refused(close_reason::other_cluster,
                                 "expected \"" + how_.cluster + "\", found \"" + theirs.cluster + "\"");
@@ -183,11 +182,7 @@ std::vector<codec::frame> handshake::take_proof(const codec::frame& frame) {
         has_proved_ = true;
         answers.push_back(proof_of(side::acceptor));
     }
-    // A peer of the previous release accepts a welcome only if it lists exactly that peer's types. So this node waits
-    // for the peer's welcome, and replies with the same types.
-    if (!is_previous_release()) {
-        answers.push_back(codec::encode(welcome(how_.types), how_.frames));
-    }
+    answers.push_back(codec::encode(welcome(), how_.frames));
     return answers;
 }
 
@@ -206,14 +201,6 @@ std::vector<codec::frame> handshake::take_welcome(const codec::frame& frame) {
             close_reason::wrong_certificate,
             "expected the holder of a visitor's certificate to be a visitor, found a node");
     }
-    if (is_previous_release()) {
-        check_types(theirs.types);
-        theirs.type_ids.clear(); // version 1 has no such field
-        for (const codec::type_entry& each : theirs.types) {
-            theirs.type_ids.push_back(type_id_of(each.name, each.fingerprint));
-        }
-        std::ranges::sort(theirs.type_ids);
-    }
     check_admission(theirs);
     peer_.software = std::move(theirs.software);
     peer_.features = theirs.features;
@@ -228,9 +215,6 @@ std::vector<codec::frame> handshake::take_welcome(const codec::frame& frame) {
                        .key_bytes_max = theirs.key_bytes_max,
                        .types = std::move(theirs.type_ids)};
     expected_ = expected::nothing;
-    if (is_previous_release()) {
-        return {codec::encode(welcome(theirs.types), how_.frames)};
-    }
     return {};
 }
 
@@ -238,7 +222,7 @@ void handshake::check_admission(const codec::welcome& theirs) {
     if (how_.is_visitor || (theirs.features & codec::feature::visitor) != 0) {
         return;
     }
-    const codec::welcome mine = welcome(how_.types);
+    const codec::welcome mine = welcome();
     const admission_party local{how_.self.node, side_ == side::dialer, mine};
     const admission_party remote{peer_.replica.node, side_ != side::dialer, theirs};
     std::string objection = find_objection(local, remote);
@@ -253,45 +237,15 @@ void handshake::check_admission(const codec::welcome& theirs) {
     }
 }
 
-void handshake::check_types(const std::vector<codec::type_entry>& theirs) const {
-    for (const codec::type_entry& each : theirs) {
-        const auto is_same = [&](const codec::type_entry& mine) {
-            return mine == each;
-        };
-        if (std::ranges::none_of(how_.types, is_same) && std::ranges::none_of(how_.previous_types, is_same)) {
-            throw handshake_refused(
-                close_reason::types_differ,
-                "type \"" + each.name + "\" of node " + std::to_string(peer_.replica.node) +
-                    ", which runs the previous release, is not registered in the same version on node " +
-                    std::to_string(how_.self.node) +
-                    ": register that version, too, until all nodes are upgraded");
-        }
-        if (each.fingerprint != type_fingerprint(each.name, 1)) {
-            // The previous release has one id for all versions of a type. This release uses that id for version 1 only.
-            throw handshake_refused(close_reason::types_differ,
-                                    "type \"" + each.name + "\" has a later version than 1, and node " +
-                                        std::to_string(peer_.replica.node) +
-                                        " runs the previous release: upgrade all nodes together");
-        }
-    }
-}
-
-codec::welcome handshake::welcome(const std::vector<codec::type_entry>& types) const {
+codec::welcome handshake::welcome() const {
     codec::welcome mine;
     mine.software = how_.software;
     mine.frame_bytes_max = how_.frames.frame_bytes_max;
     mine.window_bytes = how_.window_bytes;
-    mine.types = types;
-    mine.features = how_.is_visitor ? codec::feature::visitor
-                                    : codec::feature::members | codec::feature::repair |
-                                          codec::feature::durability | codec::feature::delayed_reports |
-                                          codec::feature::forgetting | codec::feature::short_frames |
-                                          codec::feature::sync_requests | codec::feature::partial_meshes;
+    mine.types = how_.types;
+    mine.features = how_.is_visitor ? codec::feature::visitor : 0;
     mine.features |= how_.accepts_traces ? codec::feature::tracing : 0;
     mine.features |= how_.added_features;
-    if (!how_.is_visitor && how_.frames.frame_bytes_max >= codec::presence_frame_bytes_min) {
-        mine.features |= codec::feature::presence;
-    }
     for (const auto* const all : {&how_.types, &how_.previous_types}) {
         for (const codec::type_entry& each : *all) {
             mine.type_ids.push_back(type_id_of(each.name, each.fingerprint));

@@ -61,8 +61,8 @@ struct handshake_options {
     /// Maximum total size of the batches that a peer may send without acknowledgement. A larger batch is sent alone.
     std::uint64_t window_bytes = std::uint64_t{4} * 1024 * 1024;
     codec::limits frames;
-    /// The methods with which this node decompresses `packed` frames.
-    std::uint32_t compressions = codec::supported_compressions();
+    /// The compressions that this node accepts, as in codec::welcome.
+    std::uint32_t compressions = codec::supported_compressions() | codec::short_forms_bit;
     /// The largest compression window that this node accepts for `packed` frames (codec/compressor.hpp).
     std::uint32_t packing_window_bytes = 64 * 1024;
     /// Name and version of this program. Peers show this text in their status.
@@ -82,6 +82,8 @@ struct handshake_options {
 /// The other side of a session, as it describes itself.
 struct session_peer {
     crdt::replica_id replica;
+    /// The identity by which the peer knows this node.
+    crdt::replica_id local_replica;
     std::string software;
     std::uint64_t features = 0;
     std::uint64_t window_bytes = 0;
@@ -170,10 +172,6 @@ private:
     void check_certificate(const codec::hello& theirs) const;
     void agree_on_protection(const codec::hello& theirs);
     void check_admission(const codec::welcome& theirs);
-    /// Checks the types of a peer that runs the previous release. Throws handshake_refused if one is incompatible.
-    void check_types(const std::vector<codec::type_entry>& theirs) const;
-
-    [[nodiscard]] bool is_previous_release() const noexcept { return wire_version_ == 1; }
 
     [[nodiscard]] std::uint64_t hello_features() const noexcept;
     [[nodiscard]] digest256 transcript() const;
@@ -182,8 +180,7 @@ private:
     [[nodiscard]] digest256 mac_of(side which, std::size_t secret) const;
     /// Returns true if the peer's proof is valid. An acceptor then adopts the secret that the peer used.
     [[nodiscard]] bool accept_mac(const digest256& theirs);
-    /// Returns this side's welcome. A peer that runs the previous release compares `types` with its own list.
-    [[nodiscard]] codec::welcome welcome(const std::vector<codec::type_entry>& types) const;
+    [[nodiscard]] codec::welcome welcome() const;
 
     side side_;
     const handshake_options& how_;
@@ -198,8 +195,6 @@ private:
     /// Index of the secret that this side authenticates with. An acceptor uses the same secret as the dialer.
     std::size_t secret_ = 0;
     std::uint64_t their_time_us_ = 0;
-    /// The latest version of the wire protocol that both sides know.
-    std::uint16_t wire_version_ = 0;
     bool authenticates_frames_ = false;
     /// False if one side has no secret. The proofs then use an empty key.
     bool uses_secret_ = true;

@@ -47,13 +47,12 @@ void handshake::agree_on_protection(const codec::hello& theirs) {
         }
         return;
     }
-    // Version 1 has no features.
-    authenticates_frames_ = !is_previous_release() && (hello_features() & theirs.features &
-                                                       codec::hello_feature::frame_authentication) != 0;
+    authenticates_frames_ =
+        (hello_features() & theirs.features & codec::hello_feature::frame_authentication) != 0;
     if (!authenticates_frames_ && how_.security.frames == frame_authentication::required) {
-        throw handshake_refused(close_reason::unprotected,
-                                self + " requires authenticated frames, and " + peer +
-                                    " does not offer them: upgrade it, or turn them on there");
+        throw handshake_refused(close_reason::unprotected, self + " requires authenticated frames, and " +
+                                                               peer +
+                                                               " does not offer them: turn them on there");
     }
 }
 
@@ -86,12 +85,7 @@ digest256 handshake::transcript() const {
     if (at_.channel != nullptr) {
         return sha256({sha256({dialers}), sha256({acceptors}), at_.channel->binding});
     }
-    if (authenticates_frames_) {
-        return sha256({sha256({dialers}), sha256({acceptors})});
-    }
-    // This form does not cover the boundary between the hellos. A relay can append a forged hello to the dialer's, and
-    // put it in front of the acceptor's. The acceptor still reads the dialer's true features, and so uses the form above.
-    return sha256({dialers, acceptors});
+    return sha256({sha256({dialers}), sha256({acceptors})});
 }
 
 digest256 handshake::mac_of(side which, std::size_t secret) const {

@@ -13,10 +13,11 @@ enum class compression : std::uint8_t; // codec/frame.hpp
 
 namespace phoenix::replication {
 
-/// `zlib` and the values after it select a fixed method. If the peer does not support it, frames are not compressed.
+/// `zlib` and the values after it select a fixed method. If the peer does not support it, frames are not packed.
+/// All values but `none` also use the short forms of small batches and reports (codec/frame_shortener.hpp).
 enum class link_compression : std::uint8_t {
     automatic, ///< whichever method delivers data fastest, often no compression (packing_choice.hpp)
-    none,
+    none,      ///< every payload, in both directions, is a plain FlatBuffer
     zlib,
     lz4,
     snappy,
@@ -26,7 +27,7 @@ enum class link_compression : std::uint8_t {
 /// Returns the choice with this name: "auto", "none" or the name of a method. Returns nothing for other names.
 [[nodiscard]] std::optional<link_compression> link_compression_of(std::string_view name) noexcept;
 
-/// Statistics of the frames that a session has compressed.
+/// Statistics of the frames that a session has packed. A short form counts with its own size in `raw_bytes`.
 struct packing_figures {
     /// The current method; at first `none`.
     codec::compression method{};

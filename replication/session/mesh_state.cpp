@@ -11,6 +11,9 @@ mesh_state::mesh_state(net::loop& owner, handshake_options identity, session_opt
     : loop(owner), who(std::move(identity)), options(std::move(how)), handler(user), sessions(who.self.node) {
     who.validate();
     options.validate();
+    if (options.compression == link_compression::none) {
+        who.compressions = 0;
+    }
     credentials = credentials_of(who);
 }
 

@@ -7,6 +7,7 @@
 #include <phoenix/net/sleep.hpp>
 #include <phoenix/net/turn_budget.hpp>
 #include <phoenix/net/with_scope.hpp>
+#include <phoenix/replication/core/identity.hpp>
 
 #include <algorithm>
 #include <chrono>
@@ -37,9 +38,15 @@ constexpr std::size_t sample_bytes_min = 16 * 1024;
     return which.kind() < codec::frame_kind::report;
 }
 
-[[nodiscard]] std::size_t block_bytes_for(const session_peer& peer) noexcept {
+[[nodiscard]] std::uint32_t payload_limit_of(const session_peer& peer) noexcept {
     const std::uint32_t accepted = peer.abilities.frame_bytes_max;
-    return codec::packable_bytes(accepted != 0 ? accepted : codec::limits().frame_bytes_max);
+    return accepted != 0 ? accepted : codec::limits().frame_bytes_max;
+}
+
+/// True if a frame_stream has failed to unpack a frame, as opposed to having received damaged bytes.
+[[nodiscard]] bool is_unpacking_error(const std::error_code& code) noexcept {
+    return code == codec::errc::bad_compression || code == codec::errc::unsupported_compression ||
+           code == codec::errc::malformed_message;
 }
 
 } // namespace
@@ -48,16 +55,26 @@ session::session(net::loop& owner, session_id id, frame_stream connection, sessi
                  handshake::side which, std::string address, const session_options& how)
     : loop_(owner), id_(id), frames_(std::move(connection)), peer_(std::move(peer)), side_(which),
       address_(std::move(address)), options_(how),
-      packer_(std::min(how.packing_window_bytes, peer_.packing_window_bytes), block_bytes_for(peer_)),
+      shortens_(how.compression != link_compression::none &&
+                (peer_.compressions & codec::short_forms_bit) != 0),
+      shortener_(to_wire(peer_.local_replica), to_wire(peer_.replica), payload_limit_of(peer_)),
+      expander_(to_wire(peer_.replica), to_wire(peer_.local_replica), frames_.limits()),
+      packer_(std::min(how.packing_window_bytes, peer_.packing_window_bytes),
+              codec::packable_bytes(payload_limit_of(peer_))),
       choice_(how.compression, peer_.compressions & codec::supported_compressions(),
               std::min(how.packing_window_bytes, peer_.packing_window_bytes)),
       heard_(owner.now()) {
-    frames_.accept_packed(how.packing_window_bytes);
+    if (how.compression != link_compression::none) {
+        frames_.accept_packed(how.packing_window_bytes);
+    }
 }
 
 void session::send(codec::frame frame) {
     if (ending_) {
         return;
+    }
+    if (shortens_) {
+        frame = shortener_.shorten(std::move(frame));
     }
     (frame.on() == codec::lane::control ? control_ : bulk_).push(std::move(frame));
     has_output_.set();
@@ -129,7 +146,16 @@ net::task<> session::serve(net::scope& children, session* self, session_receiver
     children.spawn(self->write());
     children.spawn(self->watch(*receiver));
     children.spawn(self->enforce_close_timeout());
-    co_await self->read(*receiver);
+    try {
+        co_await self->read(*receiver);
+    } catch (const std::system_error& e) {
+        if (!is_unpacking_error(e.code())) {
+            throw;
+        }
+        self->end(session_closed(close_reason::protocol_violation, e.what()));
+    }
+    // Nothing more can be read, but the bye still has to be written.
+    co_await self->enforce_close_timeout();
 }
 
 net::task<> session::read(session_receiver& receiver) {
@@ -143,7 +169,7 @@ net::task<> session::read(session_receiver& receiver) {
             net::throw_error(net::errc::end_of_stream, "the peer gave no reason");
         }
         try {
-            handle(receiver, *received);
+            handle(receiver, expand(*received));
         } catch (const session_closed&) {
             throw;
         } catch (const std::exception& e) {
@@ -157,6 +183,17 @@ net::task<> session::read(session_receiver& receiver) {
             co_await net::yield();
         }
     }
+}
+
+codec::received_frame session::expand(const codec::received_frame& frame) {
+    const bool expands = options_.compression != link_compression::none;
+    const codec::received_frame plain = expands ? expander_.expand(frame) : frame;
+    if (codec::is_compressed(plain.kind())) [[unlikely]] {
+        codec::throw_error(codec::errc::unsupported_compression,
+                           "expected only the compressions that the welcome lists, found a frame of kind " +
+                               std::string(codec::to_text(plain.kind())));
+    }
+    return plain;
 }
 
 void session::handle(session_receiver& receiver, const codec::received_frame& frame) {
@@ -206,8 +243,9 @@ void session::update_choice() {
 }
 
 codec::frame session::next_output() {
-    // Between two blocks, control frames overtake the rest of a large frame.
-    if (!control_.frames.empty() && (!packer_.empty() || is_urgent(control_.frames.front()))) {
+    // Between two blocks, control frames overtake the rest of a large bulk frame.
+    const bool may_overtake = !packer_.empty() && packer_.last_lane() == codec::lane::bulk;
+    if (!control_.frames.empty() && (may_overtake || is_urgent(control_.frames.front()))) {
         return control_.pop();
     }
     const codec::compression method = choice_.method();

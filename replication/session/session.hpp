@@ -9,10 +9,13 @@
 // reason for closing; every other frame goes to the receiver. The session ends if the backlog of a lane exceeds its
 // limit: session_options::control_bytes_max or bulk_bytes_max. Use only on the loop's thread.
 //
-// Frames can be compressed (packing_choice.hpp). Pings, pongs and the reason for closing are never compressed.
+// Frames can be compressed in two steps, which neither the sender nor the receiver sees: they are shortened when they are
+// queued (codec/frame_shortener.hpp), and packed when they are written (packing_choice.hpp). Pings, pongs and the reason
+// for closing are never compressed.
 #pragma once
 
 #include <phoenix/codec/frame.hpp>
+#include <phoenix/codec/frame_shortener.hpp>
 #include <phoenix/net/event.hpp>
 #include <phoenix/net/scope.hpp>
 #include <phoenix/net/task.hpp>
@@ -71,6 +74,9 @@ public:
     /// Queues a frame. Does nothing if the session is ending.
     void send(codec::frame frame);
 
+    /// Shares the work of shortening batches with other sessions. `cache` must outlive all calls of send().
+    void use_cache(codec::short_batch_cache& cache) noexcept { shortener_.use_cache(cache); }
+
     /// Lets this many bytes of bulk frames wait, in addition to session_options::bulk_bytes_max.
     void set_bulk_window(std::uint64_t bytes) noexcept { bulk_window_ = bytes; }
 
@@ -106,7 +112,7 @@ public:
 
     [[nodiscard]] std::size_t queued_control_bytes() const noexcept { return control_.bytes; }
 
-    /// Number of queued bytes in both lanes, before compression. Bytes that were passed to the transport do not count.
+    /// Number of queued bytes in both lanes, before packing. Bytes that were passed to the transport do not count.
     [[nodiscard]] std::size_t queued_bytes() const noexcept {
         return control_.bytes + bulk_.bytes + packer_.waiting_bytes();
     }
@@ -140,6 +146,7 @@ private:
     [[nodiscard]] codec::frame next_output();
     [[nodiscard]] codec::frame pack_block(codec::compression method);
     void fill_block();
+    [[nodiscard]] codec::received_frame expand(const codec::received_frame& frame);
     void handle(session_receiver& receiver, const codec::received_frame& frame);
     [[noreturn]] void throw_end() const;
 
@@ -166,6 +173,9 @@ private:
     std::uint64_t bulk_window_ = 0;
     net::event has_output_;
 
+    bool shortens_;
+    codec::frame_shortener shortener_;
+    codec::frame_expander expander_;
     frame_packer packer_;
     packing_choice choice_;
     packing_figures packing_;

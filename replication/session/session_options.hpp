@@ -64,7 +64,8 @@ struct session_options {
     /// starts at `first_recheck`. While a peer is missing, it is between `first_pause` and `longest_pause`.
     net::nanoseconds resolve_interval = std::chrono::seconds(10);
 
-    /// How this node compresses the frames that it sends. Each peer chooses the compression of its own frames.
+    /// How this node compresses the frames that it sends. Each peer chooses the method for its own frames, but with
+    /// `none`, peers do not compress their frames to this node either.
     link_compression compression = link_compression::automatic;
 
     /// Size of the compression window: how far back in the stream the compressor can refer. Must be 4 KiB to 8 MiB.

@@ -76,7 +76,7 @@ public:
     /// The id of the previous version; 0 if this version cannot read the previous one.
     [[nodiscard]] std::uint64_t previous_id() const noexcept { return previous_id_; }
 
-    /// The number by which earlier releases of Phoenix identify the type in the handshake.
+    /// The hash of the name and the version (core/type_id.hpp).
     [[nodiscard]] std::uint64_t fingerprint() const noexcept { return fingerprint_; }
 
     /// Converts an encoded delta or state from the previous version, which must exist. Throws crdt::decode_error.

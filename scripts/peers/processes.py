@@ -25,12 +25,12 @@ class Delayed(Failed):
     """A time limit or a rate was missed. A busy machine can cause this too, by pausing a process. See best_of()."""
 
 
-def build(target, what, root=ROOT):
-    """Builds a program of the tree at `root` in release mode; `what` names it. Shows the progress on standard error."""
+def build(target, what):
+    """Builds a program in release mode; `what` names it. Shows the progress on standard error."""
     for step in (["scripts/install-dependencies", "base"],
                  ["cmake", "--preset", "release", "-DPHOENIX_EXAMPLES=ON", "--log-level=WARNING"],
                  ["cmake", "--build", "--preset", "release", "--target", target]):
-        if subprocess.run(step, cwd=root, stdout=sys.stderr).returncode != 0:
+        if subprocess.run(step, cwd=ROOT, stdout=sys.stderr).returncode != 0:
             raise Failed(f"{what} could not be built: {' '.join(step)} failed")
 
 
@@ -244,16 +244,3 @@ class Cluster:
         for peer in self.peers:
             peer.ready()
         return self.peers
-
-
-class UnprotectedCluster(Cluster):
-    """A cluster whose frames are not authenticated, for recordings."""
-
-    def __init__(self, program, name="bench", secret=None):
-        super().__init__(program, name, secret)
-        # The program may be from an earlier release.
-        usage = subprocess.run([self.program, "--help"], capture_output=True, text=True).stdout
-        self.common = ("--frame-authentication", "off") if "--frame-authentication" in usage else ()
-
-    def add(self, *arguments, options=(), **more):
-        return super().add(*arguments, options=(*self.common, *options), **more)

@@ -136,8 +136,7 @@ BOOST_AUTO_TEST_CASE(columns_of_a_report_must_have_one_element_for_each_row) {
     BOOST_TEST(decode<report>(one().payload().bytes(), {}).peers[0].has[0].number == 1U);
     BOOST_TEST(says(refused(one().column<std::uint8_t>(1, {0, 0})),
                     "report.flags: expected 1 elements, one for each row"));
-    BOOST_TEST(says(refused(one().column<std::uint8_t>(1, {4})),
-                    "report.flags: expected only the flags 1 and 2, found 4"));
+    BOOST_TEST(says(refused(one().column<std::uint8_t>(1, {4})), "report.flags: expected 0 or 2, found 4"));
     BOOST_TEST(says(refused(one().column<std::uint32_t>(2, {})), "report.has_ends"));
     BOOST_TEST(says(refused(one().column<std::uint32_t>(2, {0})),
                     "report.has_ends: expected the last end position to be 1"));
@@ -151,6 +150,13 @@ BOOST_AUTO_TEST_CASE(trap_frame_alignment) {
     const auto aside = hand_made().column(0, has, 4).payload();
     BOOST_TEST(says(refusal(errc::malformed_message, [&] { (void)decode<behind>(aside.bytes(), {}); }),
                     "behind.has: expected elements aligned to 8 bytes"));
+}
+
+BOOST_AUTO_TEST_CASE(an_empty_vector_need_not_be_aligned) {
+    const auto structs = hand_made().column<vector_entry>(0, {}, 4).payload();
+    BOOST_TEST(decode<behind>(structs.bytes(), {}).has.empty());
+    const auto numbers = hand_made().column<std::uint64_t>(4, {}, 4).payload();
+    BOOST_TEST(decode<transfer_end>(numbers.bytes(), {}).left_out.empty());
 }
 
 BOOST_AUTO_TEST_CASE(trap_length_bomb) {

@@ -109,15 +109,13 @@ BOOST_AUTO_TEST_CASE(default_messages_survive_encoding_and_decoding) {
     BOOST_TEST((decode<transfer_begin>(encode(transfer_begin{}).payload(), {}) == transfer_begin{}));
 }
 
-BOOST_AUTO_TEST_CASE(a_hello_has_the_file_identifier) {
+BOOST_AUTO_TEST_CASE(a_hello_is_sent_with_a_file_identifier_and_accepted_without) {
     const frame greeting = encode(hello{});
     BOOST_TEST(std::memcmp(greeting.payload().data() + 4, "PHNX", 4) == 0);
     std::vector<std::uint64_t> changed(greeting.payload().size() / 8);
     std::memcpy(changed.data(), greeting.payload().data(), greeting.payload().size());
     changed[0] ^= std::uint64_t{1} << 32;
-    BOOST_TEST(says(
-        refusal(errc::malformed_message, [&] { (void)decode<hello>(std::as_bytes(std::span(changed)), {}); }),
-        "hello: expected a valid FlatBuffer"));
+    BOOST_TEST((decode<hello>(std::as_bytes(std::span(changed)), {}) == hello{}));
 }
 
 BOOST_AUTO_TEST_CASE(a_hello_must_support_at_least_one_version) {
@@ -221,21 +219,10 @@ BOOST_AUTO_TEST_CASE(neighbours_must_be_sorted_and_announced_by_a_flag) {
                     "report.neighbours"));
 }
 
-BOOST_AUTO_TEST_CASE(fields_that_only_earlier_releases_send_are_ignored) {
-    const std::vector<std::uint8_t> flags{1};
-    const std::vector<std::uint32_t> no_entries{0};
-    const auto reported = testing::hand_made()
-                              .column(0, std::vector{ann})
-                              .column(1, flags)
-                              .column(2, no_entries)
-                              .column(4, no_entries)
-                              .payload();
-    BOOST_TEST((decode<report>(reported.bytes(), {}) == report{{{.about = ann}}}));
-    const auto estimated = testing::hand_made().number(1, 1000).payload();
-    BOOST_TEST((decode<behind>(estimated.bytes(), {}) == behind{}));
-    const std::vector<char> why(2000, 'x');
-    const auto cancelled = testing::hand_made().number(0, 7).column(1, why).payload();
-    BOOST_TEST((decode<transfer_cancel>(cancelled.bytes(), {}) == transfer_cancel{7}));
+BOOST_AUTO_TEST_CASE(fields_that_a_later_version_has_appended_are_ignored) {
+    const auto longer =
+        testing::hand_made().number(0, 7).column(10, std::vector(20, 'x')).number(11, 1).payload();
+    BOOST_TEST((decode<transfer_cancel>(longer.bytes(), {}) == transfer_cancel{7}));
 }
 
 BOOST_AUTO_TEST_CASE(a_node_that_decompresses_frames_must_accept_a_window) {
@@ -306,7 +293,7 @@ BOOST_AUTO_TEST_CASE(kinds_have_the_numbers_of_the_specification) {
     BOOST_TEST(static_cast<int>(frame_kind::cache_promise) == 181);
     BOOST_TEST(static_cast<int>(frame_kind::field_schema) == 182);
     BOOST_TEST(static_cast<int>(frame_kind::conflict_reply) == 186);
-    BOOST_TEST(named == 68);
+    BOOST_TEST(named == 69);
 }
 
 BOOST_AUTO_TEST_CASE(a_schema_has_ascending_names_and_a_bounded_size) {
@@ -347,6 +334,8 @@ BOOST_AUTO_TEST_CASE(an_envelope_carries_whole_frames_in_their_lane) {
     BOOST_TEST((wrapped.on() == lane::bulk && wrapped.has_correct_checksum()));
     const placement_envelope opened = read_envelope(wrapped.payload());
     BOOST_TEST((opened.address == address));
+    BOOST_TEST(wrapped.payload().size() <= opened.frames.size() + placement_envelope::table_bytes);
+    BOOST_TEST((opened.frames.data() - wrapped.payload().data()) % 8 == 0);
     BOOST_TEST(opened.frames.size() == 2 * inner.bytes().size());
     BOOST_TEST(std::ranges::equal(opened.frames.last(inner.bytes().size()), inner.bytes()));
 

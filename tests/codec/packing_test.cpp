@@ -256,7 +256,7 @@ BOOST_AUTO_TEST_CASE(trap_decompression_bomb) {
         const frame bomb = pack(*make_compressor(method, window), method, zeros);
         const auto small = with_header(bomb, [](frame_header& header) { header.raw_length = 8; });
         (void)take_largest_allocation();
-        (void)refusal_of(errc::malformed_frame, small);
+        (void)refusal_of(errc::bad_compression, small);
         // The largest allocation is the decompressor's window, whose size does not depend on the block.
         BOOST_TEST(take_largest_allocation() <= window + 2 * packed_bytes_max);
 
@@ -295,7 +295,7 @@ BOOST_AUTO_TEST_CASE(a_window_above_the_limit_is_refused) {
     const auto narrow = make_decompressor(compression::zstd, packing_window_min);
     const std::vector<std::byte> packed = compressed(*wide, from.bytes(100));
     (void)take_largest_allocation();
-    BOOST_TEST(says(refusal(errc::malformed_frame, [&] { (void)narrow->decompress(packed, 100); }),
+    BOOST_TEST(says(refusal(errc::bad_compression, [&] { (void)narrow->decompress(packed, 100); }),
                     "expected 100 bytes compressed with zstd, found"));
     BOOST_TEST(take_largest_allocation() < packing_window_min);
 }
@@ -313,7 +313,7 @@ BOOST_AUTO_TEST_CASE(a_reference_beyond_the_window_is_refused) {
         BOOST_TEST(second.size() < 100U);
         // `second` refers to data in the first block, which this decompressor has not seen.
         const auto in = make_decompressor(method, window);
-        (void)refusal(errc::malformed_frame, [&] { (void)in->decompress(second, 1000); });
+        (void)refusal(errc::bad_compression, [&] { (void)in->decompress(second, 1000); });
     }
 }
 
@@ -342,7 +342,7 @@ BOOST_AUTO_TEST_CASE(damaged_blocks_are_refused_or_have_the_announced_length) {
                 const auto found = in->decompress(packed, static_cast<std::uint32_t>(length));
                 BOOST_TEST(found.size() == length);
             } catch (const std::system_error& e) {
-                BOOST_TEST((e.code() == errc::malformed_frame), e.what());
+                BOOST_TEST((e.code() == errc::bad_compression), e.what());
             }
         }
     }
@@ -352,7 +352,7 @@ BOOST_AUTO_TEST_CASE(a_packed_frame_inside_of_another_is_refused) {
     const frame inner =
         pack(*make_compressor(compression::zlib, window), compression::zlib, encode(ping{1}).bytes());
     const frame outer = pack(*make_compressor(compression::zlib, window), compression::zlib, inner.bytes());
-    BOOST_TEST(says(refusal_of(errc::malformed_frame, outer.bytes()), "no packed frame inside"));
+    BOOST_TEST(says(refusal_of(errc::bad_compression, outer.bytes()), "no packed frame inside"));
 }
 
 BOOST_AUTO_TEST_CASE(unknown_methods_are_refused) {

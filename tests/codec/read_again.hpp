@@ -150,6 +150,9 @@ inline void copy_entries(entries_writer& to, const entries_view& from) {
     case frame_kind::object_offer:
         return encode(decode<object_offer>(payload, reading), writing);
     case frame_kind::placement_frames:
+        static_cast<void>(read_envelope(payload, reading));
+        break;
+    case frame_kind::short_envelope:
     case frame_kind::packed:
     case frame_kind::packed_batch:
     case frame_kind::packed_objects:

@@ -40,13 +40,16 @@ struct connection {
 
     /// Returns the short form of the batch, if it has one.
     frame send(const batch_head& head) {
-        frame shortened = shortener.shorten(head, writer.entries());
+        frame shortened = shortener.shorten(head, writer.entries(), previous);
+        const batch_reference next(head, writer.entries());
         const frame whole = writer.finish(head);
         if (!shortened.empty()) {
-            BOOST_TEST(std::ranges::equal(expander.expand(shortened.payload()).bytes(), whole.bytes()));
+            BOOST_TEST(
+                std::ranges::equal(expander.expand(shortened.payload(), previous).bytes(), whole.bytes()));
+            BOOST_TEST((previous == next));
             BOOST_TEST(shortened.payload().size() <= whole.payload().size());
         }
-        expander.remember(batch_view::read(whole.payload(), {}));
+        previous = next;
         sent = head.last;
         return shortened;
     }
@@ -56,6 +59,7 @@ struct connection {
     entries_writer writer{limits{}};
     batch_shortener shortener;
     batch_expander expander;
+    batch_reference previous;
     std::uint64_t sent = 0;
 };
 
@@ -78,7 +82,7 @@ struct connection {
                                      const limits& accepted = {}) {
     connection link(accepted);
     link.send();
-    return refusal(expected, [&] { static_cast<void>(link.expander.expand(payload)); });
+    return refusal(expected, [&] { static_cast<void>(link.expander.expand(payload, link.previous)); });
 }
 
 /// Returns a copy of `model` with a few changed bytes, and often with a different length.
@@ -156,9 +160,9 @@ BOOST_AUTO_TEST_CASE(a_batch_of_large_values_is_not_shortened_but_the_next_batch
 }
 
 BOOST_AUTO_TEST_CASE(a_short_batch_without_an_earlier_batch_is_refused) {
-    batch_expander expander({});
+    connection link;
     const auto expand = [&] {
-        static_cast<void>(expander.expand(payload_of({0, 0})));
+        static_cast<void>(link.expander.expand(payload_of({0, 0}), link.previous));
     };
     BOOST_TEST(says(refusal(errc::malformed_message, expand), "an earlier `batch`"));
 }
@@ -198,7 +202,7 @@ BOOST_AUTO_TEST_CASE(a_short_batch_cannot_expand_beyond_the_limits) {
 BOOST_AUTO_TEST_CASE(repeated_keys_in_a_short_batch_fail_the_verification_of_the_result) {
     connection link;
     link.send();
-    const frame restored = link.expander.expand(second_batch({0, 1, 2, 0, 0, 0, 0}));
+    const frame restored = link.expander.expand(second_batch({0, 1, 2, 0, 0, 0, 0}), link.previous);
     const auto verify = [&] {
         static_cast<void>(batch_view::read(restored.payload(), {}));
     };

@@ -10,7 +10,6 @@
 // differences that a node cannot detect (see hearsay.hpp and is_alike()). A node cannot detect impersonation either, so
 // the test skips frames in which the stranger poses as an honest node. At exit, the target prints how many frames of
 // each kind were accepted and refused.
-#include <phoenix/codec/compact_report.hpp>
 #include <phoenix/codec/error.hpp>
 #include <phoenix/codec/frame_reader.hpp>
 #include <phoenix/codec/messages.hpp>
@@ -127,7 +126,7 @@ codec::frame right_proof(const handshake_options& how, handshake::side which, co
                          const codec::frame& acceptors) {
     using namespace std::string_view_literals;
     const auto label = which == handshake::side::dialer ? "phoenix dialer\0"sv : "phoenix acceptor\0"sv;
-    const digest256 both = sha256({dialers.payload(), acceptors.payload()});
+    const digest256 both = sha256({sha256({dialers.payload()}), sha256({acceptors.payload()})});
     return codec::encode(codec::proof{hmac_sha256(how.secret, label, both)});
 }
 
@@ -284,11 +283,8 @@ bool speaks_for_others(const codec::frame& frame) {
             const auto message = codec::decode<codec::transfer_part>(frame.payload(), bounds);
             return writes_for_honest(message.part.type, message.part.bytes);
         }
-        case frame_kind::report:
-        case frame_kind::compact_report: {
-            const auto message = frame.kind() == frame_kind::report
-                                     ? codec::decode<codec::report>(frame.payload(), bounds)
-                                     : codec::report_expander().expand(frame.payload(), bounds);
+        case frame_kind::report: {
+            const auto message = codec::decode<codec::report>(frame.payload(), bounds);
             return std::ranges::any_of(message.peers, [&](const codec::peer_report& each) {
                 return is_honest(each.about.node) || names_honest(each.has);
             });
@@ -297,8 +293,7 @@ bool speaks_for_others(const codec::frame& frame) {
             return false;
         }
     } catch (const std::system_error&) {
-        // A `compact_report` may be valid after earlier ones, and then name any node.
-        return frame.kind() == frame_kind::compact_report;
+        return false;
     }
 }
 
@@ -340,10 +335,8 @@ struct cluster {
     void link_honest() {
         if (!is_linked) {
             honest_link = link_id{++links};
-            victim.machine.link_up(now, honest_link,
-                                   {.replica = honest_id, .features = codec::feature::delayed_reports});
-            honest.machine.link_up(now, to_victim,
-                                   {.replica = victim_id, .features = codec::feature::delayed_reports});
+            victim.machine.link_up(now, honest_link, {.replica = honest_id});
+            honest.machine.link_up(now, to_victim, {.replica = victim_id});
             is_linked = true;
         }
     }
@@ -351,8 +344,7 @@ struct cluster {
     void link_stranger() {
         if (!stranger) {
             stranger = link_id{++links};
-            victim.machine.link_up(now, *stranger,
-                                   {.replica = stranger_id, .features = codec::feature::delayed_reports});
+            victim.machine.link_up(now, *stranger, {.replica = stranger_id});
         }
     }
 
@@ -577,8 +569,7 @@ codec::frame likely_greeting(std::minstd_rand& random) {
     case 0:
     case 1: {
         codec::hello mine;
-        mine.wire_min = 1;
-        mine.wire_max = static_cast<std::uint16_t>(1 + random() % 2);
+        mine.wire_max = static_cast<std::uint16_t>(codec::wire_version_max + random() % 2);
         mine.cluster = how.cluster;
         mine.self = {stranger_id.node, stranger_id.incarnation + random() % 3 - 1};
         mine.wall_us = wall_us + random() % 2 * 29'000'000;

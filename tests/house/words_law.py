@@ -19,7 +19,7 @@ TEXT = re.compile(
     r"|[\w/-]*/[\w-]+|\.[\w-]+|LICENSE")
 EXEMPT = ("LICENSE",)
 QUOTED = "do ya want"  # the data of a test in RFC 4231
-RELEASED = "codec/schema/released/"  # copies of released schemas, which never change
+RELEASED = "codec/schema/released/"  # copies of the schemas
 
 SLASHES = (".hpp", ".cpp", ".h", ".c", ".fbs", ".js", ".mjs", ".css", ".cpp.in", ".hpp.in")
 HASH_LITERALS = re.compile(

@@ -99,7 +99,8 @@ def bad_frames(random, recorded):
     expect(kind == HELLO and hello[4:8] == b"PHNX", "expected a connection to begin with a hello")
     yield "a recorded handshake", bytes(recorded)
     yield "a wrong checksum", frame(HELLO, hello, wrong_crc=True)
-    yield "only unknown versions", frame(HELLO, with_field(with_field(hello, 1, "<H", 3), 0, "<H", 3))
+    yield "only unknown versions", frame(HELLO, with_field(with_field(hello, 1, "<H", 9), 0, "<H", 9))
+    yield "only older versions", frame(HELLO, with_field(with_field(hello, 1, "<H", 2), 0, "<H", 1))
     yield "the node's own id", frame(HELLO, with_field(hello, 3, "<Q", 1)) + rest
     yield "two hellos", frame(HELLO, hello) * 2
     yield "a ping before the proof", frame(HELLO, hello) + frame(5, bytes(8))

@@ -9,6 +9,8 @@ if is_variable('phoenix_peer')
   test('peers/tests_need_io_uring', python,
     args: ['-B', files('without_io_uring.py'), python.full_path(), '-B', files('blocks.py'), phoenix_peer, '--short'],
     timeout: 300, suite: 'peers', is_parallel: false)
+  test('peers/plain_frames', python,
+    args: ['-B', files('plain_frames.py'), phoenix_peer, '--short', '--flatc', flatc.full_path()], timeout: 300, suite: 'peers')
   agent_node = executable('agent_node', 'agent_node.cpp', dependencies: phoenix_replication_dep)
   test('peers/agent_kills', python, args: ['-B', files('agent_kills.py'), agent_node, phoenix_peer, '--rounds', '3'],
     timeout: 300, suite: 'peers')

@@ -1,10 +1,20 @@
-"""A small part of the wire protocol (codec/WIRE.md), for sending malformed data: builds frames with a correct or wrong
-checksum, and changes fields of a captured `hello` frame."""
+"""A small part of the wire protocol (codec/WIRE.md): names the kinds of frames, splits a stream into frames, builds frames
+with a correct or wrong checksum, and changes fields of a captured `hello` frame."""
 
+import re
 import struct
+from pathlib import Path
 
+FRAME_HPP = (Path(__file__).resolve().parents[2] / "codec" / "frame.hpp").read_text()
+KINDS = {int(number): name for name, number in re.findall(r"(\w+) = (\d+)", re.search(r"enum class frame_kind[^}]*", FRAME_HPP)[0])}
+COMPRESSED = {"packed", "packed_batch", "packed_objects", "short_batch", "short_report", "compact_report", "short_envelope"}
 HELLO = 1
 HEADER = struct.Struct("<IBBBBII")  # crc, kind, lane, compression, flags, length, raw_length
+
+
+def table_of(kind):
+    """Returns the name of a kind's FlatBuffers table."""
+    return kind.title().replace("_", "")
 
 
 def table():

@@ -75,22 +75,6 @@ BOOST_AUTO_TEST_CASE(a_hash_and_a_counter_keep_their_size_over_many_incarnations
     BOOST_TEST(crdt::encode(hash).size() + crdt::encode(counter).size() <= early + 8);
 }
 
-BOOST_AUTO_TEST_CASE(conversion_to_the_previous_version_keeps_totals_and_omits_an_incomplete_fold) {
-    phoenix::replication::type_registry types;
-    add_redis_value(types);
-    const auto in_version_1 = [&](const redis_value& value) {
-        return crdt::decode<redis_value>(types.at<redis_value>().to_previous(crdt::encode(value)));
-    };
-    redis_value counter;
-    change(counter, {1, 1}, start_counting);
-    const redis_value second = change(counter, {1, 1}, [](auto& value) { BOOST_TEST(value.count(4)); });
-    BOOST_TEST(second.string().number().value() == 4);
-    BOOST_TEST(in_version_1(second).string().number().value() == 5);
-    change(counter, {1, 2}, [](auto& value) { BOOST_TEST(value.count(1)); });
-    BOOST_TEST(!counter.prepare_fold({1, 3}).is_bottom());
-    BOOST_TEST(in_version_1(counter).string().number().value() == 6);
-}
-
 BOOST_AUTO_TEST_SUITE_END()
 
 } // namespace resp

@@ -1,7 +1,7 @@
 #include "buggy_proxy.hpp"
 
-#include <phoenix/codec/compact_report.hpp>
 #include <phoenix/codec/frame_reader.hpp>
+#include <phoenix/codec/frame_shortener.hpp>
 #include <phoenix/codec/packing.hpp>
 #include <phoenix/codec/placement_messages.hpp>
 #include <phoenix/codec/session_messages.hpp>
@@ -16,7 +16,6 @@
 
 #include <array>
 #include <cstring>
-#include <map>
 #include <memory>
 #include <utility>
 #include <vector>
@@ -66,11 +65,11 @@ private:
             if (!is_buggy) {
                 append(incoming(each.share()));
             } else if (each.kind() != kind::packed) {
-                append(outgoing(each.share()));
+                append(outgoing(expanded(each)));
             } else {
                 unpacker_.unpack(each);
                 while (const auto inner = unpacker_.next()) {
-                    append(outgoing(inner->share()));
+                    append(outgoing(expanded(*inner)));
                 }
             }
         });
@@ -97,7 +96,7 @@ private:
         case kind::transfer_objects:
             return maybe_pack(frame);
         default:
-            return maybe_alter(expanded(frame, {}));
+            return maybe_alter(frame);
         }
     }
 
@@ -105,13 +104,12 @@ private:
         return bugs_.strikes(frame.kind()) ? bugs_.alter(frame) : frame;
     }
 
-    /// Nodes send almost all reports in their compact form, whose fields no schema describes.
-    [[nodiscard]] codec::frame expanded(const codec::frame& frame, const codec::channel_address& channel) {
-        if (frame.kind() != kind::compact_report || !expands_reports_) {
-            return frame;
-        }
-        return codec::encode(
-            expanders_[{channel.sender_offer, channel.receiver_offer}].expand(frame.payload(), {}));
+    /// Nodes send almost all reports and envelopes in short forms, whose fields no schema describes. Bulk envelopes are
+    /// always expanded, since a blind change could forge the data of other nodes.
+    [[nodiscard]] codec::frame expanded(const codec::received_frame& frame) {
+        const bool is_short = frame.kind() == kind::compact_report || frame.kind() == kind::short_envelope;
+        const bool is_wanted = expands_reports_ || frame.on() == codec::lane::bulk;
+        return (is_short && is_wanted ? expander_.expand(frame) : frame).share();
     }
 
     [[nodiscard]] codec::frame alter_envelope(const codec::frame& frame) {
@@ -119,7 +117,7 @@ private:
         codec::channel_address address = envelope.address;
         std::vector<codec::frame> inner;
         codec::frame_reader(codec::limits{}).feed(envelope.frames, [&](const codec::received_frame& each) {
-            inner.push_back(expanded(each.share(), address));
+            inner.push_back(each.share());
         });
         // Most envelopes pass unchanged, so that they do not use up the bugs of the frames inside.
         if (bugs_.random(4) == 0) {
@@ -162,9 +160,9 @@ private:
     /// Returns a proof for the side that takes `own_hello` for the hello of the buggy node.
     [[nodiscard]] codec::frame proof(bool is_of_dialer, const codec::frame& own_hello) const {
         using namespace std::string_view_literals;
-        const replication::digest256 hellos =
-            replication::sha256({(route_.is_outgoing ? own_hello : peer_hello_).payload(),
-                                 (route_.is_outgoing ? peer_hello_ : own_hello).payload()});
+        const replication::digest256 hellos = replication::sha256(
+            {replication::sha256({(route_.is_outgoing ? own_hello : peer_hello_).payload()}),
+             replication::sha256({(route_.is_outgoing ? peer_hello_ : own_hello).payload()})});
         return codec::encode(codec::proof{replication::hmac_sha256(
             route_.secret, is_of_dialer ? "phoenix dialer\0"sv : "phoenix acceptor\0"sv, hellos)});
     }
@@ -175,8 +173,8 @@ private:
     codec::frame true_hello_;
     codec::frame sent_hello_;
     codec::frame peer_hello_;
-    /// One for the link, and one for each channel of placement, by its offers.
-    std::map<std::pair<std::uint64_t, std::uint64_t>, codec::report_expander> expanders_;
+    /// Needs no identities, since it gets no `short_report`.
+    codec::frame_expander expander_{{}, {}, {}};
     codec::unpacker unpacker_{{}, replication::session_options().packing_window_bytes};
     std::unique_ptr<codec::compressor> compressor_;
 };

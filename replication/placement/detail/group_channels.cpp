@@ -50,13 +50,13 @@ void send_in_envelopes(const service_state& shared, const group_peers& peers, co
         const codec::limits bounds =
             lowered(shared.node.delta.frames, shared.links.at(link).process.abilities);
         const std::size_t filled = shared.node.delta.filled(bounds).frame_bytes_max;
-        std::size_t bytes = sizeof(codec::channel_address);
+        std::size_t bytes = codec::placement_envelope::table_bytes;
         const auto flush = [&, &to = link, &address = *peer.channel] {
             if (!frames.empty()) {
                 out.send(to, codec::encode_envelope(address, frames, bounds));
             }
             frames.clear();
-            bytes = sizeof(codec::channel_address);
+            bytes = codec::placement_envelope::table_bytes;
         };
         // The control lane goes first, since bulk frames must never overtake control frames.
         for (const codec::lane lane : {codec::lane::control, codec::lane::bulk}) {

@@ -418,8 +418,7 @@ BOOST_AUTO_TEST_CASE(a_damaged_key_does_not_spread_and_the_original_is_restored)
 BOOST_AUTO_TEST_CASE(a_peer_can_request_a_memory_check_after_hashing_has_begun) {
     lab bench(2);
     anti_entropy repair(bench.objects(0), bench.machine(0).reports(), {}, {}, {});
-    repair.link_up(bench.now(), link_id{1},
-                   {.replica = bench.replica(1), .features = codec::feature::repair});
+    repair.link_up(bench.now(), link_id{1}, {.replica = bench.replica(1)});
     repair.receive(bench.now(), link_id{1}, codec::encode(codec::state_digest{.round = 1}));
     repair.receive(bench.now(), link_id{1},
                    codec::encode(codec::state_digest{.round = 1, .checks_memory = true}));

@@ -36,8 +36,8 @@ void lab::connect(std::size_t a, std::size_t b) {
     const link_id at_b{++links_};
     lines_[{a, b}] = {at_a, at_b, {}, {}, false};
     lines_[{b, a}] = {at_b, at_a, {}, {}, false};
-    machine(a).link_up(now_, at_a, {.replica = replica(b), .features = features_});
-    machine(b).link_up(now_, at_b, {.replica = replica(a), .features = features_});
+    machine(a).link_up(now_, at_a, {.replica = replica(b)});
+    machine(b).link_up(now_, at_b, {.replica = replica(a)});
 }
 
 void lab::connect_all() {

@@ -57,9 +57,6 @@ public:
 
     [[nodiscard]] net::monotonic_time now() const noexcept { return now_; }
 
-    /// Sets the features (`codec::feature`) that both nodes announce in later calls of connect().
-    void set_features(std::uint64_t features) noexcept { features_ = features; }
-
     void connect(std::size_t a, std::size_t b);
 
     void connect_all();
@@ -153,7 +150,6 @@ private:
     net::monotonic_time now_{std::chrono::seconds(1)};
     std::uint64_t incarnations_ = 0;
     std::uint64_t links_ = 0;
-    std::uint64_t features_ = codec::feature::delayed_reports;
 };
 
 /// Returns options with frames and buffers so small that a few writes fill them.

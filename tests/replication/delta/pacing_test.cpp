@@ -150,20 +150,6 @@ BOOST_AUTO_TEST_CASE(batches_grow_while_a_peer_has_a_backlog) {
     BOOST_TEST(bench.machine(0).counters().batches_made == 2U);
 }
 
-BOOST_AUTO_TEST_CASE(a_peer_without_support_for_report_requests_is_sent_none_and_needs_none) {
-    lab bench(2);
-    bench.set_features(0);
-    bench.connect(0, 1);
-    bench.settle();
-    bench.count(0, "hits", 1);
-    bench.pass(0ns);
-    BOOST_TEST(bench.holders(0, 1) == 1U);
-    add(bench, 0, "large", std::string(20'000, 'x'));
-    bench.machine(0).request_reports();
-    bench.settle();
-    BOOST_TEST(bench.sent(0, 1, frame_kind::report_request).empty());
-}
-
 BOOST_AUTO_TEST_CASE(batches_that_all_members_have_are_evicted_early) {
     lab bench = quiet_mesh(3, keeping_nothing());
     fill(bench, 0, 20);

@@ -175,15 +175,10 @@ struct schedule::world {
     void connect(wire& w) {
         w.queues = {};
         w.is_whole = true;
-        const std::uint64_t features = one_in(4)
-                                           ? 0
-                                           : codec::feature::delayed_reports | codec::feature::short_frames |
-                                                 codec::feature::partial_meshes;
         for (const std::size_t end : {0U, 1U}) {
             w.names[end] = link_id(++names);
             w.is_up[end] = true;
-            machine(w, end).link_up(
-                now, w.names[end], {.replica = nodes[w.ends[1 - end]].objects->self(), .features = features});
+            machine(w, end).link_up(now, w.names[end], {.replica = nodes[w.ends[1 - end]].objects->self()});
             nodes[w.ends[end]].is_restless = true;
         }
     }

@@ -1,9 +1,11 @@
 // Checks the examples in codec/WIRE.md against the bytes that nodes send. Updates the file if `PHOENIX_REWRITE` is set.
+#include <phoenix/codec/frame_shortener.hpp>
 #include <phoenix/codec/messages.hpp>
 #include <phoenix/codec/packing.hpp>
 #include <phoenix/crdt/pure_types.hpp>
 #include <phoenix/crdt/sequence.hpp>
 #include <phoenix/replication/anti_entropy/anti_entropy.hpp>
+#include <phoenix/replication/core/identity.hpp>
 #include <phoenix/replication/session/handshake.hpp>
 
 #include "../session/memory_transport.hpp"
@@ -110,7 +112,7 @@ constexpr std::string_view block_mark = "```hex ";
     how.cluster = "tea";
     how.secret = "sixteen bytes or more";
     how.types = {{"set", types.at<text_set>().fingerprint()}};
-    how.compressions = 0b11110;
+    how.compressions = 0b11110 | codec::short_forms_bit;
     how.security.frames = frame_authentication::off;
     return how;
 }
@@ -184,33 +186,33 @@ void acknowledge_a_batch(examples& made) {
 
 void send_short_forms(examples& made) {
     lab bench(2);
-    bench.set_features(codec::feature::delayed_reports | codec::feature::short_frames);
     bench.connect(0, 1);
     bench.settle();
     for (const char* const key : {"x", "y"}) {
         add(bench, 0, key, "tea");
         bench.pass(report_options().interval);
     }
-    made["short-batch"] = copy_of(bench.sent(0, 1, frame_kind::short_batch).at(0).bytes());
-    made["short-report"] = copy_of(bench.sent(1, 0, frame_kind::short_report).back().bytes());
-}
-
-void send_a_compact_report(examples& made) {
-    lab bench(2);
-    bench.set_features(codec::feature::delayed_reports | codec::feature::partial_meshes);
-    bench.connect(0, 1);
-    bench.settle();
-    add(bench, 0, "x", "tea");
-    bench.pass(report_options().interval);
-    made["compact-report"] = copy_of(bench.sent(1, 0, frame_kind::compact_report).back().bytes());
+    const codec::identity first = to_wire(bench.replica(0));
+    const codec::identity second = to_wire(bench.replica(1));
+    codec::frame_shortener batches(first, second, codec::limits().frame_bytes_max);
+    for (const codec::frame& each : bench.sent(0, 1, frame_kind::batch)) {
+        made["short-batch"] = copy_of(batches.shorten(each).bytes());
+        const codec::frame envelope = codec::encode_envelope({1, 2, 3, 4}, {&each, 1});
+        made["short-envelope"] = copy_of(batches.shorten(envelope).bytes());
+    }
+    codec::frame_shortener reports(second, first, codec::limits().frame_bytes_max);
+    for (const codec::frame& each : bench.sent(1, 0, frame_kind::report)) {
+        const codec::frame sent = reports.shorten(each);
+        made.try_emplace("compact-report", copy_of(sent.bytes()));
+        made["short-report"] = copy_of(sent.bytes());
+    }
 }
 
 /// The `anti_entropy` protocol of one lab node. It is linked to the other node.
 struct comparing_node {
     comparing_node(lab& bench, std::size_t node)
         : repair(bench.objects(node), bench.machine(node).reports(), {}, {}, {}) {
-        repair.link_up(bench.now(), link,
-                       {.replica = bench.replica(1 - node), .features = codec::feature::repair});
+        repair.link_up(bench.now(), link, {.replica = bench.replica(1 - node)});
     }
 
     /// Sends all frames to the other node, and keeps the first frame of each kind as an example.
@@ -350,7 +352,6 @@ BOOST_AUTO_TEST_CASE(the_documented_examples_match_the_bytes_that_nodes_send) {
     shake_hands(made);
     acknowledge_a_batch(made);
     send_short_forms(made);
-    send_a_compact_report(made);
     repair_an_object(made);
     remove_elements(made);
     transfer_states(made);

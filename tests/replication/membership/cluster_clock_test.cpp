@@ -66,8 +66,7 @@ struct clock_lab {
             machine& added = all.emplace_back(types, id, ids);
             for (const std::uint64_t other : ids) {
                 if (other != id && std::max(id, other) - std::min(id, other) <= reach) {
-                    added.clocks.link_up(added.now, link_id{other},
-                                         {.replica = {other, 1}, .features = codec::feature::clocks});
+                    added.clocks.link_up(added.now, link_id{other}, {.replica = {other, 1}});
                 }
             }
         }

@@ -25,9 +25,7 @@ codec::member row(std::uint64_t node, std::uint64_t listing = 0) {
 struct member_lab {
     explicit member_lab(std::uint64_t node) : self(node), members(node, {}) { exchange.merge(row(node)); }
 
-    void link(std::uint64_t node, std::uint64_t features = codec::feature::members) {
-        exchange.link_up(now, link_id{node}, {{node, 1}, 1000, features, row(node)});
-    }
+    void link(std::uint64_t node) { exchange.link_up(now, link_id{node}, {{node, 1}, 1000, 0, row(node)}); }
 
     void receive(const codec::members& message) { exchange.receive(now, link_id{2}, codec::encode(message)); }
 
@@ -88,13 +86,6 @@ BOOST_AUTO_TEST_CASE(a_long_list_is_sent_in_pages_and_then_only_its_changes) {
     BOOST_TEST(first.exchange.forget(7));
     BOOST_TEST(first.send_to(second) == 1U);
     BOOST_TEST(!second.members.is_listed(7));
-}
-
-BOOST_AUTO_TEST_CASE(the_member_list_is_not_sent_to_a_peer_of_the_previous_release) {
-    member_lab first(1);
-    member_lab second(2);
-    first.link(2, 0);
-    BOOST_TEST(first.send_to(second) == 0U);
 }
 
 BOOST_AUTO_TEST_CASE(a_linked_node_cannot_be_forgotten) {

@@ -2,6 +2,7 @@
 #include <phoenix/codec/messages.hpp>
 #include <phoenix/replication/core/error.hpp>
 #include <phoenix/replication/membership/neighbourhood.hpp>
+#include <phoenix/replication/membership/peer_link.hpp>
 #include <phoenix/replication/membership/question_log.hpp>
 #include <phoenix/replication/membership/relay.hpp>
 #include <phoenix/replication/membership/report_writer.hpp>
@@ -130,7 +131,7 @@ BOOST_AUTO_TEST_CASE(a_row_larger_than_a_frame_is_sent_in_pieces) {
     codec::report head;
     head.asks = 4;
     lone_link link;
-    report_writer writer(head, limits, out, {1, 1}, link.to);
+    report_writer writer(head, limits, out, link.to.id);
     codec::peer_report row{.about = {1, 1}, .joined_us = 99};
     for (std::uint64_t node = 1; node <= 20; ++node) {
         row.has.push_back({{node, 1}, 1});
@@ -157,7 +158,7 @@ BOOST_AUTO_TEST_CASE(a_row_sent_in_pieces_has_all_neighbours_in_the_last_piece) 
     limits.vector_entries_max = 10;
     protocol_output out;
     lone_link link;
-    report_writer writer({}, limits, out, {1, 1}, link.to);
+    report_writer writer({}, limits, out, link.to.id);
     codec::peer_report row{.about = {1, 1}, .tells_neighbours = true};
     for (std::uint64_t node = 1; node <= 20; ++node) {
         row.has.push_back({{node, 1}, 1});

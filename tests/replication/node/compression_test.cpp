@@ -91,10 +91,21 @@ net::task<> run_compressing_node(net::sim::node& self, course& its) {
 } // namespace
 
 BOOST_AUTO_TEST_CASE(each_side_chooses_the_compression_of_its_own_frames) {
-    const course seen = join_over(10'000'000, link_compression::zlib, link_compression::none);
+    const course seen = join_over(10'000'000, link_compression::zlib, link_compression::automatic);
     BOOST_TEST((seen.packing[0].method == codec::compression::zlib));
     BOOST_TEST(3 * seen.packing[0].packed_bytes < seen.packing[0].raw_bytes);
     BOOST_TEST(seen.packing[1].raw_bytes == 0U);
+}
+
+BOOST_AUTO_TEST_CASE(a_node_without_compression_gets_no_compressed_frames) {
+    testing::sim_lab lab;
+    testing::sim_peer& one = lab.add(testing::sim_lab::options(1));
+    testing::sim_peer& two = lab.add(testing::sim_lab::options(2, {"10.0.0.1:7000"}));
+    one.how.session.compression = link_compression::zlib;
+    two.how.session.compression = link_compression::none;
+    lab.all.run_for(1s);
+    BOOST_TEST(one->status().links.at(0).packing.raw_bytes == 0U);
+    BOOST_TEST(!two.has_said("compression"));
 }
 
 BOOST_AUTO_TEST_CASE(the_automatic_compression_shortens_the_start_of_a_node_on_a_slow_network) {

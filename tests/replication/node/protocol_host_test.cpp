@@ -62,21 +62,19 @@ private:
     std::set<link_id> links_;
 };
 
-session_peer peer_with(std::uint64_t id, std::uint64_t features, std::uint32_t frame_bytes_max) {
+session_peer peer_with(std::uint64_t id, std::uint32_t frame_bytes_max) {
     session_peer made;
     made.replica = {id, 1};
-    made.features = features;
     made.abilities.frame_bytes_max = frame_bytes_max;
     return made;
 }
 
 /// A session that does not run, so its frames stay queued.
 struct idle_session {
-    idle_session(net::loop& owner, std::uint64_t id, std::uint64_t features,
-                 std::uint32_t frame_bytes_max = 0)
+    idle_session(net::loop& owner, std::uint64_t id, std::uint32_t frame_bytes_max = 0)
         : ends(memory_transport::connect(1024)),
           talk(owner, session_id{id}, frame_stream(std::move(ends.first), codec::limits()),
-               peer_with(id, features, frame_bytes_max), handshake::side::dialer, "memory", options) {}
+               peer_with(id, frame_bytes_max), handshake::side::dialer, "memory", options) {}
 
     session_options options;
     std::pair<std::unique_ptr<transport>, std::unique_ptr<transport>> ends;
@@ -89,18 +87,15 @@ void keep_open(session& /*which*/, const protocol_output::failed_link& failed) {
 
 } // namespace
 
-BOOST_AUTO_TEST_CASE(a_peer_of_the_previous_release_gets_no_optional_frames) {
+BOOST_AUTO_TEST_CASE(a_peer_without_features_gets_optional_frames) {
     net::loop here;
     greeting_protocol own(codec::frame_kind{200});
     detail::protocol_host protocols(here);
     protocols.add(own);
-    idle_session previous(here, 2, 0);
-    idle_session current(here, 3, codec::feature::members);
-    protocols.link_up(here.now(), previous.talk);
-    protocols.link_up(here.now(), current.talk);
+    idle_session peer(here, 3);
+    protocols.link_up(here.now(), peer.talk);
     BOOST_TEST(protocols.tick(here.now(), keep_open));
-    BOOST_TEST(previous.talk.queued_bytes() == 0U);
-    BOOST_TEST(current.talk.queued_bytes() > 0U);
+    BOOST_TEST(peer.talk.queued_bytes() > 0U);
 }
 
 BOOST_AUTO_TEST_CASE(frames_larger_than_the_peer_accepts_are_not_sent) {
@@ -108,7 +103,7 @@ BOOST_AUTO_TEST_CASE(frames_larger_than_the_peer_accepts_are_not_sent) {
     greeting_protocol own(codec::frame_kind{200});
     detail::protocol_host protocols(here);
     protocols.add(own);
-    idle_session strict(here, 2, codec::feature::members, 1000);
+    idle_session strict(here, 2, 1000);
     protocols.link_up(here.now(), strict.talk);
     own.payload.resize(1001);
     protocols.tick(here.now(), keep_open);
@@ -128,7 +123,7 @@ BOOST_AUTO_TEST_CASE(unread_bulk_frames_end_a_session_once_they_exceed_the_windo
     detail::protocol_host protocols(here);
     protocols.add(first);
     protocols.add(second);
-    idle_session peer(here, 2, codec::feature::members);
+    idle_session peer(here, 2);
     peer.options.bulk_bytes_max = 2 * frame;
     protocols.link_up(here.now(), peer.talk);
     for (int ticks = 0; ticks < 5; ++ticks) {
@@ -162,7 +157,7 @@ BOOST_AUTO_TEST_CASE(a_protocol_that_throws_does_not_stop_the_others) {
     detail::protocol_host protocols(here);
     protocols.add(broken);
     protocols.add(sound);
-    idle_session peer(here, 2, codec::feature::members);
+    idle_session peer(here, 2);
     protocols.link_up(now, peer.talk);
     broken.complaint = "out of order";
     BOOST_TEST(protocols.tick(now, keep_open));

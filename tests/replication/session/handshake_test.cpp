@@ -1,6 +1,5 @@
 // Accepted and refused handshakes. If a handshake is refused, each side gets the reason.
 #include <phoenix/codec/messages.hpp>
-#include <phoenix/replication/core/type_id.hpp>
 #include <phoenix/replication/session/handshake.hpp>
 
 #include <boost/test/unit_test.hpp>
@@ -111,76 +110,6 @@ close_reason why_refused(handshake& at, const codec::frame& frame) {
     }
     return close_reason::leaving;
 }
-
-codec::type_entry first_version(const std::string& name) {
-    return {name, type_fingerprint(name, 1)};
-}
-
-/// A node of the release that supported only version 1 of the wire protocol. It sent its welcome as soon as
-/// it had received a proof, and refused peers whose types were not exactly its own.
-struct previous_release {
-    explicit previous_release(handshake::side which) : side(which) {
-        codec::hello mine;
-        mine.cluster = options_of(1).cluster;
-        mine.self = {1, 1001};
-        mine.wall_us = 1'000'000'000;
-        mine.nonce.fill(std::byte{1});
-        hello = codec::encode(mine);
-    }
-
-    /// Runs the handshake with a node of the current release until no frame is in flight.
-    void run(handshake& with) {
-        std::deque<codec::frame> in{with.hello()};
-        std::deque<codec::frame> out{hello};
-        while (!out.empty() || !in.empty()) {
-            if (!out.empty()) {
-                const codec::frame next = out.front();
-                out.pop_front();
-                for (const codec::frame& each : with.receive(next)) {
-                    in.push_back(each);
-                }
-            }
-            if (!in.empty()) {
-                const codec::frame next = in.front();
-                in.pop_front();
-                receive(next, out);
-            }
-        }
-    }
-
-    void receive(const codec::frame& frame, std::deque<codec::frame>& out) {
-        codec::welcome mine;
-        mine.types = types;
-        if (frame.kind() == codec::frame_kind::hello) {
-            their_hello = frame;
-            if (side == handshake::side::dialer) {
-                out.push_back(proof());
-            }
-        } else if (frame.kind() == codec::frame_kind::proof) {
-            if (side == handshake::side::acceptor) {
-                out.push_back(proof());
-            }
-            out.push_back(codec::encode(mine));
-        } else {
-            welcomed_with = codec::decode<codec::welcome>(frame.payload(), {}).types;
-        }
-    }
-
-    [[nodiscard]] codec::frame proof() const {
-        using namespace std::string_view_literals;
-        const bool dials = side == handshake::side::dialer;
-        const digest256 both =
-            sha256({(dials ? hello : their_hello).payload(), (dials ? their_hello : hello).payload()});
-        return codec::encode(codec::proof{
-            hmac_sha256(options_of(1).secret, dials ? "phoenix dialer\0"sv : "phoenix acceptor\0"sv, both)});
-    }
-
-    handshake::side side;
-    std::vector<codec::type_entry> types{first_version("counter"), first_version("set")};
-    codec::frame hello;
-    codec::frame their_hello;
-    std::vector<codec::type_entry> welcomed_with;
-};
 
 std::string hex(const digest256& bytes) {
     static constexpr char digits[] = "0123456789abcdef";
@@ -364,7 +293,7 @@ BOOST_AUTO_TEST_CASE(a_peer_with_the_same_id_is_refused) {
 BOOST_AUTO_TEST_CASE(unknown_versions_are_refused) {
     const handshake_options how = options_of(2);
     codec::hello future;
-    future.wire_min = 3;
+    future.wire_min = codec::wire_version_max + 1;
     future.wire_max = 7;
     future.cluster = how.cluster;
     future.self = {1, 1};
@@ -374,6 +303,18 @@ BOOST_AUTO_TEST_CASE(unknown_versions_are_refused) {
     future.wire_min = 1;
     handshake second(handshake::side::acceptor, how, moment_of(2), nothing_known);
     BOOST_TEST(second.receive(codec::encode(future)).empty());
+}
+
+BOOST_AUTO_TEST_CASE(an_older_peer_is_told_to_upgrade) {
+    const handshake_options options = options_of(2);
+    const codec::hello older{.wire_min = 1, .wire_max = 2, .cluster = options.cluster, .self = {1, 1}};
+    handshake acceptor(handshake::side::acceptor, options, moment_of(2), nothing_known);
+    const auto is_clear = [](const handshake_refused& refusal) {
+        return refusal.reason() == close_reason::wire_version &&
+               std::string(refusal.what()).find("expected version 3, found 1 to 2: upgrade node 1") !=
+                   std::string::npos;
+    };
+    BOOST_CHECK_EXCEPTION((void)acceptor.receive(codec::encode(older)), handshake_refused, is_clear);
 }
 
 BOOST_AUTO_TEST_CASE(trap_node_id_reuse) {
@@ -452,46 +393,6 @@ BOOST_AUTO_TEST_CASE(trap_upgrade_splits_cluster) {
     BOOST_TEST((both.acceptors_peer->abilities.types == std::vector<std::uint64_t>{1, 7}));
     BOOST_TEST(both.acceptors_peer->abilities.object_bytes_max == 4096U);
     BOOST_TEST((both.dialers_peer->abilities.types == std::vector<std::uint64_t>{1, 2}));
-}
-
-BOOST_AUTO_TEST_CASE(a_peer_of_the_previous_release_receives_exactly_its_own_list_of_types) {
-    for (const auto side : {handshake::side::dialer, handshake::side::acceptor}) {
-        previous_release old(side == handshake::side::dialer ? handshake::side::acceptor
-                                                             : handshake::side::dialer);
-        handshake_options how = options_of(2);
-        how.types = {first_version("counter"), {"map", 7}, {"set", 3}};
-        how.previous_types = {first_version("set")};
-        handshake now(side, how, moment_of(2), nothing_known);
-        old.run(now);
-        BOOST_TEST(now.is_complete());
-        BOOST_TEST((old.welcomed_with == old.types));
-        std::vector<std::uint64_t> ids{type_id("counter", 1), type_id("set", 1)};
-        std::ranges::sort(ids);
-        BOOST_TEST((now.peer().abilities.types == ids));
-    }
-}
-
-BOOST_AUTO_TEST_CASE(a_peer_of_the_previous_release_with_an_unknown_type_is_refused) {
-    previous_release old(handshake::side::dialer);
-    handshake_options how = options_of(2);
-    how.types = {first_version("counter")};
-    handshake now(handshake::side::acceptor, how, moment_of(2), nothing_known);
-    BOOST_CHECK_EXCEPTION(old.run(now), handshake_refused, [](const handshake_refused& refusal) {
-        return refusal.reason() == close_reason::types_differ &&
-               std::string(refusal.what()).find("\"set\" of node 1") != std::string::npos;
-    });
-}
-
-BOOST_AUTO_TEST_CASE(a_peer_of_the_previous_release_with_a_later_version_of_a_type_is_refused) {
-    previous_release old(handshake::side::dialer);
-    old.types = {{"set", type_fingerprint("set", 2)}};
-    handshake_options how = options_of(2);
-    how.types = old.types;
-    handshake now(handshake::side::acceptor, how, moment_of(2), nothing_known);
-    BOOST_CHECK_EXCEPTION(old.run(now), handshake_refused, [](const handshake_refused& refusal) {
-        return refusal.reason() == close_reason::types_differ &&
-               std::string(refusal.what()).find("a later version than 1") != std::string::npos;
-    });
 }
 
 BOOST_AUTO_TEST_CASE(frames_out_of_turn_are_refused) {

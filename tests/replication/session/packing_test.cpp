@@ -1,5 +1,6 @@
 // Sessions that compress their frames: peers get the same frames in the same order, and control frames stay fast.
 #include <phoenix/codec/compressor.hpp>
+#include <phoenix/codec/delta_messages.hpp>
 #include <phoenix/codec/session_messages.hpp>
 #include <phoenix/net/loop.hpp>
 #include <phoenix/net/sleep.hpp>
@@ -71,7 +72,7 @@ net::task<> compress(net::loop& here) {
 }
 
 net::task<> send_plain(net::loop& here) {
-    // The peer runs the previous release, or was built without this method.
+    // The peer accepts no compression, or was built without this method.
     for (const std::uint32_t peers : {0U, 1U << static_cast<unsigned>(codec::compression::snappy)}) {
         lone_session one(here, packing_with(link_compression::zlib), 1 << 20, peers);
         one->send(bulk("plain"));
@@ -94,6 +95,55 @@ net::task<> overtake_rest(net::loop& here) {
     const std::string texts = co_await next_texts(one, 3);
     BOOST_TEST(texts == "urgent x1000000 next ");
     co_await one.stop();
+}
+
+net::task<> keep_control_order(net::loop& here) {
+    lone_session one(here, packing_with(link_compression::zlib), 1 << 20, codec::supported_compressions());
+    one.peer().accept_packed(session_options().packing_window_bytes);
+    one->send(control(std::string(100'000, 'x')));
+    one->send(control("next"));
+    const std::string texts = co_await next_texts(one, 2);
+    BOOST_TEST(texts == "x100000 next ");
+    co_await one.stop();
+}
+
+net::task<> negotiate_short_forms(net::loop& here) {
+    for (const link_compression own : {link_compression::automatic, link_compression::none}) {
+        for (const std::uint32_t peers : {codec::short_forms_bit, codec::supported_compressions()}) {
+            lone_session one(here, packing_with(own), 1 << 20, peers);
+            one->send(codec::encode(codec::report{}));
+            const codec::frame sent = co_await one.next_sent();
+            const bool is_agreed = own != link_compression::none && peers == codec::short_forms_bit;
+            BOOST_TEST(codec::to_text(sent.kind()) == (is_agreed ? "compact_report" : "report"));
+            co_await one.stop();
+        }
+    }
+}
+
+net::task<> expect_bye(net::loop& here, link_compression own, codec::frame wrong, const char* reason) {
+    lone_session one(here, packing_with(own));
+    co_await one.peer().write(wrong);
+    const codec::frame sent = co_await one.next_sent();
+    BOOST_TEST_REQUIRE((!sent.empty() && sent.kind() == codec::frame_kind::bye), reason);
+    const auto bye = codec::decode<codec::bye>(sent.payload(), {});
+    BOOST_TEST((close_reason{bye.code} == close_reason::protocol_violation));
+    BOOST_TEST(bye.text.find(reason) != std::string::npos, bye.text);
+    const std::exception_ptr end = co_await one.ended();
+    BOOST_TEST(failure_as<session_closed>(end).has_value());
+    BOOST_TEST(one.received_texts.empty());
+}
+
+net::task<> refuse_compressed(net::loop& here) {
+    frame_packer packer(codec::packing_window_min, 4096);
+    packer.add(control("a text that repeats"));
+    const codec::frame first = packer.pack(codec::compression::zlib);
+    packer.add(control("a text that repeats"));
+    const codec::frame second = packer.pack(codec::compression::zlib);
+    const codec::frame shortened = frame_of(codec::frame_kind::short_batch, "1234");
+    co_await expect_bye(here, link_compression::automatic, second, "compressed with zlib");
+    co_await expect_bye(here, link_compression::automatic, shortened, "an earlier `batch`");
+    co_await expect_bye(here, link_compression::none, first, "found a frame of kind packed");
+    co_await expect_bye(here, link_compression::none, shortened, "found a frame of kind short_batch");
 }
 
 net::task<> say_goodbye(net::loop& here) {
@@ -151,6 +201,18 @@ BOOST_AUTO_TEST_CASE(frames_are_not_compressed_for_a_peer_that_lacks_the_method)
 
 BOOST_AUTO_TEST_CASE(control_frames_overtake_the_rest_of_a_large_frame) {
     run_simulated(&overtake_rest);
+}
+
+BOOST_AUTO_TEST_CASE(a_control_frame_does_not_overtake_the_rest_of_another) {
+    run_simulated(&keep_control_order);
+}
+
+BOOST_AUTO_TEST_CASE(short_forms_are_used_only_if_both_sides_allow_them) {
+    run_simulated(&negotiate_short_forms);
+}
+
+BOOST_AUTO_TEST_CASE(a_frame_that_cannot_be_decompressed_gets_a_bye_with_the_reason) {
+    run_simulated(&refuse_compressed);
 }
 
 BOOST_AUTO_TEST_CASE(a_session_that_ends_within_a_large_frame_still_sends_the_reason) {

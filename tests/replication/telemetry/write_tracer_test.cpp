@@ -24,8 +24,7 @@ struct lone_tracer final : batch_progress {
     lone_tracer() {
         for (const std::uint64_t node : {2U, 3U, 4U}) {
             tracer.link_up(time, link_id{node},
-                           {.replica = {node, 1},
-                            .features = node == 4 ? codec::feature::members : codec::feature::tracing});
+                           {.replica = {node, 1}, .features = node == 4 ? 0 : codec::feature::tracing});
         }
     }
 

@@ -1,9 +1,9 @@
 #!/usr/bin/env python3
-"""A cluster of the latest release is upgraded to the current phoenix-peer and back, peer by peer, while clients write.
+"""A cluster of another build is upgraded to the current phoenix-peer and back, peer by peer, while clients write.
 
-  upgrade.py PHOENIX_PEER [--old PHOENIX_PEER] [--rounds N] [--seed N] [--short]
+  upgrade.py PHOENIX_PEER --old PHOENIX_PEER [--rounds N] [--seed N] [--short]
 
-Builds the phoenix-peer of the commit in release.txt, unless --old names one that is already built. The cluster has
+From version 1.0.0 on, run this test before each release, with the phoenix-peer of the one before. The cluster has
 three peers, which all dial each other. A round has four parts:
 - upgrade: every peer is stopped with SIGTERM and replaced by a current one;
 - downgrade: every peer is switched back to the old release;
@@ -21,7 +21,6 @@ killed peer cannot hand over its writes.
 import time
 from pathlib import Path
 
-import release
 import judge
 from judge import expect, say
 from peers.contents import until_equal
@@ -215,7 +214,7 @@ class Upgrade:
 
 
 def judge_upgrade(given, random):
-    programs = {"current": given.program, "old": (given.old or release.build_peer(release.named())).resolve()}
+    programs = {"current": given.program, "old": given.old.resolve()}
     with Cluster(programs["old"], "upgrade") as cluster:
         state = Upgrade(cluster, programs, random, given.short)
         for number in range(1, given.rounds + 1):
@@ -232,5 +231,5 @@ def judge_upgrade(given, random):
 
 if __name__ == "__main__":
     judge.run(judge_upgrade, __doc__, rounds=3, short_rounds=1,
-              add_options=lambda parser: parser.add_argument("--old", type=Path, metavar="PHOENIX_PEER",
-                                                             help="the phoenix-peer of the release, if it is already built"))
+              add_options=lambda parser: parser.add_argument("--old", type=Path, required=True, metavar="PHOENIX_PEER",
+                                                             help="the phoenix-peer to upgrade from"))
