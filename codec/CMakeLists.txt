@@ -1,5 +1,5 @@
 # flatc generates a header from each schema. Only codec includes these headers.
-set(schemas session delta membership repair raft state trace causal placement presence cache)
+set(schemas session delta membership repair raft state trace causal placement presence cache client)
 set(generated "")
 foreach(schema IN LISTS schemas)
   set(header "${CMAKE_CURRENT_BINARY_DIR}/schema/${schema}_generated.h")

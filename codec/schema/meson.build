@@ -1,6 +1,6 @@
 # flatc generates a header from each schema. Only codec includes these headers.
 codec_schema = []
-foreach schema : ['session', 'delta', 'membership', 'repair', 'raft', 'state', 'trace', 'causal', 'placement', 'presence', 'cache']
+foreach schema : ['session', 'delta', 'membership', 'repair', 'raft', 'state', 'trace', 'causal', 'placement', 'presence', 'cache', 'client']
   codec_schema += custom_target('codec_schema_' + schema,
     input: schema + '.fbs', output: schema + '_generated.h',
     command: [flatc, '--cpp', '--scoped-enums', '-o', '@OUTDIR@', '@INPUT@'])
