@@ -132,6 +132,16 @@ std::string_view to_text(frame_kind kind) noexcept {
         return "cache_revocation";
     case frame_kind::cache_promise:
         return "cache_promise";
+    case frame_kind::client_subscribe:
+        return "client_subscribe";
+    case frame_kind::client_objects:
+        return "client_objects";
+    case frame_kind::client_ack:
+        return "client_ack";
+    case frame_kind::client_write:
+        return "client_write";
+    case frame_kind::client_result:
+        return "client_result";
     case frame_kind::presence_owners:
         return "presence_owners";
     case frame_kind::presence_neighbours:

@@ -97,6 +97,11 @@ enum class frame_kind : std::uint8_t {
     commit_reply = 184,
     conflict_request = 185,
     conflict_reply = 186,
+    client_subscribe = 187,
+    client_objects = 188,
+    client_ack = 189,
+    client_write = 190,
+    client_result = 191,
 };
 
 inline constexpr frame_kind first_optional_kind{128};
@@ -147,6 +152,9 @@ enum class compression : std::uint8_t { none = 0, zlib = 1, lz4 = 2, snappy = 3,
     case frame_kind::object_request:
     case frame_kind::object_copies:
     case frame_kind::object_offer:
+    case frame_kind::client_objects:
+    case frame_kind::client_write:
+    case frame_kind::client_result:
     case frame_kind::batch_trace:
     case frame_kind::causal_operations:
     case frame_kind::causal_state:

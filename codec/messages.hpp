@@ -10,6 +10,7 @@
 #include <phoenix/codec/batch.hpp>
 #include <phoenix/codec/cache_messages.hpp>
 #include <phoenix/codec/causal_messages.hpp>
+#include <phoenix/codec/client_messages.hpp>
 #include <phoenix/codec/clock_messages.hpp>
 #include <phoenix/codec/delta_messages.hpp>
 #include <phoenix/codec/list_messages.hpp>

@@ -42,7 +42,7 @@ struct state_digest {
     std::uint64_t objects = 0;
     /// The root of the Merkle tree of these objects.
     std::array<std::byte, 32> root{};
-    /// The batches that the sender has joined. Only in digests for visitors (feature::visitor).
+    /// The batches that the sender has joined. Only in digests for visitors.
     std::vector<vector_entry> has = {};
     /// True if the round includes large objects that have changed recently.
     bool is_thorough = false;

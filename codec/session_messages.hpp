@@ -64,14 +64,19 @@ struct type_entry {
     friend bool operator==(const type_entry&, const type_entry&) = default;
 };
 
-/// The node id that all visitors use. A visitor is a program that only inspects objects (feature::visitor).
+/// The node id that all visitors use. A visitor is a program that only inspects objects.
 inline constexpr std::uint64_t visitor_node = ~std::uint64_t{0};
+/// The node id that all clients use. A client is a visitor that may also subscribe and write (client_messages.hpp).
+inline constexpr std::uint64_t client_node = visitor_node - 1;
+
+/// True for the ids of visitors, including clients. No member has such an id.
+[[nodiscard]] constexpr bool is_visitor(std::uint64_t node) noexcept {
+    return node >= client_node;
+}
 
 /// Bits of welcome::features: the parts of the protocol that depend on the sender's configuration.
 namespace feature {
 
-/// The sender is not a node: it only asks about the receiver's objects.
-inline constexpr std::uint64_t visitor = 4;
 /// The sender traces writes, and wants frames of kind `batch_trace`.
 inline constexpr std::uint64_t tracing = 128;
 /// The messages in list_messages.hpp. Only nodes that use an agreed member list announce this bit.

@@ -19,6 +19,13 @@ folding_counter folding_counter::decrement(const replica_id& here, std::int64_t 
     return count("decrement", here, shares::down, amount);
 }
 
+folding_counter folding_counter::apply(const replica_id& here, const operation& what) {
+    if (const auto* const added = std::get_if<operations::increment>(&what)) {
+        return increment(here, added->amount);
+    }
+    return decrement(here, std::get<operations::decrement>(what).amount);
+}
+
 folding_counter folding_counter::count(const char* call, const replica_id& here, std::size_t lane,
                                        std::int64_t amount) {
     const std::uint64_t units = detail::unsigned_amount(call, amount);

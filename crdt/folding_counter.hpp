@@ -13,6 +13,7 @@
 // Incarnations must be below 2^63. core/share_table.hpp describes the representation.
 #pragma once
 
+#include <phoenix/crdt/core/counter_operations.hpp>
 #include <phoenix/crdt/core/share_table.hpp>
 #include <phoenix/crdt/core/state_editor.hpp>
 #include <phoenix/crdt/forgetting.hpp>
@@ -20,6 +21,7 @@
 #include <cstddef>
 #include <cstdint>
 #include <span>
+#include <variant>
 #include <vector>
 
 namespace phoenix::crdt {
@@ -31,9 +33,12 @@ public:
     class editor;
 
     using digest_type = folding_counter;
+    using operations = counter_operations;
+    using operation = std::variant<operations::increment, operations::decrement>;
 
     folding_counter increment(const replica_id& here, std::int64_t amount = 1);
     folding_counter decrement(const replica_id& here, std::int64_t amount = 1);
+    folding_counter apply(const replica_id& here, const operation& what);
 
     [[nodiscard]] std::int64_t value() const noexcept;
 

@@ -20,6 +20,8 @@ namespace phoenix::replication {
 /// The nodes that must acknowledge a write or a read. Only members count (BEHAVIOUR.md), whether linked or not.
 class level {
 public:
+    enum class kind : std::uint8_t { local, nodes, others, majority, all };
+
     /// This node.
     static const level local;
     /// More than half of the members.
@@ -41,6 +43,11 @@ public:
         return made;
     }
 
+    [[nodiscard]] constexpr kind which() const noexcept { return kind_; }
+
+    /// The argument of nodes() or others(); 0 for the other levels.
+    [[nodiscard]] constexpr std::size_t node_count() const noexcept { return count_; }
+
     [[nodiscard]] constexpr bool is_durable() const noexcept { return is_durable_; }
 
     /// True for level::local, unless it is durable.
@@ -56,9 +63,7 @@ public:
     [[nodiscard]] bool is_met_by(bool has_self, std::size_t others, std::size_t members) const noexcept;
 
 private:
-    enum class kind : std::uint8_t { local, nodes, others, majority, all };
-
-    constexpr level(kind which, std::size_t count) noexcept : count_(count), kind_(which) {}
+    constexpr level(kind of, std::size_t count) noexcept : count_(count), kind_(of) {}
 
     std::size_t count_;
     kind kind_;

@@ -52,6 +52,7 @@ net::task<acknowledgements> acknowledge_writes(node* owner, bool has_own_delta, 
 void node_options::validate() const {
     constexpr options_check expect("node_options");
     expect(id > 0, "id", "at least 1");
+    expect(!codec::is_visitor(id), "id", "at most 2^64 - 3");
     expect(members.empty() || std::ranges::find(members, id) != members.end(), "members",
            "empty, or to contain this node's id");
     expect(std::ranges::find(members, 0U) == members.end(), "members", "ids above 0");
@@ -84,6 +85,11 @@ crdt::buffer_allocator& node::buffers() noexcept {
 
 void node::add(protocol& added) {
     impl_->add(added);
+}
+
+void node::set_client_handler(const object_type& type,
+                              std::function<void(const codec::client_write&)> handler) {
+    impl_->clients().set_handler(type, std::move(handler));
 }
 
 bool node::dial(const std::string& address) {

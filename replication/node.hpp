@@ -4,7 +4,7 @@
 //   replication::type_registry types;
 //   types.add<crdt::pn_counter>("counter");
 //   replication::node_options how;
-//   how.id = 1;                                          // 1 to 2^64 - 1, unique in the cluster
+//   how.id = 1;                                          // 1 to 2^64 - 3, unique in the cluster
 //   how.cluster = "tea";
 //   how.secret = read_secret();                          // the same on all nodes
 //   how.listen = net::endpoint::parse("127.0.0.1:7001");
@@ -61,6 +61,10 @@
 #include <utility>
 #include <vector>
 
+namespace phoenix::codec {
+struct client_write;
+}
+
 namespace phoenix::crdt {
 class buffer_allocator;
 }
@@ -102,7 +106,7 @@ public:
 };
 
 struct node_options {
-    /// Id of this node, unique in the cluster; 1 or more.
+    /// Id of this node, unique in the cluster; 1 to 2^64 - 3.
     std::uint64_t id = 0;
     /// Must increase with each start of the node. The value 0 selects the wall-clock time, in microseconds since 1970.
     std::uint64_t incarnation = 0;
@@ -177,6 +181,11 @@ public:
     /// one of its frame kinds is in use already, or would be refused by peers. If the protocol is also a
     /// telemetry::metric_source, its metrics become part of metrics().
     void add(protocol& added);
+
+    /// Lets clients (CLIENTS.md) change objects of a type; client_writes.hpp does this with the usual handler. `handler`
+    /// makes the write, or rejects it by throwing std::system_error before any change. Another exception closes the
+    /// client's link. An empty handler makes the type read-only again.
+    void set_client_handler(const object_type& type, std::function<void(const codec::client_write&)> handler);
 
     /// Adds a peer to dial, like node_options::peers, at any time. Returns false if it is dialled already.
     /// Throws net::errc::invalid_endpoint.

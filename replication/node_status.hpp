@@ -96,6 +96,14 @@ struct memory_status {
     std::size_t objects_share = 0;
 };
 
+/// The clients (client.hpp) of a node.
+struct client_counts {
+    std::size_t linked = 0;
+    /// Counters since the start of the process.
+    std::uint64_t applied_writes = 0;
+    std::uint64_t rejected_writes = 0;
+};
+
 struct node_status {
     /// The maximum number of unlinked members in the result of node::brief_status().
     static constexpr std::size_t brief_unlinked_max = 32;
@@ -139,6 +147,7 @@ struct node_status {
     std::optional<durability_status> durability;
     delta_counters delta;
     mesh_counters sessions;
+    client_counts clients;
 };
 
 } // namespace phoenix::replication

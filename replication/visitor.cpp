@@ -38,7 +38,6 @@ public:
     who.frames = how.frames;
     who.compressions = 0;
     who.software = "phoenix visitor";
-    who.is_visitor = true;
     who.security = how.security;
     who.validate();
     return who;

@@ -429,6 +429,18 @@ void executor::refuse_if_loading(const command& what) const {
     }
 }
 
+inline void executor::refuse_if_full(const command& what) {
+    if (options_.memory_max != 0 && what.has(command_flag::deny_oom) &&
+        peers_.used_memory() > options_.memory_max) [[unlikely]] {
+        const std::vector<std::uint64_t> absent = peers_.absent_members();
+        refuse("OOM command not allowed when used memory > 'maxmemory'." +
+               (absent.empty() ? ""
+                               : " Expired and deleted keys cannot be freed in the absence of " +
+                                     replication::describe_nodes(absent) +
+                                     ". Bring absent peers back, or remove them from the member list."));
+    }
+}
+
 outcome executor::execute(client_state& client, std::span<const std::string_view> request,
                           reply_writer& reply) {
     if (request.empty()) {
@@ -447,15 +459,7 @@ outcome executor::execute(client_state& client, std::span<const std::string_view
         if (keys != key_kind::agreed) {
             refuse_if_loading(*found);
         }
-        if (options_.memory_max != 0 && found->has(command_flag::deny_oom) &&
-            peers_.used_memory() > options_.memory_max) [[unlikely]] {
-            const std::vector<std::uint64_t> absent = peers_.absent_members();
-            refuse("OOM command not allowed when used memory > 'maxmemory'." +
-                   (absent.empty() ? ""
-                                   : " Expired and deleted keys cannot be freed in the absence of " +
-                                         replication::describe_nodes(absent) +
-                                         ". Bring absent peers back, or remove them from the member list."));
-        }
+        refuse_if_full(*found);
     } catch (const command_error& refused) {
         return refuse_request(client, request, refused.what(), reply);
     }
@@ -585,6 +589,22 @@ outcome executor::resume(client_state& client, reply_writer& reply) {
         }
         return then;
     });
+}
+
+void executor::run_trusted(std::span<const std::string_view> request, reply_writer& reply) {
+    client_state caller;
+    try {
+        const command& what = find(caller, request);
+        if (kind_of_keys(what, request) == key_kind::agreed) {
+            refuse("ERR keys that begin with raft: can be used only by Redis clients");
+        }
+        refuse_if_full(what);
+        for (outcome step = run(caller, what, request, reply); step.what == outcome::kind::pause;) {
+            step = resume(caller, reply);
+        }
+    } catch (const command_error& refused) {
+        reply.error(refused.what());
+    }
 }
 
 void executor::run_queued(client_state& client, std::span<const std::string_view> request,

@@ -205,6 +205,9 @@ public:
     /// Runs a request of a MULTI block without pausing.
     void run_queued(client_state& client, std::span<const std::string_view> request, reply_writer& reply);
 
+    /// Runs a request on ordinary keys without pausing, for a caller that has no connection and needs no permissions.
+    void run_trusted(std::span<const std::string_view> request, reply_writer& reply);
+
     /// Throws command_error if the permissions for a request of a MULTI block were lost after it was queued.
     void authorize_queued(client_state& client, std::span<const std::string_view> request);
 
@@ -257,6 +260,7 @@ private:
     /// Throws command_error unless the client may make this request.
     void authorize(client_state& client, const command& what, std::span<const std::string_view> request);
     void refuse_if_loading(const command& what) const;
+    void refuse_if_full(const command& what);
     static outcome refuse_request(client_state& client, std::span<const std::string_view> request,
                                   std::string_view why, reply_writer& reply);
     /// Calls the command's handler; an error becomes the reply.

@@ -19,6 +19,7 @@
 #include "heap.hpp"
 #include "maintenance.hpp"
 #include "metrics_server.hpp"
+#include "operation_commands.hpp"
 #include "options.hpp"
 #include "program_metrics.hpp"
 #include "server.hpp"
@@ -276,6 +277,8 @@ net::task<> peer(net::loop& here, peer_options options, net::cpu_set cpus) {
     keyspace keys(self.objects(), clock);
     executor run(keys, around, {.strict_nx = options.strict_nx, .memory_max = options.memory_max});
     run.access().configure(options.access);
+    self.set_client_handler(self.objects().types().at<redis_value>(),
+                            [&run](const auto& write) { run_client_write(run, write); });
     options.announce(
         net::log_level::info, "started",
         "node " + std::to_string(options.id) + ", incarnation " + std::to_string(self.self().incarnation) +

@@ -39,6 +39,7 @@
 
 #include "counter_totals.hpp"
 #include "deadlines.hpp"
+#include "redis_operation.hpp"
 
 #include <array>
 #include <cstddef>
@@ -104,6 +105,8 @@ class redis_value {
 public:
     class editor;
 
+    /// A peer applies these for its replication clients (operation_commands.hpp).
+    using operation = redis_operations::any;
     using digest_type =
         std::tuple<content::digest_type, counter_totals, deadlines, field_counters::digest_type>;
 

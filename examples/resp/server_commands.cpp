@@ -222,6 +222,7 @@ void run_info(call& c) {
         text += line("phoenix_cluster", field_value(status.cluster));
         text += line("phoenix_incarnation", status.self.incarnation);
         text += line("phoenix_overtaken", status.is_overtaken ? 1U : 0U);
+        text += line("phoenix_clients", status.clients.linked);
         text += line("phoenix_time_provisional", status.is_time_provisional ? 1U : 0U);
         text += line("phoenix_driver", status.driver);
         text += line("uptime_in_seconds", static_cast<std::uint64_t>(uptime));

@@ -32,7 +32,7 @@ constexpr std::uint64_t clock_ahead_max_us = 60'000'000;
 anti_entropy::anti_entropy(object_store& objects, const membership& others, const repair_options& how,
                            const codec::limits& frames, std::span<const std::byte> key)
     : objects_(objects), others_(others), options_(how), frames_(frames), index_(objects, key, how.method),
-      context_{objects, index_, others, options_, frames_} {
+      context_{objects, index_, others, options_, frames_}, key_(key.begin(), key.end()) {
     options_.validate();
 }
 
@@ -45,7 +45,8 @@ std::span<const codec::frame_kind> anti_entropy::kinds() const noexcept {
 
 void anti_entropy::link_up(net::monotonic_time now, link_id link, const link_peer& peer) {
     if (peer.is_visitor()) {
-        visitors_.try_emplace(link, context_, link, peer);
+        visitors_.try_emplace(link, context_, link, peer,
+                              peer.is_client() ? partial_index_for(peer) : nullptr);
         return;
     }
     links_.try_emplace(link, context_, link, peer);
@@ -54,6 +55,26 @@ void anti_entropy::link_up(net::monotonic_time now, link_id link, const link_pee
         regular_due_ = next_interval(now);
         thorough_period_ = period_of(objects_.wall_time());
     }
+}
+
+std::shared_ptr<state_index> anti_entropy::partial_index_for(const link_peer& peer) {
+    constexpr std::size_t partial_indexes_max = 8;
+    std::vector<std::uint64_t> types;
+    for (const auto& type : objects_.types().all()) {
+        if (std::ranges::binary_search(peer.abilities.types, type->id())) {
+            types.push_back(type->id());
+        }
+    }
+    std::erase_if(partial_indexes_, [](const auto& each) { return each.second.expired(); });
+    if (const auto found = partial_indexes_.find(types); found != partial_indexes_.end()) {
+        return found->second.lock();
+    }
+    if (types.size() == objects_.types().all().size() || partial_indexes_.size() >= partial_indexes_max) {
+        return nullptr;
+    }
+    auto index = std::make_shared<state_index>(objects_, key_, options_.method, types);
+    partial_indexes_.emplace(std::move(types), index);
+    return index;
 }
 
 void anti_entropy::link_down(net::monotonic_time /*now*/, link_id link) noexcept {
@@ -187,8 +208,8 @@ void anti_entropy::begin_round(std::uint64_t round, const round_plan& plan) {
 }
 
 bool anti_entropy::hash(net::monotonic_time now, protocol_output& out) {
-    for (const auto& [id, visitor] : visitors_) {
-        if (!index_.update(bytes_a_turn, visitor.changes_asked_for())) {
+    for (auto& [id, visitor] : visitors_) {
+        if (!visitor.prepare(bytes_a_turn)) {
             return false;
         }
     }

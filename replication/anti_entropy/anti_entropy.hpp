@@ -32,6 +32,7 @@
 #include <cstddef>
 #include <cstdint>
 #include <map>
+#include <memory>
 #include <optional>
 #include <span>
 #include <string>
@@ -122,6 +123,9 @@ private:
     /// Finds the damaged copies among contradictory ones by majority vote (copy_vote.hpp), and starts replacing them.
     void replace_damaged_copies(protocol_output& out);
     [[nodiscard]] std::string describe(field_element name) const;
+    /// Returns an index of only the types that a client reads. Returns null if it reads all, or if there are too many
+    /// such indexes; in that case, the client finds that the scopes differ.
+    [[nodiscard]] std::shared_ptr<state_index> partial_index_for(const link_peer& peer);
 
     void wake_at(net::monotonic_time when) noexcept { next_tick_ = std::min(next_tick_, when); }
 
@@ -131,6 +135,9 @@ private:
     codec::limits frames_;
     state_index index_;
     repair_context context_;
+    std::vector<std::byte> key_;
+    /// The indexes for clients that lack some types, by the ids that they cover. The clients' links own them.
+    std::map<std::vector<std::uint64_t>, std::weak_ptr<state_index>> partial_indexes_;
     std::map<link_id, repair_link> links_;
     std::map<link_id, visitor_link> visitors_;
     /// The id of the latest round, which is its cluster time in microseconds; 0 before the first round.

@@ -12,9 +12,10 @@
 
 namespace phoenix::replication {
 
-visitor_link::visitor_link(const repair_context& with, link_id id, const link_peer& to)
-    : with_(with), id_(id), bounds_(lowered(with.frames, to.abilities)), answers_(with.index),
-      server_(with.objects, with.index) {}
+visitor_link::visitor_link(const repair_context& with, link_id id, const link_peer& to,
+                           std::shared_ptr<state_index> partial)
+    : with_(with), partial_(std::move(partial)), index_(partial_ != nullptr ? *partial_ : with.index),
+      id_(id), bounds_(lowered(with.frames, to.abilities)), answers_(index_), server_(with.objects, index_) {}
 
 void visitor_link::receive(const codec::received_frame& frame) {
     if (question_ || answers_.is_busy()) {
@@ -53,7 +54,7 @@ net::monotonic_time visitor_link::serve(net::monotonic_time now, protocol_output
 }
 
 codec::frame visitor_link::digest() const {
-    const state_index::totals all = with_.index.summary();
+    const state_index::totals all = index_.summary();
     codec::state_digest made{with_.objects.wall_time(), all.scope, all.objects, all.root,
                              to_wire(with_.others.joined())};
     const std::size_t room = std::min<std::size_t>(bounds_.vector_entries_max, bounds_.frame_bytes_max / 32);

@@ -13,21 +13,26 @@
 #include <phoenix/replication/anti_entropy/repair_link.hpp>
 #include <phoenix/replication/core/protocol.hpp>
 
+#include <cstddef>
 #include <cstdint>
+#include <memory>
 #include <optional>
 
 namespace phoenix::replication {
 
 class visitor_link {
 public:
-    /// `with` must outlive the link.
-    visitor_link(const repair_context& with, link_id id, const link_peer& to);
+    /// `with` must outlive the link. The answers come from `partial` if that is not null, else from `with.index`.
+    visitor_link(const repair_context& with, link_id id, const link_peer& to,
+                 std::shared_ptr<state_index> partial);
 
     /// Keeps a question until serve(). Throws errc::protocol_violation if the previous one was not answered yet.
     void receive(const codec::received_frame& frame);
 
-    /// The index must cover the changes up to this number before serve() is called.
-    [[nodiscard]] std::uint64_t changes_asked_for() const noexcept { return changes_; }
+    /// Hashes about `bytes` bytes, if a question needs that. Returns true once serve() may be called.
+    [[nodiscard]] bool prepare(std::size_t bytes) {
+        return (!question_ && !answers_.is_busy()) || index_.update(bytes, changes_);
+    }
 
     /// Answers a question. Returns the time for the next call.
     net::monotonic_time serve(net::monotonic_time now, protocol_output& out);
@@ -36,6 +41,8 @@ private:
     [[nodiscard]] codec::frame digest() const;
 
     const repair_context& with_;
+    std::shared_ptr<state_index> partial_;
+    state_index& index_;
     link_id id_;
     /// The limits of the visitor.
     codec::limits bounds_;

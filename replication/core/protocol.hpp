@@ -50,7 +50,9 @@ struct link_peer {
     /// up. In tests, this function may be unset.
     std::function<std::size_t()> backlog = {};
 
-    [[nodiscard]] bool is_visitor() const noexcept { return (features & codec::feature::visitor) != 0; }
+    [[nodiscard]] bool is_visitor() const noexcept { return codec::is_visitor(replica.node); }
+
+    [[nodiscard]] bool is_client() const noexcept { return replica.node == codec::client_node; }
 };
 
 /// The progress of a node that leaves an agreed member list (member_service::leave).
@@ -162,7 +164,7 @@ public:
     [[nodiscard]] virtual std::uint64_t bulk_window() const noexcept { return 0; }
 
     /// True if this protocol also gets links to visitors. A visitor (visitor.hpp) is a process that inspects a node's
-    /// objects without joining the cluster.
+    /// objects without joining the cluster. Clients (client.hpp) are visitors, too.
     [[nodiscard]] virtual bool serves_visitors() const noexcept { return false; }
 
     /// True if this protocol also gets links to nodes that an agreed member list (member_service.hpp) does not contain.

@@ -19,6 +19,7 @@ node_options with_memory_shares(node_options how) {
         lower(how.delta.buffer_bytes_kept, 8);
         lower(how.delta.window_bytes, 8);
         lower(how.delta.transfer_window_bytes, 64);
+        lower(how.session.client_bytes_max, 16);
         // Presence entries count as objects.
         lower(how.presence.others_bytes_max, 8);
         lower(how.presence.own_bytes_max, 32);

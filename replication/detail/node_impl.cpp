@@ -88,7 +88,8 @@ node_impl::node_impl(net::loop& owner, type_registry types, const node_options& 
       presence_(std::make_shared<presence_service>(
           how.presence, how.delta.frames,
           [this, timeout = how.presence.timeout] { mesh_.limit_recovery_time(timeout); })),
-      protocols_(owner, how.id), subscribers_(owner, objects_, protocols_), next_tick_(owner, work_),
+      clients_(objects_, *this, how.delta.frames, how.session.client_bytes_max), protocols_(owner, how.id),
+      subscribers_(owner, objects_, protocols_), next_tick_(owner, work_),
       reads_(owner, delta_, barriers_, quorum_, work_), memory_(memory_shares_of(how)),
       updates_(how.updates_kept), admits_restrictive_nodes_(how.admits_restrictive_nodes) {
     objects_.set_wall_clock([this] { return cluster_time(); });
@@ -110,6 +111,7 @@ node_impl::node_impl(net::loop& owner, type_registry types, const node_options& 
     add(barriers_);
     add(forgetter_);
     add(*presence_);
+    add(clients_);
     publish_abilities();
     if (!how.directory.empty()) {
         disk_.emplace(owner, objects_, delta_, members_, clocks_, how.cluster, how.directory, how.durability,

@@ -7,6 +7,7 @@
 #include <phoenix/net/scope.hpp>
 #include <phoenix/net/task.hpp>
 #include <phoenix/replication/anti_entropy/anti_entropy.hpp>
+#include <phoenix/replication/client/client_server.hpp>
 #include <phoenix/replication/cluster_lag.hpp>
 #include <phoenix/replication/delta/delta_machine.hpp>
 #include <phoenix/replication/detail/node_tracing.hpp>
@@ -48,10 +49,16 @@ namespace phoenix::replication::detail {
 [[nodiscard]] handshake_options handshake_of(const node_options& how, const type_registry& types,
                                              const crdt::replica_id& self);
 
+/// Returns the key with which the members of a cluster hash their objects.
+[[nodiscard]] digest256 repair_key_of(const std::string& cluster, const std::string& secret);
+
 /// Returns the machine's wall time in microseconds since 1970 UTC.
 [[nodiscard]] std::uint64_t wall_us(net::loop& of) noexcept;
 
-class node_impl final : private mesh_handler, private change_observer, private member_host {
+class node_impl final : private mesh_handler,
+                        private change_observer,
+                        private member_host,
+                        private client_host {
 public:
     node_impl(net::loop& owner, type_registry types, const node_options& how);
 
@@ -72,6 +79,8 @@ public:
     [[nodiscard]] absence_monitor& absences() noexcept { return forgetter_.absences(); }
 
     [[nodiscard]] anti_entropy& repairs() noexcept { return repair_; }
+
+    [[nodiscard]] client_server& clients() noexcept { return clients_; }
 
     [[nodiscard]] object_store& objects() noexcept { return objects_; }
 
@@ -254,6 +263,12 @@ private:
     [[nodiscard]] bool needs_open_peer() const;
     void log_blocked_loading(const std::vector<target_status>& targets);
 
+    // --- client_host
+    [[nodiscard]] bool can_serve_clients() const noexcept override;
+    [[nodiscard]] level_check watch_level(const object_type& type, level wanted) override;
+
+    [[nodiscard]] std::uint64_t level_progress() const noexcept override { return writes_.progress(); }
+
     // --- change_observer
     void changed_here(const stored_object& object) noexcept override {
         if (updates_.is_enabled()) {
@@ -296,6 +311,7 @@ private:
     failure_detector detector_;
     /// Shared with the handles of presence.hpp.
     const std::shared_ptr<presence_service> presence_;
+    client_server clients_;
     protocol_host protocols_;
     notifier subscribers_;
     telemetry::registry metrics_{[this](const std::string& what) {

@@ -6,8 +6,12 @@
 
 namespace phoenix::replication::detail {
 
+digest256 repair_key_of(const std::string& cluster, const std::string& secret) {
+    return hmac_sha256(secret, "state index", std::as_bytes(std::span(cluster)));
+}
+
 placement::domain_settings node_impl::domain_settings_of(const node_options& how) {
-    const auto key = hmac_sha256(how.secret, "state index", std::as_bytes(std::span(how.cluster)));
+    const auto key = repair_key_of(how.cluster, how.secret);
     placement::domain_settings made{&loop_, types_, how.store, delta_.options(), how.repair};
     made.repair_key.assign(key.begin(), key.end());
     made.cluster_time = [this] {

@@ -53,6 +53,7 @@ node_status node_impl::status(status_scope scope) const {
     }
     now.delta = delta_.counters();
     now.sessions = mesh_.counters();
+    now.clients = {clients_.clients(), clients_.applied_writes(), clients_.rejected_writes()};
     return now;
 }
 

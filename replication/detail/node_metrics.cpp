@@ -50,6 +50,11 @@ void write_membership(metric_writer& out, const node_status& status) {
     out.counter("phoenix_connections_evicted_total", "Handshakes that were ended to make room for others.")
         .add(counted.evicted);
     out.counter("phoenix_sessions_total", "Connections that became sessions.").add(counted.sessions);
+    out.gauge("phoenix_clients", "Linked processes that keep a copy without being members.")
+        .add(status.clients.linked);
+    auto writes = out.counter("phoenix_client_writes_total", "Writes of these clients.");
+    writes.add({{"result", "applied"}}, status.clients.applied_writes);
+    writes.add({{"result", "rejected"}}, status.clients.rejected_writes);
 }
 
 void write_delta(metric_writer& out, const node_status& status) {

@@ -42,10 +42,7 @@ net::task<acknowledgements> write_tracker::until_acknowledged(write_mark mark, l
                                                               crdt::version_vector received) {
     const net::monotonic_time began = loop_.now();
     const net::monotonic_time deadline = net::later(began, timeout);
-    if (wanted.is_durable() && mark.origin == delta_.self() && mark.number != unsendable_batch) {
-        const bool needs_peers = wanted.depends_on_members() || !wanted.is_met_by(on_disk_.has_disk(), 0, 1);
-        on_disk_.request_sync(mark.number, needs_peers);
-    }
+    request_sync(mark, wanted);
     for (bool has_time = true;;) {
         acknowledgements found = acknowledged(mark, wanted, received);
         if (found.is_met || !has_time || deadline <= loop_.now()) {
@@ -56,10 +53,21 @@ net::task<acknowledgements> write_tracker::until_acknowledged(write_mark mark, l
     }
 }
 
+void write_tracker::request_sync(const write_mark& mark, level wanted) {
+    if (wanted.is_durable() && mark.origin == delta_.self() && mark.number != unsendable_batch) {
+        const bool needs_peers = wanted.depends_on_members() || !wanted.is_met_by(on_disk_.has_disk(), 0, 1);
+        on_disk_.request_sync(mark.number, needs_peers);
+    }
+}
+
+std::uint64_t write_tracker::progress() const noexcept {
+    const report_exchange& reports = delta_.reports();
+    return reports.peers().changes().count() + reports.members().changes().count() + on_disk_.changes();
+}
+
 void write_tracker::update() {
     const report_exchange& reports = delta_.reports();
-    const std::uint64_t changes =
-        reports.peers().changes().count() + reports.members().changes().count() + on_disk_.changes();
+    const std::uint64_t changes = progress();
     if (changes != changes_seen_ || reports.phase() != phase_seen_) {
         changes_seen_ = changes;
         phase_seen_ = reports.phase();

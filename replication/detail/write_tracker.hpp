@@ -44,6 +44,12 @@ public:
         return until_acknowledged(mark, wanted, timeout, delta_.covered());
     }
 
+    /// If the level is durable, asks the disks that it needs to sync at once.
+    void request_sync(const write_mark& mark, level wanted);
+
+    /// Returns a number that changes whenever the acknowledgements or the members may have changed.
+    [[nodiscard]] std::uint64_t progress() const noexcept;
+
     [[nodiscard]] const wait_totals& waits() const noexcept { return waits_; }
 
     /// Resumes the waiting coroutines if the acknowledgements or the members may have changed.

@@ -81,7 +81,7 @@ void handshake::check_invariants() const {
 std::vector<codec::frame> handshake::answer(const codec::frame& frame) {
     if (frame.kind() == codec::frame_kind::bye) {
         auto told = codec::decode<codec::bye>(frame.payload(), how_.frames);
-        if (!is_authenticated() || peer_.replica.node == codec::visitor_node) {
+        if (!is_authenticated() || peer_.is_visitor()) {
             // A stranger or a visitor could invent an incarnation, so the value is ignored.
             told.highest_incarnation = 0;
         }
@@ -134,7 +134,7 @@ std::vector<codec::frame> handshake::take_hello(const codec::frame& frame) {
                                     " found a peer with its own id: give each node an id of its own",
                                 theirs.self.incarnation);
     }
-    if (side_ == side::dialer && theirs.self.node == codec::visitor_node) {
+    if (side_ == side::dialer && peer_.is_visitor()) {
         throw handshake_refused(close_reason::protocol_violation,
                                 "expected a node at the dialled address, found a visitor");
     }
@@ -150,6 +150,9 @@ std::vector<codec::frame> handshake::take_hello(const codec::frame& frame) {
 }
 
 std::string handshake::describe(std::uint64_t node) {
+    if (node == codec::client_node) {
+        return "the client";
+    }
     return node == codec::visitor_node ? "the visitor" : "node " + std::to_string(node);
 }
 
@@ -161,7 +164,7 @@ std::vector<codec::frame> handshake::take_proof(const codec::frame& frame) {
                                     describe(peer_.replica.node) + " used: give all nodes the same secret");
     }
     expected_ = expected::welcome;
-    const std::uint64_t highest = highest_incarnation_of_(peer_.replica.node);
+    const std::uint64_t highest = peer_.is_visitor() ? 0 : highest_incarnation_of_(peer_.replica.node);
     // A peer with an outdated incarnation is refused only while it is loading its state (and so sends 0 as its time).
     // Once it has loaded, it is accepted, because it may have batches that the other nodes lack.
     if (peer_.replica.incarnation < highest && (their_time_us_ == 0 || PHOENIX_PLANTED(overtaken_refused))) {
@@ -174,7 +177,7 @@ std::vector<codec::frame> handshake::take_proof(const codec::frame& frame) {
     if (admit_) {
         admit_(peer_.replica);
     }
-    if (at_.terms_for) {
+    if (at_.terms_for && !peer_.is_visitor()) {
         terms_ = at_.terms_for(peer_.replica.node);
     }
     std::vector<codec::frame> answers;
@@ -195,12 +198,6 @@ std::vector<codec::frame> handshake::parting(const handshake_refused& why) const
 
 std::vector<codec::frame> handshake::take_welcome(const codec::frame& frame) {
     auto theirs = codec::decode<codec::welcome>(frame.payload(), how_.frames);
-    if (at_.channel != nullptr && peer_.replica.node == codec::visitor_node &&
-        (theirs.features & codec::feature::visitor) == 0) {
-        throw handshake_refused(
-            close_reason::wrong_certificate,
-            "expected the holder of a visitor's certificate to be a visitor, found a node");
-    }
     check_admission(theirs);
     peer_.software = std::move(theirs.software);
     peer_.features = theirs.features;
@@ -219,7 +216,7 @@ std::vector<codec::frame> handshake::take_welcome(const codec::frame& frame) {
 }
 
 void handshake::check_admission(const codec::welcome& theirs) {
-    if (how_.is_visitor || (theirs.features & codec::feature::visitor) != 0) {
+    if (codec::is_visitor(how_.self.node) || peer_.is_visitor()) {
         return;
     }
     const codec::welcome mine = welcome();
@@ -243,8 +240,7 @@ codec::welcome handshake::welcome() const {
     mine.frame_bytes_max = how_.frames.frame_bytes_max;
     mine.window_bytes = how_.window_bytes;
     mine.types = how_.types;
-    mine.features = how_.is_visitor ? codec::feature::visitor : 0;
-    mine.features |= how_.accepts_traces ? codec::feature::tracing : 0;
+    mine.features = how_.accepts_traces ? codec::feature::tracing : 0;
     mine.features |= how_.added_features;
     for (const auto* const all : {&how_.types, &how_.previous_types}) {
         for (const codec::type_entry& each : *all) {

@@ -67,8 +67,6 @@ struct handshake_options {
     std::uint32_t packing_window_bytes = 64 * 1024;
     /// Name and version of this program. Peers show this text in their status.
     std::string software = "phoenix";
-    /// True if this process is not a node, and only asks nodes about their objects (visitor.hpp).
-    bool is_visitor = false;
     /// True if peers may send trace contexts (codec::feature::tracing).
     bool accepts_traces = false;
     /// The bits of codec::feature that optional protocols of this node have added.
@@ -92,7 +90,7 @@ struct session_peer {
     std::uint32_t compressions = 0;
     std::uint32_t packing_window_bytes = 0;
 
-    [[nodiscard]] bool is_visitor() const noexcept { return (features & codec::feature::visitor) != 0; }
+    [[nodiscard]] bool is_visitor() const noexcept { return codec::is_visitor(replica.node); }
 };
 
 class handshake {

@@ -8,7 +8,8 @@
 namespace phoenix::replication {
 
 mesh_state::mesh_state(net::loop& owner, handshake_options identity, session_options how, mesh_handler& user)
-    : loop(owner), who(std::move(identity)), options(std::move(how)), handler(user), sessions(who.self.node) {
+    : loop(owner), who(std::move(identity)), options(std::move(how)), handler(user),
+      sessions(who.self.node, options.clients_max) {
     who.validate();
     options.validate();
     if (options.compression == link_compression::none) {

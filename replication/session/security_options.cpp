@@ -48,6 +48,9 @@ std::string certified_name(std::string_view cluster, std::uint64_t node) {
             name += {'%', digits[value / 16U], digits[value % 16U]};
         }
     }
+    if (node == codec::client_node) {
+        return name + "/client";
+    }
     return name + (node == codec::visitor_node ? "/visitor" : "/node/" + std::to_string(node));
 }
 

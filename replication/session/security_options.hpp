@@ -61,7 +61,8 @@ struct security_options {
 };
 
 /// Returns the URI that the certificate of a node needs: "phoenix://CLUSTER/node/ID", or "phoenix://CLUSTER/visitor" for
-/// codec::visitor_node. All bytes of the cluster's name but letters, digits and "-._~" are percent-encoded.
+/// codec::visitor_node, or "phoenix://CLUSTER/client" for codec::client_node.
+/// All bytes of the cluster's name but letters, digits and "-._~" are percent-encoded.
 [[nodiscard]] std::string certified_name(std::string_view cluster, std::uint64_t node);
 
 } // namespace phoenix::replication

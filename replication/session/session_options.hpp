@@ -75,6 +75,13 @@ struct session_options {
 
     net::stream_options stream;
 
+    /// Maximum number of clients (client.hpp) that a node serves at a time; may be 0. Further clients are refused.
+    std::size_t clients_max = 4096;
+
+    /// Memory for all clients together: half for unacknowledged frames, and half for recent deltas and erasures. Each
+    /// client may have at least 16 KiB in flight.
+    std::size_t client_bytes_max = 32UL * 1024 * 1024;
+
     /// Throws errc::invalid_options with the name of the invalid field.
     void validate() const;
 };

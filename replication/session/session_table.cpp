@@ -58,10 +58,17 @@ void session_table::check(const crdt::replica_id& peer, handshake::side side) co
                                                        std::to_string(peer.node));
     }
     const session* const present = find(peer);
-    if (present == nullptr && peer.node == codec::visitor_node && visitors() >= visitors_max) {
+    if (present == nullptr && peer.node == codec::visitor_node &&
+        count(codec::visitor_node) >= visitors_max) {
         throw handshake_refused(close_reason::too_many_visitors,
                                 "node " + std::to_string(self_) + " already serves " +
                                     std::to_string(visitors_max) + " visitors: try again later");
+    }
+    if (present == nullptr && peer.node == codec::client_node && count(peer.node) >= clients_max_) {
+        throw handshake_refused(close_reason::too_many_visitors,
+                                "node " + std::to_string(self_) + " already serves " +
+                                    std::to_string(clients_max_) +
+                                    " clients: use another member, or raise session_options::clients_max");
     }
     if (present == nullptr) {
         return;
@@ -85,14 +92,14 @@ void session_table::insert(session& added) {
     check_invariants();
 }
 
-std::size_t session_table::visitors() const noexcept {
-    // No node has a higher id.
-    return static_cast<std::size_t>(
-        std::distance(sessions_.lower_bound({codec::visitor_node, 0}), sessions_.end()));
+std::size_t session_table::count(std::uint64_t node) const noexcept {
+    const auto end = sessions_.upper_bound({node, std::numeric_limits<std::uint64_t>::max()});
+    return static_cast<std::size_t>(std::distance(sessions_.lower_bound({node, 0}), end));
 }
 
 void session_table::check_invariants() const {
-    PHOENIX_ASSERT(visitors() <= visitors_max, "the number of visitors stays within its limit", visitors());
+    PHOENIX_ASSERT(count(codec::visitor_node) <= visitors_max,
+                   "the number of visitors stays within its limit", count(codec::visitor_node));
     for (const auto& [process, each] : sessions_) {
         PHOENIX_ASSERT(each->peer().replica == process, "the table lists each session under its peer",
                        process.node, each->peer().replica.node);

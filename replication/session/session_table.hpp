@@ -1,6 +1,6 @@
 // The sessions of a node, at most one per remote process, and the rules for a second connection to a process.
 //
-//   session_table sessions(self);
+//   session_table sessions(self, clients_max);
 //   sessions.check(peer, side);                     // throws if a connection to `peer` must not become a session
 //   sessions.insert(opened);
 //   co_await sessions.until_missing(peer);           // until that session has ended
@@ -43,7 +43,8 @@ public:
         std::uint64_t last_rank = 0;
     };
 
-    explicit session_table(std::uint64_t self) noexcept : self_(self) {}
+    session_table(std::uint64_t self, std::size_t clients_max) noexcept
+        : self_(self), clients_max_(clients_max) {}
 
     /// The id of this node.
     [[nodiscard]] std::uint64_t self() const noexcept { return self_; }
@@ -109,10 +110,11 @@ private:
         }
     };
 
-    [[nodiscard]] std::size_t visitors() const noexcept;
+    [[nodiscard]] std::size_t count(std::uint64_t node) const noexcept;
     void check_invariants() const;
 
     const std::uint64_t self_;
+    const std::size_t clients_max_;
     /// Contains no session with a node whose link is cut.
     std::map<crdt::replica_id, session*> sessions_;
     std::map<std::uint64_t, known_node> nodes_;

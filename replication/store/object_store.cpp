@@ -4,6 +4,7 @@
 #include <phoenix/crdt/core/sorted_keys.hpp>
 #include <phoenix/replication/core/error.hpp>
 #include <phoenix/replication/core/identity.hpp>
+#include <phoenix/replication/store/delta_observer.hpp>
 
 #include <algorithm>
 #include <string>
@@ -119,10 +120,14 @@ std::optional<std::size_t> object_store::join(std::uint64_t id, std::string_view
         return std::nullopt;
     }
     const latest_version latest(*type, id, delta);
-    return notify_elsewhere(change_from_bytes(*type, key, [&](stored_object& object) {
+    const stored_object* const changed = change_from_bytes(*type, key, [&](stored_object& object) {
         object.join(latest.bytes.base, news_of(object));
         return true;
-    }));
+    });
+    if (delta_observer_ != nullptr) [[unlikely]] {
+        delta_observer_->joined(*changed, latest.bytes.base);
+    }
+    return notify_elsewhere(changed);
 }
 
 std::optional<std::size_t> object_store::join(std::uint64_t id, std::string_view key,
@@ -381,6 +386,9 @@ std::span<stored_object* const> object_store::sorted_pending() {
 }
 
 void object_store::settle(stored_object& object) noexcept {
+    if (delta_observer_ != nullptr) [[unlikely]] {
+        delta_observer_->settling(object);
+    }
     object.clear_pending();
     object.is_pending_ = false;
 }

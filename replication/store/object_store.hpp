@@ -43,6 +43,8 @@
 
 namespace phoenix::replication {
 
+class delta_observer;
+
 class object_store {
 public:
     /// `types` must outlive the store. `self` is the origin of local changes.
@@ -307,6 +309,9 @@ public:
     void add_erasure_observer(erasure_observer& added);
     void remove_erasure_observer(erasure_observer& gone) noexcept;
 
+    /// Sets the store's only delta observer; null removes it.
+    void set_delta_observer(delta_observer* observer) noexcept { delta_observer_ = observer; }
+
     /// Registers a watch for an object, which need not exist yet. The watch must be removed before it is destroyed.
     /// Precondition: the object has no other watch.
     void add_watch(object_watch& added);
@@ -437,6 +442,7 @@ private:
     crdt::used_numbers used_;
     std::vector<change_observer*> observers_;
     std::vector<erasure_observer*> erasure_observers_;
+    delta_observer* delta_observer_ = nullptr;
     crdt::detail::hash_index<object_watch*> watches_;
 };
 

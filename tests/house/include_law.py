@@ -22,7 +22,7 @@ REPLICATION = (
     ("session", "store", "journal"),
     ("membership",),
     ("delta", "anti_entropy", "causal", "presence", "events"),
-    ("durability",),
+    ("durability", "client"),
     ("forgetting",),
     ("raft", "placement"),
     ("state",),

@@ -1,0 +1,81 @@
+#include <phoenix/replication/client.hpp>
+
+#include <phoenix/net/connect.hpp>
+#include <phoenix/net/service.hpp>
+#include <phoenix/replication/core/options_check.hpp>
+#include <phoenix/replication/detail/client_impl.hpp>
+
+namespace phoenix::replication {
+
+namespace {
+
+[[nodiscard]] client_copy::subscribers::callback to_copy_callback(change_callback callback) {
+    return [call = std::move(callback)](const stored_object& object) {
+        call({.object = object, .elsewhere = true});
+    };
+}
+
+} // namespace
+
+void client_options::validate() const {
+    constexpr options_check expect("client_options");
+    expect(!members.empty(), "members", "at least one address");
+    for (const std::string& address : members) {
+        if (!net::endpoint::try_parse(address) && !net::is_service_name(address)) {
+            static_cast<void>(net::host_and_port::parse(address));
+        }
+    }
+    expect(repair_interval >= net::nanoseconds(0), "repair_interval", "0 or more");
+    session.validate();
+    detail::handshake_of(*this, type_registry()).validate();
+}
+
+client::client(net::loop& owner, type_registry types, const client_options& options) {
+    options.validate();
+    impl_ = std::make_unique<detail::client_impl>(owner, std::move(types), options);
+}
+
+client::~client() = default;
+
+net::task<> client::run() {
+    return impl_->run();
+}
+
+net::task<> client::caught_up() {
+    return impl_->caught_up();
+}
+
+const object_store& client::objects() const noexcept {
+    return impl_->copy().objects();
+}
+
+subscription client::on_change(change_callback callback) {
+    return impl_->copy().subscribe(to_copy_callback(std::move(callback)));
+}
+
+subscription client::subscribe(const object_type& type, std::string key, change_callback callback) {
+    return impl_->copy().subscribe(type, std::move(key), to_copy_callback(std::move(callback)));
+}
+
+std::uint64_t client::cluster_time() const noexcept {
+    return impl_->cluster_time();
+}
+
+void client::repair_now() noexcept {
+    impl_->repair_now();
+}
+
+void client::replace_credentials(const net::tls_credentials& credentials) {
+    impl_->replace_credentials(credentials);
+}
+
+client_status client::status() const {
+    return impl_->status();
+}
+
+net::task<client_write_result> client::write(codec::client_write message,
+                                             const client_write_options& options) {
+    return impl_->write(std::move(message), options);
+}
+
+} // namespace phoenix::replication

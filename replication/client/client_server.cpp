@@ -1,0 +1,274 @@
+#include <phoenix/replication/client/client_server.hpp>
+
+#include <phoenix/replication/core/identity.hpp>
+
+#include <algorithm>
+#include <chrono>
+#include <string>
+#include <system_error>
+#include <utility>
+
+namespace phoenix::replication {
+
+namespace {
+
+constexpr std::size_t client_window_min = 16UL * 1024;
+constexpr std::size_t client_window_max = 1024UL * 1024;
+constexpr std::size_t client_frames_a_turn = 4;
+constexpr net::nanoseconds client_heartbeat = std::chrono::seconds(1);
+constexpr std::uint32_t client_timeout_ms = 5000;
+
+/// Returns the pause between two announcements of changes. It grows with their cost, which is a frame for each client.
+[[nodiscard]] net::nanoseconds pause_for_clients(std::size_t clients) noexcept {
+    return std::chrono::microseconds(1000 + 50 * clients);
+}
+
+[[nodiscard]] level requested_level(const codec::client_write& write) noexcept {
+    // In the order of codec::client_level.
+    const level levels[] = {level::local, level::nodes(write.level_nodes), level::others(write.level_nodes),
+                            level::majority, level::all};
+    const level wanted = levels[static_cast<std::size_t>(write.level)];
+    return write.is_durable ? wanted.durable() : wanted;
+}
+
+/// True if the same write may succeed later, or at another member.
+[[nodiscard]] bool is_temporary_refusal(const std::error_code& code) noexcept {
+    return code == errc::unavailable || code == errc::stopping || code == errc::overtaken ||
+           code == errc::reloading || code == errc::storage_full || code == errc::unsupported_type ||
+           code == errc::provisional_time || code == errc::members_absent;
+}
+
+} // namespace
+
+void client_server::set_handler(const object_type& type, write_handler handler) {
+    handlers_[type.id()] = std::move(handler);
+}
+
+std::span<const codec::frame_kind> client_server::kinds() const noexcept {
+    static constexpr codec::frame_kind all[] = {codec::client_subscribe::kind, codec::client_ack::kind,
+                                                codec::client_write::kind};
+    return all;
+}
+
+void client_server::link_up(net::monotonic_time /*now*/, link_id link, const link_peer& peer) {
+    if (peer.is_client()) {
+        links_.emplace(link, client_link{peer.abilities});
+    }
+}
+
+void client_server::link_down(net::monotonic_time /*now*/, link_id link) noexcept {
+    links_.erase(link);
+    writers_.erase(link);
+    if (links_.empty()) {
+        ready_.clear();
+    }
+}
+
+void client_server::receive(net::monotonic_time now, link_id link, const codec::received_frame& frame) {
+    const auto found = links_.find(link);
+    if (found == links_.end()) {
+        throw_error(errc::protocol_violation, "expected " + std::string(codec::to_text(frame.kind())) +
+                                                  " only from a client, found another sender");
+    }
+    client_link& sender = found->second;
+    if (frame.kind() == codec::frame_kind::client_write) {
+        writers_.insert(link);
+        receive_write(now, sender, codec::decode<codec::client_write>(frame, frames_));
+    } else if (frame.kind() == codec::frame_kind::client_subscribe && !sender.subscribed) {
+        sender.subscribed = codec::decode<codec::client_subscribe>(frame, frames_);
+    } else if (frame.kind() == codec::frame_kind::client_ack && sender.stream) {
+        sender.stream->acknowledge(codec::decode<codec::client_ack>(frame, frames_).frames);
+    } else {
+        throw_error(errc::protocol_violation,
+                    "expected one subscription and then acknowledgements of objects, found " +
+                        std::string(codec::to_text(frame.kind())));
+    }
+    schedule(link, sender);
+}
+
+// --- Writes.
+
+void client_server::receive_write(net::monotonic_time now, client_link& link,
+                                  const codec::client_write& write) {
+    if (write.number <= link.last_write) {
+        throw_error(errc::protocol_violation, "expected a write with a number above " +
+                                                  std::to_string(link.last_write) + ", found " +
+                                                  std::to_string(write.number));
+    }
+    if (link.results.size() >= codec::client_write::in_flight_max) {
+        throw_error(errc::protocol_violation, "expected at most " + std::to_string(link.results.size()) +
+                                                  " writes without a result: wait for results");
+    }
+    link.last_write = write.number;
+    unsent_result& added = link.results.emplace_back(unsent_result{apply(write)});
+    if (added.result.outcome != codec::client_outcome::applied) {
+        ++rejected_;
+        return;
+    }
+    ++applied_;
+    added.changes = objects_.changes();
+    added.check = host_.watch_level(*objects_.types().find(write.type), requested_level(write));
+    added.deadline = net::later(
+        now, std::chrono::milliseconds(write.timeout_ms != 0 ? write.timeout_ms : client_timeout_ms));
+    if (link.stream) {
+        link.stream->request(added.changes);
+    }
+}
+
+codec::client_result client_server::apply(const codec::client_write& write) {
+    using enum codec::client_outcome;
+    if (!host_.can_serve_clients()) {
+        return {write.number, unavailable,
+                "this member is loading, or is no longer a member: try again, or use another one"};
+    }
+    const object_type* const type = objects_.types().find(write.type);
+    if (type == nullptr) {
+        return {write.number, invalid,
+                "expected a type and version that this member knows, found " + type_to_text(write.type) +
+                    ": upgrade members before their clients"};
+    }
+    const auto handler = handlers_.find(type->id());
+    if (handler == handlers_.end() || !handler->second) {
+        return {write.number, invalid,
+                "clients can only read the type " + quote_key(type->name()) +
+                    ": call accept_client_writes() on the member"};
+    }
+    try {
+        objects_.check_change(*type, write.key);
+        handler->second(write);
+    } catch (const std::system_error& e) {
+        return {write.number, is_temporary_refusal(e.code()) ? unavailable : invalid, e.what()};
+    }
+    return {write.number};
+}
+
+void client_server::send_results(net::monotonic_time now, link_id id, client_link& link,
+                                 protocol_output& out) {
+    for (auto each = link.results.begin(); each != link.results.end();) {
+        if (each->check) {
+            if (const acknowledgements found = each->check()) {
+                each->check = nullptr;
+            } else if (each->deadline <= now) {
+                each->check = nullptr;
+                each->result = {each->result.number, codec::client_outcome::unconfirmed, to_text(found)};
+            } else {
+                timeout_due_ = std::min(timeout_due_, each->deadline);
+            }
+        }
+        const bool is_visible =
+            each->changes == 0 || !link.subscribed || (link.stream && link.stream->covers(each->changes));
+        if (each->check || !is_visible) {
+            ++each;
+            continue;
+        }
+        std::string& reason = each->result.reason;
+        reason.resize(std::min(reason.size(), codec::client_result::reason_bytes_max));
+        out.send(id, codec::encode(each->result));
+        each = link.results.erase(each);
+    }
+    if (link.results.empty()) {
+        writers_.erase(id);
+    }
+}
+
+// --- Output.
+
+bool client_server::send_objects(link_id id, client_link& link, protocol_output& out) {
+    if (link.stream && !could_serve_) {
+        throw_error(errc::reloading, "this member's objects may be outdated: connect to another member");
+    }
+    if (!link.subscribed || !could_serve_) {
+        return false;
+    }
+    if (!link.stream) {
+        std::shared_ptr<copy_source> source = source_.lock();
+        if (source == nullptr) {
+            source_ = source = std::make_shared<copy_source>(objects_, bytes_max_ / 2);
+        }
+        link.stream.emplace(std::move(source), link.abilities, link.subscribed->whole_states);
+    }
+    const std::size_t window =
+        std::clamp(bytes_max_ / 2 / links_.size(), client_window_min, client_window_max);
+    if (link.stream->can_send(window)) {
+        if (std::optional<codec::frame> frame = link.stream->next(window)) {
+            out.send(id, std::move(*frame));
+        }
+    }
+    return link.stream->can_send(window);
+}
+
+void client_server::schedule(link_id id, client_link& link) {
+    if (!link.is_ready) {
+        ready_.push_back(id);
+        link.is_ready = true;
+    }
+}
+
+void client_server::schedule_due(net::monotonic_time now) {
+    const bool is_heartbeat = heartbeat_due_ <= now;
+    if (is_heartbeat || could_serve_ != host_.can_serve_clients() ||
+        (changes_seen_ != objects_.changes() && changes_due_ <= now)) {
+        could_serve_ = host_.can_serve_clients();
+        changes_seen_ = objects_.changes();
+        changes_due_ = net::later(now, pause_for_clients(links_.size()));
+        heartbeat_due_ = is_heartbeat ? net::later(now, client_heartbeat) : heartbeat_due_;
+        for (auto& [id, link] : links_) {
+            if (link.stream) {
+                link.stream->request(changes_seen_);
+            }
+            if (link.stream && is_heartbeat) {
+                link.stream->request_frame();
+            }
+            schedule(id, link);
+        }
+    }
+    if (timeout_due_ <= now || progress_seen_ != host_.level_progress()) {
+        timeout_due_ = net::no_deadline;
+        progress_seen_ = host_.level_progress();
+        for (const link_id id : writers_) {
+            schedule(id, links_.at(id));
+        }
+    }
+}
+
+void client_server::tick(net::monotonic_time now, protocol_output& out) {
+    if (links_.empty()) {
+        return;
+    }
+    schedule_due(now);
+    // A link that has more to send has used up the work for a whole frame. Most others need very little.
+    constexpr std::size_t full_frame = 8;
+    for (std::size_t work = 0; work < client_frames_a_turn * full_frame && !ready_.empty(); ++work) {
+        const link_id id = ready_.front();
+        ready_.pop_front();
+        const auto found = links_.find(id);
+        if (found == links_.end()) {
+            continue;
+        }
+        client_link& link = found->second;
+        link.is_ready = false;
+        try {
+            if (send_objects(id, link, out)) {
+                schedule(id, link);
+                work += full_frame;
+            }
+            send_results(now, id, link, out);
+        } catch (const std::exception& e) {
+            out.fail(id, e.what());
+            link_down(now, id);
+        }
+    }
+}
+
+net::monotonic_time client_server::next_tick() const noexcept {
+    if (links_.empty()) {
+        return net::no_deadline;
+    }
+    if (!ready_.empty()) {
+        return {};
+    }
+    return std::min({heartbeat_due_, timeout_due_,
+                     changes_seen_ != objects_.changes() ? changes_due_ : net::no_deadline});
+}
+
+} // namespace phoenix::replication

@@ -1,0 +1,171 @@
+#include <phoenix/replication/client/copy_stream.hpp>
+
+#include <phoenix/replication/core/identity.hpp>
+
+#include <utility>
+
+namespace phoenix::replication {
+
+namespace {
+
+/// Limits on the work for one frame.
+constexpr std::size_t copy_steps_max = 512;
+constexpr std::size_t copy_frame_bytes = 64UL * 1024;
+
+[[nodiscard]] codec::limits limits_of_client(const codec::member& abilities) noexcept {
+    codec::limits bounds;
+    const auto adopt = [](auto& limit, auto announced) {
+        limit = announced != 0 ? announced : limit;
+    };
+    adopt(bounds.frame_bytes_max, abilities.frame_bytes_max);
+    adopt(bounds.entries_max, abilities.entries_max);
+    adopt(bounds.key_bytes_max, abilities.key_bytes_max);
+    adopt(bounds.object_bytes_max, abilities.object_bytes_max);
+    return bounds;
+}
+
+} // namespace
+
+copy_stream::copy_stream(std::shared_ptr<copy_source> source, const codec::member& abilities,
+                         bool whole_states)
+    : source_(std::move(source)), types_(abilities.types), bounds_(limits_of_client(abilities)),
+      whole_states_(whole_states), next_erasure_(source_->erasures_end()) {}
+
+std::uint64_t copy_stream::version_of(const object_type& type) const noexcept {
+    for (const std::uint64_t id : {type.id(), type.previous_id()}) {
+        if (std::ranges::binary_search(types_, id)) {
+            return id;
+        }
+    }
+    return 0;
+}
+
+void copy_stream::step() {
+    // Erasures go first, since an object with the same key may have been created since.
+    if (const copy_source::erasure* const erased = source_->next_erasure(next_erasure_, covered_)) {
+        if (const std::uint64_t version = version_of(*erased->type);
+            version != 0 && erased->changed > covered_) {
+            entry_ = unsent_entry{codec::copy_action::erase, version, erased->key};
+        }
+        return;
+    }
+    if (!pass_) {
+        pass_ =
+            pass{source_->objects().changes(), source_->objects().places(), source_->changed_since(covered_)};
+    }
+    const std::size_t place = next_place(*pass_);
+    if (place == no_place) {
+        covered_ = pass_->changes;
+        pass_.reset();
+        is_frame_due_ = is_frame_due_ || !is_complete_;
+        is_complete_ = true;
+    } else if (const stored_object* const object = source_->objects().table().find_at(place)) {
+        visit(*object);
+    }
+}
+
+std::size_t copy_stream::next_place(pass& current) const noexcept {
+    if (current.places) {
+        return current.position < current.places->size() ? (*current.places)[current.position++] : no_place;
+    }
+    const std::size_t place = source_->objects().table().find_changed(current.position, covered_);
+    current.position = place + 1;
+    // Later objects are left to the next pass, so that this one ends even if the store keeps growing.
+    return place < current.end ? place : no_place;
+}
+
+void copy_stream::visit(const stored_object& object) {
+    using enum codec::copy_action;
+    const std::uint64_t version = version_of(object.type());
+    if (version == 0) {
+        return;
+    }
+    std::string key(object.key());
+    if (crdt::byte_writer content; object.is_removed() && !object.write_content(content)) {
+        if (is_complete_) {
+            entry_ = unsent_entry{erase, version, std::move(key)};
+        }
+    } else if (auto delta = whole_states_ ? nullptr : source_->delta_since(object, covered_, version)) {
+        entry_ = unsent_entry{join, version, std::move(key), std::move(delta)};
+    } else {
+        entry_ = unsent_entry{replace, version, std::move(key), source_->state_of(object, version)};
+    }
+}
+
+void copy_stream::check_limits(const unsent_entry& entry) const {
+    constexpr std::size_t overhead = codec::client_objects::fixed_bytes + codec::copy_entry::fixed_bytes + 1;
+    const auto expect = [&](const std::string& part, std::uint64_t limit, std::uint64_t size) {
+        if (size > limit) {
+            throw_error(errc::limit_exceeded, "sending " + quote_key(entry.key) +
+                                                  " to a client: expected a " + part + " of at most " +
+                                                  std::to_string(limit) + " bytes, found " +
+                                                  std::to_string(size) + ": raise the client's limits");
+        }
+    };
+    expect("key", std::min<std::size_t>(bounds_.key_bytes_max, bounds_.frame_bytes_max - overhead),
+           entry.key.size());
+    expect("state", bounds_.object_bytes_max, entry.state != nullptr ? entry.state->size() : 0);
+}
+
+void copy_stream::append(unsent_entry& entry, std::size_t state_bytes_max, codec::client_objects& message) {
+    message.entries.push_back({entry.action, entry.type, entry.key});
+    std::vector<std::byte>& state = message.entries.back().state;
+    const std::size_t total = entry.state != nullptr ? entry.state->size() : 0;
+    while (entry.offset < total && state.size() < state_bytes_max) {
+        const std::span<const std::byte> piece =
+            entry.state->piece(entry.offset, state_bytes_max - state.size());
+        state.insert(state.end(), piece.begin(), piece.end());
+        entry.offset += piece.size();
+    }
+    message.remaining = total - entry.offset;
+}
+
+std::optional<codec::frame> copy_stream::next(std::size_t window) {
+    const std::size_t target =
+        std::min({window / 2, copy_frame_bytes, std::size_t{bounds_.frame_bytes_max} / 2});
+    const std::size_t steps_max = std::min<std::size_t>(copy_steps_max, bounds_.entries_max);
+    codec::client_objects message;
+    std::size_t bytes = codec::client_objects::fixed_bytes;
+    for (std::size_t steps = 0; steps < steps_max && bytes < target && has_work(); ++steps) {
+        if (!entry_) {
+            step();
+        }
+        if (!entry_) {
+            continue;
+        }
+        check_limits(*entry_);
+        bytes += codec::copy_entry::fixed_bytes + entry_->key.size();
+        if (bytes >= bounds_.frame_bytes_max) {
+            break;
+        }
+        append(*entry_, std::min(target, bounds_.frame_bytes_max - bytes), message);
+        if (message.remaining != 0) {
+            break;
+        }
+        bytes += message.entries.back().state.size();
+        entry_.reset();
+    }
+    if (!std::exchange(is_frame_due_, false) && message.entries.empty()) {
+        return std::nullopt;
+    }
+    message.time_us = source_->objects().wall_time();
+    message.is_complete = is_complete_;
+    codec::frame frame = codec::encode(message, bounds_);
+    unacknowledged_bytes_ += unacknowledged_.emplace_back(frame.bytes().size());
+    return frame;
+}
+
+void copy_stream::acknowledge(std::uint64_t frames) {
+    const std::uint64_t sent = acknowledged_ + unacknowledged_.size();
+    if (frames < acknowledged_ || frames > sent) {
+        throw_error(errc::protocol_violation,
+                    "expected an acknowledgement of " + std::to_string(acknowledged_) + " to " +
+                        std::to_string(sent) + " frames, found " + std::to_string(frames));
+    }
+    for (; acknowledged_ < frames; ++acknowledged_) {
+        unacknowledged_bytes_ -= unacknowledged_.front();
+        unacknowledged_.pop_front();
+    }
+}
+
+} // namespace phoenix::replication

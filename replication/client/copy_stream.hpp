@@ -1,0 +1,108 @@
+// Sends the objects of a store to one client: first all of them, then those that have changed.
+//
+//   copy_stream stream(source, abilities, false);
+//   stream.request(objects.changes());
+//   while (stream.can_send(window)) {
+//       if (auto frame = stream.next(window)) { send(*frame); }
+//   }
+//
+// The stream queues no changes. It makes passes over the objects that have changed since its previous pass, and encodes
+// each one when the window has room. So a slow client gets fewer states, and needs no more memory. Not thread-safe.
+#pragma once
+
+#include <phoenix/codec/client_messages.hpp>
+#include <phoenix/codec/member_messages.hpp>
+#include <phoenix/replication/client/copy_source.hpp>
+
+#include <algorithm>
+#include <cstddef>
+#include <cstdint>
+#include <deque>
+#include <memory>
+#include <optional>
+#include <string>
+#include <vector>
+
+namespace phoenix::replication {
+
+class copy_stream {
+public:
+    /// `abilities` has the client's types and limits.
+    copy_stream(std::shared_ptr<copy_source> source, const codec::member& abilities, bool whole_states);
+
+    /// Asks for the changes up to this number (object_store::changes) to be sent.
+    void request(std::uint64_t changes) noexcept { wanted_ = std::max(wanted_, changes); }
+
+    /// Asks for a frame even if nothing has changed, so that the client learns the cluster time.
+    void request_frame() noexcept { is_frame_due_ = true; }
+
+    /// True if the frames so far contain all changes up to this number.
+    [[nodiscard]] bool covers(std::uint64_t changes) const noexcept {
+        return is_complete_ && covered_ >= changes;
+    }
+
+    /// True if there is work, and fewer than `window` bytes are unacknowledged.
+    [[nodiscard]] bool can_send(std::size_t window) const noexcept {
+        return (is_frame_due_ || has_work()) && unacknowledged_bytes_ < window;
+    }
+
+    /// Does a bounded amount of work, and returns the resulting frame, if any. Throws errc::limit_exceeded if the
+    /// client's copy cannot be kept complete.
+    [[nodiscard]] std::optional<codec::frame> next(std::size_t window);
+
+    /// Throws errc::protocol_violation if the number is impossible.
+    void acknowledge(std::uint64_t frames);
+
+private:
+    struct pass {
+        /// The number of the last change before the pass.
+        std::uint64_t changes;
+        /// The number of places at that time.
+        std::size_t end;
+        /// The places to visit; nothing if the store is searched.
+        std::optional<std::vector<std::uint32_t>> places;
+        /// The next index in `places`, or the next place of the search.
+        std::size_t position = 0;
+    };
+
+    struct unsent_entry {
+        codec::copy_action action;
+        std::uint64_t type;
+        std::string key;
+        /// Null for an erasure.
+        copy_source::encoding state = {};
+        std::size_t offset = 0;
+    };
+
+    [[nodiscard]] bool has_work() const noexcept { return entry_ || pass_ || !covers(wanted_); }
+
+    /// Returns the id of the latest version that the client reads; 0 if there is none.
+    [[nodiscard]] std::uint64_t version_of(const object_type& type) const noexcept;
+    /// Visits one erasure or object, which may set `entry_`.
+    void step();
+    /// Returns no_place at the end of the pass.
+    [[nodiscard]] std::size_t next_place(pass& current) const noexcept;
+    void visit(const stored_object& object);
+    /// Moves `entry`, or a part with at most `state_bytes_max` bytes, into the message.
+    static void append(unsent_entry& entry, std::size_t state_bytes_max, codec::client_objects& message);
+    void check_limits(const unsent_entry& entry) const;
+
+    std::shared_ptr<copy_source> source_;
+    std::vector<std::uint64_t> types_;
+    codec::limits bounds_;
+    bool whole_states_;
+    /// True once the first pass has ended.
+    bool is_complete_ = false;
+    bool is_frame_due_ = true;
+    std::uint64_t covered_ = 0;
+    std::uint64_t wanted_ = 0;
+    std::uint64_t next_erasure_;
+    std::optional<pass> pass_;
+    std::optional<unsent_entry> entry_;
+    /// The sizes of the frames after the first `acknowledged_` ones, and their sum.
+    std::deque<std::size_t> unacknowledged_;
+    std::size_t unacknowledged_bytes_ = 0;
+    std::uint64_t acknowledged_ = 0;
+};
+
+} // namespace phoenix::replication

@@ -1,0 +1,347 @@
+#include <phoenix/replication/detail/client_impl.hpp>
+
+#include <phoenix/net/connect.hpp>
+#include <phoenix/net/deadline.hpp>
+#include <phoenix/net/error.hpp>
+#include <phoenix/net/event_timer.hpp>
+#include <phoenix/net/sleep.hpp>
+#include <phoenix/net/turn_budget.hpp>
+#include <phoenix/net/with_scope.hpp>
+#include <phoenix/replication/core/scope_exit.hpp>
+#include <phoenix/replication/detail/node_impl.hpp>
+#include <phoenix/replication/session/backoff.hpp>
+#include <phoenix/replication/session/socket_transport.hpp>
+
+#include <algorithm>
+#include <chrono>
+#include <span>
+#include <utility>
+
+namespace phoenix::replication::detail {
+
+namespace {
+
+constexpr std::string_view client_component = "replication.client";
+
+void set_client_level(codec::client_write& message, level wanted, net::nanoseconds timeout) {
+    static_assert(static_cast<int>(level::kind::all) == static_cast<int>(codec::client_level::all));
+    message.level = static_cast<codec::client_level>(wanted.which());
+    message.level_nodes = static_cast<std::uint32_t>(std::min<std::size_t>(wanted.node_count(), UINT32_MAX));
+    message.is_durable = wanted.is_durable();
+    message.timeout_ms = static_cast<std::uint32_t>(
+        std::clamp<std::int64_t>(timeout / std::chrono::milliseconds(1), 1, UINT32_MAX));
+}
+
+[[nodiscard]] client_write_result rejected_write(errc code, std::string reason) {
+    return {client_write_outcome::rejected, code, std::move(reason)};
+}
+
+[[nodiscard]] client_write_result unanswered_write(bool is_linked) {
+    if (is_linked) {
+        return {client_write_outcome::unknown, net::errc::timed_out, "the member has not answered in time"};
+    }
+    return {client_write_outcome::unknown, errc::closed, "the link has ended before the member's answer"};
+}
+
+[[nodiscard]] client_write_result answered_write(const codec::client_result& answer) {
+    switch (answer.outcome) {
+    case codec::client_outcome::unconfirmed:
+        return {client_write_outcome::unconfirmed, net::errc::timed_out, answer.reason};
+    case codec::client_outcome::invalid:
+        return rejected_write(errc::invalid_request, answer.reason);
+    case codec::client_outcome::unavailable:
+        return rejected_write(errc::unavailable, answer.reason);
+    case codec::client_outcome::applied:
+        break;
+    }
+    return {};
+}
+
+} // namespace
+
+handshake_options handshake_of(const client_options& options, const type_registry& types) {
+    node_options as_node{.cluster = options.cluster,
+                         .secret = options.secret,
+                         .software = "phoenix client",
+                         .session = options.session,
+                         .security = options.security};
+    as_node.delta.frames = options.frames;
+    as_node.delta.window_bytes = options.frames.frame_bytes_max;
+    return handshake_of(as_node, types, {codec::client_node, 1});
+}
+
+client_impl::client_impl(net::loop& owner, type_registry types, client_options options)
+    : loop_(owner), types_(std::move(types)), options_(std::move(options)),
+      identity_(handshake_of(options_, types_)), credentials_(credentials_of(identity_)),
+      greeter_(owner, identity_, options_.session, *this, counters_, credentials_.get()),
+      copy_(types_, options_.frames, [this](const std::exception_ptr& failure) {
+          loop_.log(net::log_level::error, client_component, "callback_failed",
+                    "a subscriber's callback failed: " + net::message_of(failure));
+      }) {
+    // The incarnation stays the same, so that a new link replaces one whose end the member has not noticed.
+    owner.random_bytes(std::as_writable_bytes(std::span(&identity_.self.incarnation, 1)));
+    identity_.self.incarnation |= 1U;
+}
+
+client_impl::~client_impl() {
+    PHOENIX_ASSERT(phase_ != phase::running, "a client is destroyed after its run() has ended");
+}
+
+// --- Links.
+
+net::task<> client_impl::run() {
+    PHOENIX_ASSERT(phase_ == phase::created, "a client runs once");
+    phase_ = phase::running;
+    const scope_exit at_end([this] {
+        phase_ = phase::ended;
+        progress_.notify();
+    });
+    backoff pauses(loop_, options_.session.first_pause, options_.session.longest_pause);
+    for (std::uint64_t index = loop_.random();; ++index) {
+        const std::uint64_t copies = status_.copies;
+        const std::string& name = options_.members[index % options_.members.size()];
+        co_await try_name(name);
+        if (status_.copies != copies) {
+            pauses.reset();
+        }
+        const net::nanoseconds pause = pauses.next();
+        co_await net::sleep_for(pause);
+    }
+}
+
+net::task<> client_impl::try_name(std::string name) {
+    std::vector<net::endpoint> addresses;
+    try {
+        addresses = co_await net::resolve_address(name);
+    } catch (...) {
+        record_failure(name, std::current_exception());
+    }
+    const std::uint64_t first = loop_.random() / 2;
+    for (std::size_t index = 0; index < addresses.size(); ++index) {
+        const net::endpoint address = addresses[(first + index) % addresses.size()];
+        try {
+            co_await run_link(address);
+        } catch (...) {
+            record_failure(address.to_string(), std::current_exception());
+        }
+    }
+}
+
+void client_impl::record_failure(const std::string& address, const std::exception_ptr& failure) {
+    if (net::loop::is_cancellation(failure)) {
+        std::rethrow_exception(failure);
+    }
+    const std::string reason = net::message_of(failure);
+    status_.last_failure = address + ": " + reason;
+    loop_.log(net::log_level::warning, client_component, "member_unavailable",
+              "no link to the member at " + status_.last_failure, {{"address", address}, {"reason", reason}});
+}
+
+net::task<> client_impl::run_link(net::endpoint address) {
+    std::unique_ptr<transport> connection = co_await net::with_deadline(
+        connect_socket(address, options_.session.stream), options_.session.connect_deadline);
+    frame_stream stream(std::move(connection), options_.frames);
+    const greeter::admission anyone;
+    const greeting met = co_await greeter_.greet(stream, handshake::side::dialer, 0, anyone);
+    if (!met.welcomed) {
+        std::rethrow_exception(met.failure);
+    }
+    session link(loop_, session_id{}, std::move(stream), *met.welcomed, handshake::side::dialer,
+                 address.to_string(), options_.session);
+    copy_.begin();
+    link_ = &link;
+    const scope_exit at_end([this] { end_link(); });
+    frames_ = lowered(options_.frames, link.peer().abilities);
+    received_frames_ = 0;
+    link.set_bulk_window(codec::client_write::in_flight_max * frames_.frame_bytes_max);
+    link.send(codec::encode(codec::client_subscribe{options_.whole_states}));
+    co_await net::with_scope(&client_impl::serve, this);
+}
+
+net::task<> client_impl::serve(net::scope& children, client_impl* self) {
+    children.spawn(self->expect_objects());
+    children.spawn(self->repair_at_intervals());
+    co_await self->link_->run(*self);
+}
+
+net::task<> client_impl::expect_objects() {
+    co_await net::sleep_for(options_.session.handshake_deadline);
+    if (received_frames_ == 0) {
+        link_->end(session_closed(close_reason::too_slow, "the member sends no objects: it may be loading"));
+    }
+}
+
+void client_impl::end_link() noexcept {
+    link_ = nullptr;
+    for (const auto& [number, sent] : writes_) {
+        sent->ended.set();
+    }
+    writes_.clear();
+}
+
+void client_impl::replace_credentials(const net::tls_credentials& credentials) {
+    if (credentials_ == nullptr) {
+        throw_error(errc::invalid_options, "replacing credentials: expected a client with TLS");
+    }
+    credentials_->replace(credentials);
+}
+
+void client_impl::received(session& /*from*/, const codec::received_frame& frame) {
+    const codec::frame_kind kind = frame.kind();
+    const bool is_answer = kind == codec::state_digest::kind || kind == codec::merkle_reply::kind ||
+                           kind == codec::object_copies::kind;
+    if (kind == codec::client_objects::kind) {
+        receive_objects(codec::decode<codec::client_objects>(frame, options_.frames));
+    } else if (kind == codec::client_result::kind) {
+        receive_result(codec::decode<codec::client_result>(frame, options_.frames));
+    } else if (is_answer && repair_ != nullptr) {
+        repair_->receive(frame);
+        answered_.set();
+    } else if (is_answer || !codec::is_optional(kind)) {
+        throw_error(errc::protocol_violation, "expected objects or an answer from the member, found " +
+                                                  std::string(codec::to_text(kind)));
+    }
+}
+
+// --- The copy.
+
+void client_impl::receive_objects(codec::client_objects message) {
+    // A delayed frame must not set the time back, or expired objects would reappear. A larger step is a correction.
+    const auto delay_max =
+        static_cast<std::uint64_t>(options_.session.silence_max / std::chrono::microseconds(1));
+    const std::uint64_t now = cluster_time();
+    time_floor_us_ = now <= message.time_us + delay_max ? now : 0;
+    time_us_ = message.time_us;
+    time_received_ = loop_.now();
+    if (repair_ != nullptr) {
+        for (const codec::copy_entry& entry : message.entries) {
+            repair_->skip(entry);
+        }
+    }
+    const bool was_complete = copy_.is_complete();
+    copy_.apply(std::move(message));
+    link_->send(codec::encode(codec::client_ack{++received_frames_}));
+    if (!was_complete && copy_.is_complete()) {
+        ++status_.copies;
+        progress_.notify();
+    }
+}
+
+std::uint64_t client_impl::cluster_time() const noexcept {
+    const auto elapsed =
+        static_cast<std::uint64_t>((loop_.now() - time_received_) / std::chrono::microseconds(1));
+    return time_us_ != 0 ? std::max(time_us_ + elapsed, time_floor_us_) : 0;
+}
+
+net::task<> client_impl::caught_up() {
+    while (!is_current()) {
+        if (phase_ == phase::ended) {
+            throw_error(errc::stopping, "the client has stopped, so its copy is not current");
+        }
+        [[maybe_unused]] const bool is_notified = co_await progress_.wait_until(net::no_deadline);
+    }
+}
+
+net::task<> client_impl::repair_at_intervals() {
+    co_await caught_up();
+    net::event_timer timer(loop_, repair_due_);
+    for (;;) {
+        if (const net::nanoseconds interval = options_.repair_interval; interval.count() > 0) {
+            // Clients that have connected together must not compare together.
+            const net::nanoseconds jitter(loop_.random() % static_cast<std::uint64_t>(interval.count()));
+            timer.set(net::later(net::later(loop_.now(), interval / 2), jitter));
+        }
+        co_await repair_due_.wait();
+        repair_due_.reset();
+        co_await compare();
+    }
+}
+
+net::task<> client_impl::compare() {
+    copy_repair repair(copy_, repair_key_of(options_.cluster, options_.secret), options_.repair,
+                       link_->peer().abilities.types, frames_);
+    repair_ = &repair;
+    const scope_exit at_end([this] { status_.repaired += std::exchange(repair_, nullptr)->replaced(); });
+    while (!repair.is_done()) {
+        const std::optional<codec::frame> question = repair.work();
+        if (question) {
+            link_->send(*question);
+            answered_.reset();
+            co_await answered_.wait();
+        } else {
+            co_await net::next_turn();
+        }
+    }
+    if (repair.is_comparable()) {
+        ++status_.comparisons;
+    } else {
+        loop_.log(net::log_level::warning, client_component, "copy_not_compared",
+                  "the copy cannot be compared with the member's objects: expected the same secret, repair "
+                  "method and versions of types");
+    }
+}
+
+client_status client_impl::status() const {
+    client_status now = status_;
+    now.is_current = is_current();
+    now.objects = copy_.objects().size();
+    if (link_ != nullptr) {
+        now.member = link_->peer().replica.node;
+        now.received_bytes = link_->total().received_bytes;
+    }
+    return now;
+}
+
+// --- Writes.
+
+net::task<client_write_result> client_impl::write(codec::client_write message, client_write_options options) {
+    const net::monotonic_time deadline = net::later(loop_.now(), options.timeout);
+    for (bool has_time = true; !is_current() || writes_.size() >= codec::client_write::in_flight_max;) {
+        if (!has_time || phase_ == phase::ended) {
+            co_return rejected_write(errc::unavailable, describe_obstacle());
+        }
+        has_time = co_await progress_.wait_until(deadline);
+    }
+    message.number = ++last_write_;
+    set_client_level(message, options.wanted, deadline - loop_.now());
+    codec::frame frame;
+    try {
+        frame = codec::encode(message, frames_);
+    } catch (const std::system_error& e) {
+        co_return rejected_write(errc::invalid_request, e.what());
+    }
+    const auto sent = std::make_shared<sent_write>();
+    writes_.emplace(message.number, sent);
+    link_->send(std::move(frame));
+    net::event_timer timeout(loop_, sent->ended);
+    timeout.set(net::later(deadline, options_.session.silence_max));
+    co_await sent->ended.wait();
+    if (sent->result) {
+        co_return answered_write(*sent->result);
+    }
+    co_return unanswered_write(writes_.contains(message.number));
+}
+
+std::string client_impl::describe_obstacle() const {
+    if (phase_ != phase::running) {
+        return "the client is not running";
+    }
+    if (link_ == nullptr) {
+        return "the client has no link to a member. " + status_.last_failure;
+    }
+    return is_current() ? "too many writes await their results" : "the client's copy is not complete yet";
+}
+
+void client_impl::receive_result(codec::client_result result) {
+    const auto found = writes_.find(result.number);
+    if (found == writes_.end()) {
+        throw_error(errc::protocol_violation, "expected the result of an unanswered write, found number " +
+                                                  std::to_string(result.number));
+    }
+    found->second->result = std::move(result);
+    found->second->ended.set();
+    writes_.erase(found);
+    progress_.notify();
+}
+
+} // namespace phoenix::replication::detail

@@ -1,0 +1,115 @@
+// The implementation of replication::client: dials the members, and connects the link with the copy and the writers.
+#pragma once
+
+#include <phoenix/net/event.hpp>
+#include <phoenix/net/loop.hpp>
+#include <phoenix/net/scope.hpp>
+#include <phoenix/replication/client.hpp>
+#include <phoenix/replication/client/client_copy.hpp>
+#include <phoenix/replication/client/copy_repair.hpp>
+#include <phoenix/replication/detail/quorum.hpp>
+#include <phoenix/replication/session/greeter.hpp>
+#include <phoenix/replication/session/link_credentials.hpp>
+#include <phoenix/replication/session/session.hpp>
+
+#include <cstdint>
+#include <exception>
+#include <map>
+#include <memory>
+#include <optional>
+#include <string>
+
+namespace phoenix::replication::detail {
+
+[[nodiscard]] handshake_options handshake_of(const client_options& options, const type_registry& types);
+
+class client_impl final : private session_receiver, private cluster_view {
+public:
+    client_impl(net::loop& owner, type_registry types, client_options options);
+    client_impl(const client_impl&) = delete;
+    client_impl& operator=(const client_impl&) = delete;
+    ~client_impl() override;
+
+    [[nodiscard]] net::task<> run();
+    [[nodiscard]] net::task<> caught_up();
+    [[nodiscard]] net::task<client_write_result> write(codec::client_write message,
+                                                       client_write_options options);
+
+    [[nodiscard]] client_copy& copy() noexcept { return copy_; }
+
+    void repair_now() noexcept { repair_due_.set(); }
+
+    void replace_credentials(const net::tls_credentials& credentials);
+    [[nodiscard]] std::uint64_t cluster_time() const noexcept;
+    [[nodiscard]] client_status status() const;
+
+private:
+    enum class phase : std::uint8_t { created, running, ended };
+
+    struct sent_write {
+        std::optional<codec::client_result> result;
+        /// Set when the result has arrived, or the link has ended.
+        net::event ended;
+    };
+
+    /// Tries each address of a name once.
+    [[nodiscard]] net::task<> try_name(std::string name);
+    /// Opens and serves a link. Throws the reason for its end.
+    [[nodiscard]] net::task<> run_link(net::endpoint address);
+    [[nodiscard]] static net::task<> serve(net::scope& children, client_impl* self);
+    /// Ends the link if the member does not begin to send objects, so that another one is tried.
+    [[nodiscard]] net::task<> expect_objects();
+    [[nodiscard]] net::task<> repair_at_intervals();
+    [[nodiscard]] net::task<> compare();
+    void end_link() noexcept;
+    /// Rethrows a cancellation.
+    void record_failure(const std::string& address, const std::exception_ptr& failure);
+    void receive_objects(codec::client_objects message);
+    void receive_result(codec::client_result result);
+    /// Returns the reason why a write cannot be sent now.
+    [[nodiscard]] std::string describe_obstacle() const;
+
+    [[nodiscard]] bool is_current() const noexcept {
+        return link_ != nullptr && !link_->is_ending() && copy_.is_complete();
+    }
+
+    // --- session_receiver and cluster_view
+    void received(session& from, const codec::received_frame& frame) override;
+
+    [[nodiscard]] std::uint64_t highest_incarnation(std::uint64_t /*node*/) const override { return 0; }
+
+    [[nodiscard]] std::uint64_t kept_time() const override { return 0; }
+
+    net::loop& loop_;
+    const type_registry types_;
+    const client_options options_;
+    handshake_options identity_;
+    const std::unique_ptr<link_credentials> credentials_;
+    mesh_counters counters_;
+    greeter greeter_;
+    client_copy copy_;
+    phase phase_ = phase::created;
+    /// Has only the counters and the last failure.
+    client_status status_;
+    /// The cluster time at `time_received_`; 0 if none has arrived.
+    std::uint64_t time_us_ = 0;
+    net::monotonic_time time_received_{};
+    /// The time stands still until it has reached this value.
+    std::uint64_t time_floor_us_ = 0;
+    std::uint64_t last_write_ = 0;
+    /// Notified when the copy becomes current, when a write has ended, and when run() ends.
+    change_signal progress_;
+    net::event repair_due_;
+
+    // --- The present link.
+    session* link_ = nullptr;
+    /// The limits that both sides accept.
+    codec::limits frames_;
+    std::uint64_t received_frames_ = 0;
+    /// The writes without a result, by number, even if nobody waits for them any more.
+    std::map<std::uint64_t, std::shared_ptr<sent_write>> writes_;
+    copy_repair* repair_ = nullptr;
+    net::event answered_;
+};
+
+} // namespace phoenix::replication::detail
