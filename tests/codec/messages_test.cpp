@@ -86,6 +86,11 @@ BOOST_AUTO_TEST_CASE(every_message_survives_encoding_and_decoding) {
     expect_same_after_decoding<cache_reply>(from);
     expect_same_after_decoding<cache_revocation>(from);
     expect_same_after_decoding<cache_promise>(from);
+    expect_same_after_decoding<client_subscribe>(from);
+    expect_same_after_decoding<client_objects>(from);
+    expect_same_after_decoding<client_ack>(from);
+    expect_same_after_decoding<client_write>(from);
+    expect_same_after_decoding<client_result>(from);
     expect_same_after_decoding<presence_owners>(from);
     expect_same_after_decoding<presence_neighbours>(from);
     expect_same_after_decoding<presence_fetch>(from);
@@ -293,7 +298,9 @@ BOOST_AUTO_TEST_CASE(kinds_have_the_numbers_of_the_specification) {
     BOOST_TEST(static_cast<int>(frame_kind::cache_promise) == 181);
     BOOST_TEST(static_cast<int>(frame_kind::field_schema) == 182);
     BOOST_TEST(static_cast<int>(frame_kind::conflict_reply) == 186);
-    BOOST_TEST(named == 69);
+    BOOST_TEST(static_cast<int>(frame_kind::client_subscribe) == 187);
+    BOOST_TEST(static_cast<int>(frame_kind::client_result) == 191);
+    BOOST_TEST(named == 74);
 }
 
 BOOST_AUTO_TEST_CASE(a_schema_has_ascending_names_and_a_bounded_size) {

@@ -393,6 +393,46 @@ inline cache_promise some(random_frames& from) {
 }
 
 template <>
+inline client_subscribe some(random_frames& from) {
+    return {from.coin()};
+}
+
+template <>
+inline client_objects some(random_frames& from) {
+    client_objects made{from.number(), from.coin()};
+    for (std::size_t left = from.below(4); left > 0; --left) {
+        made.entries.push_back({static_cast<copy_action>(from.below(3)), from.number(),
+                                from.text(from.below(20)), from.bytes(from.below(40))});
+        made.remaining = from.below(3);
+    }
+    return made;
+}
+
+template <>
+inline client_ack some(random_frames& from) {
+    return {from.number()};
+}
+
+template <>
+inline client_write some(random_frames& from) {
+    return {from.number(),
+            from.number(),
+            from.text(from.below(20)),
+            static_cast<client_action>(from.below(4)),
+            from.bytes(from.below(40)),
+            from.number() / 4,
+            static_cast<client_level>(from.below(5)),
+            static_cast<std::uint32_t>(from.number()),
+            from.coin(),
+            static_cast<std::uint32_t>(from.number())};
+}
+
+template <>
+inline client_result some(random_frames& from) {
+    return {from.number(), static_cast<client_outcome>(from.below(4)), from.text(from.below(40))};
+}
+
+template <>
 inline presence_owners some(random_frames& from) {
     presence_owners made;
     for (std::size_t left = from.below(4); left > 0; --left) {
@@ -664,7 +704,7 @@ inline raft_snapshot_ack some(random_frames& from) {
 }
 
 [[nodiscard]] inline frame some_frame(random_frames& from) {
-    switch (from.below(57)) {
+    switch (from.below(62)) {
     case 0:
         return encode(some<hello>(from));
     case 1:
@@ -777,6 +817,16 @@ inline raft_snapshot_ack some(random_frames& from) {
         return encode(some<cache_promise>(from));
     case 55:
         return encode(some<clock_readings>(from));
+    case 56:
+        return encode(some<client_subscribe>(from));
+    case 57:
+        return encode(some<client_objects>(from));
+    case 58:
+        return encode(some<client_ack>(from));
+    case 59:
+        return encode(some<client_write>(from));
+    case 60:
+        return encode(some<client_result>(from));
     default:
         return some_batch(from, 20);
     }

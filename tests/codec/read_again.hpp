@@ -83,6 +83,16 @@ inline void copy_entries(entries_writer& to, const entries_view& from) {
         return encode(decode<cache_revocation>(payload, reading), writing);
     case frame_kind::cache_promise:
         return encode(decode<cache_promise>(payload, reading), writing);
+    case frame_kind::client_subscribe:
+        return encode(decode<client_subscribe>(payload, reading), writing);
+    case frame_kind::client_objects:
+        return encode(decode<client_objects>(payload, reading), writing);
+    case frame_kind::client_ack:
+        return encode(decode<client_ack>(payload, reading), writing);
+    case frame_kind::client_write:
+        return encode(decode<client_write>(payload, reading), writing);
+    case frame_kind::client_result:
+        return encode(decode<client_result>(payload, reading), writing);
     case frame_kind::presence_owners:
         return encode(decode<presence_owners>(payload, reading), writing);
     case frame_kind::presence_neighbours:

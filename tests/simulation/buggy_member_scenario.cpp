@@ -6,7 +6,10 @@
 #include <phoenix/net/file_system.hpp>
 #include <phoenix/net/sim/world.hpp>
 #include <phoenix/net/sleep.hpp>
+#include <phoenix/net/when_any.hpp>
 #include <phoenix/net/with_scope.hpp>
+#include <phoenix/replication/client.hpp>
+#include <phoenix/replication/client_writes.hpp>
 #include <phoenix/replication/conflict_client.hpp>
 #include <phoenix/replication/core/scope_exit.hpp>
 #include <phoenix/replication/level.hpp>
@@ -123,6 +126,7 @@ private:
     net::task<> run_process(net::sim::node* on, std::uint64_t id) {
         buggy_process process(on->here(), options_of(id), state_options(), ledger_);
         running_[id] = &process;
+        accept_writes(process.node().base());
         const replication::scope_exit at_end([this, id] { running_[id] = nullptr; });
         apply_cuts();
         co_await net::with_scope(&buggy_run::serve, this, id);
@@ -164,6 +168,8 @@ private:
         } else if (ledger_.is_busy) {
             if (id == buggy_ && random_.below(4) == 0) {
                 co_await visit();
+            } else if (id == buggy_ && random_.below(2) == 0) {
+                co_await use_client();
             }
         } else if (!node.base().is_loading()) {
             if (id == 1 && is_agreed_ && node.members()->status().number == 0) {
@@ -201,6 +207,37 @@ private:
                                                             : inner_address_of(buggy_ % nodes + 1);
         co_await client.connect(address);
         co_await client.list();
+    }
+
+    using client_set = crdt::or_set<std::string>;
+
+    /// An altered write must not reach the objects whose content is checked.
+    static void accept_writes(replication::node& node) {
+        node.set_client_handler(node.objects().types().at<client_set>(), [&node](codec::client_write write) {
+            write.key = "client";
+            replication::apply_client_write<client_set>(node, write);
+        });
+    }
+
+    /// Like visit(), with a client that loads a copy, writes and compares.
+    net::task<> use_client() {
+        const std::string address =
+            random_.below(2) == 0 ? address_of(buggy_) : inner_address_of(buggy_ % nodes + 1).to_string();
+        replication::client_options options{.cluster = "bugs", .secret = secret, .members = {address}};
+        options.security.frames = replication::frame_authentication::off;
+        replication::client client(machine(buggy_).here(), running_[buggy_]->node().base().objects().types(),
+                                   options);
+        client.repair_now();
+        co_await net::when_any(client.run(), keep_writing(&client), net::sleep_for(200ms));
+    }
+
+    static net::task<> keep_writing(replication::client* client) {
+        const auto set = client->open<client_set>("client");
+        const client_set::operation add = client_set::operations::add{"tea"};
+        for (;;) {
+            [[maybe_unused]] const replication::client_write_result result = co_await set.apply(add);
+            co_await net::sleep_for(80ms);
+        }
     }
 
     // --- Events.

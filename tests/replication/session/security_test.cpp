@@ -13,6 +13,7 @@
 #include <phoenix/replication/visitor.hpp>
 
 #include "../../net/test_authority.hpp"
+#include "../node/sim_client.hpp"
 #include "../node/sim_lab.hpp"
 #include "memory_transport.hpp"
 #include "simulated.hpp"
@@ -475,9 +476,9 @@ BOOST_AUTO_TEST_CASE(a_dialer_checks_the_certificate_of_its_acceptor_and_a_visit
     BOOST_TEST(dialer.answers.empty(), "the dialer sends no proof");
 
     dialer.channel = {{"phoenix://lab/node/2"}};
-    dialer.how.self.node = codec::visitor_node;
+    dialer.how.self.node = codec::client_node;
     BOOST_TEST((meet(dialer, acceptor) == close_reason::wrong_certificate));
-    dialer.how.is_visitor = true;
+    dialer.how.self.node = codec::visitor_node;
     BOOST_TEST(!meet(dialer, acceptor));
 
     // A node would take the visitor for the peer at the address that it has dialled.
@@ -606,6 +607,20 @@ BOOST_AUTO_TEST_CASE(a_node_whose_peers_lead_back_to_it_is_a_majority_only_if_th
     BOOST_TEST(!is_majority({"10.0.0.1:7000", "10.0.0.2:7000"}));
     BOOST_TEST(!is_majority({"a.internal:7000", "b.internal:7000"}));
     BOOST_TEST(is_majority({"10.0.0.2:7000"}, {1}));
+}
+
+BOOST_AUTO_TEST_CASE(a_client_links_with_a_certificate_that_is_useless_for_a_node) {
+    tls_lab here;
+    const sim_peer& one = here.add(here.certified(1));
+    const net::tls_credentials credentials = here.root.credentials_for({"URI:phoenix://lab/client"});
+    sim_client guest(here.all, {},
+                     {.cluster = "lab",
+                      .members = {"10.0.0.1:7000"},
+                      .security = {.tls = tls_mode::required, .credentials = credentials}});
+    guest.catch_up();
+    BOOST_TEST(one->status().clients.linked == 1U);
+    BOOST_TEST(contains(here.run_beside([&](net::sim::node&) { return claim(credentials, "lab", 2); }),
+                        "another identity"));
 }
 
 BOOST_AUTO_TEST_CASE(a_node_serves_a_limited_number_of_visitors) {

@@ -14,6 +14,8 @@ namespace phoenix::replication::testing {
 
 class tally {
 public:
+    using operation = crdt::grow_counter::operation;
+
     tally() = default;
 
     explicit tally(crdt::grow_counter value) : value_(std::move(value)) {}
@@ -28,6 +30,10 @@ public:
         tally delta(value_.increment(self, amount));
         delta.largest_ = largest_ = std::max(largest_, amount);
         return delta;
+    }
+
+    tally apply(const crdt::replica_id& self, const operation& increment) {
+        return add(self, static_cast<std::uint64_t>(std::get<0>(increment).amount));
     }
 
     void join(const tally& other) {

@@ -1,0 +1,515 @@
+// Clients keep a copy of the objects and write through a member, and the cluster never waits for them.
+#include <phoenix/crdt/expiring.hpp>
+#include <phoenix/crdt/folding_counter.hpp>
+#include <phoenix/crdt/or_map.hpp>
+#include <phoenix/crdt/register.hpp>
+#include <phoenix/replication/client/client_copy.hpp>
+#include <phoenix/replication/client/copy_stream.hpp>
+#include <phoenix/replication/client_writes.hpp>
+#include <phoenix/replication/visitor.hpp>
+
+#include "../store/tally.hpp"
+#include "member_lab.hpp"
+#include "sim_client.hpp"
+#include "sim_lab.hpp"
+
+#include <boost/test/unit_test.hpp>
+
+#include <chrono>
+#include <deque>
+#include <functional>
+#include <random>
+#include <set>
+#include <string>
+
+namespace phoenix::replication::testing {
+
+BOOST_AUTO_TEST_SUITE(client_test)
+
+namespace {
+
+using namespace std::chrono_literals;
+using words = crdt::or_set<std::string>;
+using visits = crdt::expiring<crdt::folding_counter>;
+using prices = crdt::or_map<std::string, crdt::causal_register_store<std::string>>;
+using add_word = words::operations::add;
+using increment = crdt::counter_operations::increment;
+using outcome = client_write_outcome;
+
+void add_client_types(type_registry& types) {
+    types.add<words>("set");
+    types.add<visits>("visits");
+    types.add<prices>("prices", 1, durability::disk);
+}
+
+[[nodiscard]] type_registry client_types() {
+    type_registry types;
+    add_client_types(types);
+    return types;
+}
+
+/// Three members, which also have a type that the clients lack.
+struct client_lab : sim_lab {
+    explicit client_lab(const std::function<void(node_options&)>& adjust = {}) {
+        for (std::uint64_t id = 1; id <= 3; ++id) {
+            node_options chosen = options(id, addresses);
+            if (adjust) {
+                adjust(chosen);
+            }
+            members.push_back(&add(chosen));
+            members.back()->has_usual_types = false;
+            members.back()->add_types = [](type_registry& types) {
+                add_client_types(types);
+                types.add<tally, crdt::grow_counter>("tally", 2);
+            };
+        }
+        all.run_for(2s);
+        for (const sim_peer* const each : members) {
+            accept_client_writes<words>(**each);
+            accept_client_writes<visits>(**each);
+            accept_client_writes<prices>(**each);
+        }
+    }
+
+    [[nodiscard]] node& member(std::size_t id) const { return **members[id - 1]; }
+
+    [[nodiscard]] net::sim::node& machine(std::size_t id) const { return members[id - 1]->machine(); }
+
+    void put(std::size_t id, const std::string& key, const std::string& word = "tea") const {
+        member(id).open<words>(key).edit([&](auto set) { set.add(word); });
+    }
+
+    void fill(const std::string& key, int count) const {
+        for (int index = 0; index < count; ++index) {
+            put(1, key, "word " + std::to_string(index));
+        }
+    }
+
+    const std::vector<std::string> addresses{"10.0.0.1:7000", "10.0.0.2:7000", "10.0.0.3:7000"};
+    std::vector<sim_peer*> members;
+};
+
+[[nodiscard]] bool is_rejected(const client_write_result& result, errc code, std::string_view reason) {
+    BOOST_TEST_INFO(result.reason);
+    return result.outcome == outcome::rejected && result.error == code &&
+           result.reason.find(reason) != std::string::npos;
+}
+
+/// A store and a client's copy of it, without a network.
+struct stream_lab {
+    explicit stream_lab(std::size_t history_bytes, bool whole_states = false)
+        : stream(std::make_shared<copy_source>(objects, history_bytes),
+                 {.frame_bytes_max = 1024, .types = types.ids()}, whole_states) {}
+
+    /// Delivers at most this many frames.
+    void deliver(std::size_t count = 100'000) {
+        for (stream.request(objects.changes()); count > 0 && stream.can_send(window); --count) {
+            if (const auto frame = stream.next(window)) {
+                auto message = codec::decode<codec::client_objects>(frame->payload(), {});
+                deltas +=
+                    std::ranges::count(message.entries, codec::copy_action::join, &codec::copy_entry::action);
+                copy.apply(std::move(message));
+                stream.acknowledge(++frames);
+            }
+        }
+    }
+
+    void close_batch() {
+        for (stored_object* const each : objects.sorted_pending()) {
+            objects.settle(*each);
+        }
+        objects.sweep_pending();
+    }
+
+    void put(const std::string& key, const std::string& word) {
+        objects.edit<words>(key, [&](auto set) { set.add(word); });
+    }
+
+    void erase(const std::string& key) {
+        if (const stored_object* const found = objects.find_object(types.at<words>(), key)) {
+            objects.remove(found->place());
+            close_batch();
+            BOOST_REQUIRE(objects.forget(found->place()));
+        }
+    }
+
+    static constexpr std::size_t window = 4096;
+    const type_registry types = client_types();
+    object_store objects{types, {1, 1}};
+    copy_stream stream;
+    client_copy copy{types, {}, {}};
+    std::uint64_t frames = 0;
+    std::ptrdiff_t deltas = 0;
+};
+
+net::task<> write_as_visitor(net::loop* loop) {
+    visitor guest(*loop, {.cluster = "lab", .secret = sim_lab::options(1).secret});
+    const net::endpoint address = net::endpoint::parse("10.0.0.1:7000");
+    co_await guest.connect(address);
+    const codec::frame write = codec::encode(
+        codec::client_write{1, client_types().at<words>().id(), "kept", codec::client_action::remove});
+    [[maybe_unused]] const codec::frame answer = co_await guest.ask(write, codec::frame_kind::client_result);
+}
+
+} // namespace
+
+BOOST_AUTO_TEST_CASE(a_copy_equals_the_store_after_any_schedule) {
+    for (std::uint64_t seed = 0; seed < 12; ++seed) {
+        BOOST_TEST_INFO_SCOPE("seed " << seed);
+        std::mt19937_64 random(seed);
+        stream_lab lab(seed % 2 == 0 ? 8192 : 1'000'000, seed == 0);
+        const std::uint64_t type = lab.types.at<words>().id();
+        for (std::uint64_t step = 1; step <= 600; ++step) {
+            const std::string key = std::to_string(random() % 4);
+            const std::string word = std::string(150, 'x') + std::to_string(random() % 40);
+            if (const std::uint64_t choice = random() % 100; choice < 30) {
+                lab.put(key, word);
+            } else if (choice < 50) {
+                lab.objects.join(type, key, crdt::encode(words().add({2, step}, word)));
+            } else if (choice < 52) {
+                lab.objects.join_state(type, key, crdt::encode(words().add({2, step}, word)));
+            } else if (choice < 62) {
+                lab.objects.edit<words>(key, [&](auto set) { set.remove(word); });
+            } else if (choice < 64) {
+                lab.erase(key);
+            } else if (choice < 75) {
+                lab.close_batch();
+            } else if (choice < 95) {
+                lab.deliver(random() % 4);
+            } else {
+                lab.deliver();
+                for (const char* const each : {"0", "1", "2", "3"}) {
+                    BOOST_REQUIRE(lab.copy.objects().read<words>(each).live() ==
+                                  lab.objects.read<words>(each).live());
+                }
+            }
+        }
+        BOOST_TEST((lab.deltas > 0) == (seed != 0));
+    }
+}
+
+BOOST_AUTO_TEST_CASE(a_copy_does_not_keep_the_tombstones_that_its_member_has_forgotten) {
+    stream_lab lab(1'000'000);
+    lab.put("large", std::string(2000, 'x'));
+    for (std::uint64_t writer = 2; writer < 1000; ++writer) {
+        words theirs;
+        static_cast<void>(theirs.add({writer, 1}, "brief"));
+        static_cast<void>(theirs.remove_all({writer, 1}));
+        lab.close_batch();
+        lab.objects.forget(
+            lab.objects.join(lab.types.at<words>().id(), "large", crdt::encode(theirs)).value());
+        lab.deliver();
+        BOOST_REQUIRE(crdt::encode(lab.copy.objects().read<words>("large")).size() < 4200);
+    }
+    BOOST_TEST(lab.deltas > 980);
+}
+
+BOOST_AUTO_TEST_CASE(a_stalled_stream_fills_only_its_window_and_fails_once_it_has_missed_erasures) {
+    stream_lab lab(1024);
+    for (int index = 0; index < 300; ++index) {
+        lab.put(std::to_string(index), "tea");
+    }
+    std::size_t bytes = 0;
+    for (; lab.stream.can_send(lab.window); ++lab.frames) {
+        bytes += lab.stream.next(lab.window).value().bytes().size();
+    }
+    BOOST_TEST(bytes < lab.window + 1024);
+    for (int index = 0; index < 30; ++index) {
+        lab.erase(std::to_string(index));
+    }
+    BOOST_CHECK_THROW(lab.stream.acknowledge(lab.frames + 1), std::system_error);
+    lab.stream.acknowledge(lab.frames);
+    BOOST_CHECK_THROW(lab.deliver(), std::system_error);
+}
+
+BOOST_AUTO_TEST_CASE(a_client_follows_its_types_and_reads_its_writes) {
+    client_lab lab([](node_options& options) { options.members = {1, 2, 3}; });
+    lab.put(2, "shelf");
+    lab.member(1).open<tally>("other").change([](tally& state, auto& here) { return state.add(here, 1); });
+    lab.all.run_for(100ms);
+    sim_client guest(lab.all, client_types());
+    guest.catch_up();
+    const auto shelf = guest->open<words>("shelf");
+    BOOST_TEST((shelf->contains("tea") && guest->status().objects == 1));
+    std::vector<std::size_t> sizes;
+    const subscription watching = shelf.on_change([&](const words& set) { sizes.push_back(set.size()); });
+
+    // This state needs more than one window.
+    const std::string large(900'000, 'x');
+    lab.put(1, "shelf", large + "y");
+    BOOST_TEST(guest.succeeds(shelf.apply(add_word{large})));
+    BOOST_TEST(shelf->contains(large));
+    BOOST_TEST(guest.succeeds(shelf.remove({.wanted = level::all})));
+    BOOST_TEST(lab.member(3).open<words>("shelf")->size() == 0U);
+    BOOST_TEST((guest->status().objects == 0 && std::ranges::count(sizes, 3U) == 1 && sizes.back() == 0));
+    const client_counts counted = lab.member(1).status().clients;
+    BOOST_TEST((counted.linked == 1 && counted.applied_writes == 2));
+}
+
+BOOST_AUTO_TEST_CASE(small_changes_of_a_large_object_travel_as_deltas) {
+    client_lab lab([](node_options& options) { options.session.compression = link_compression::none; });
+    lab.fill("large", 2000);
+    sim_client guest(lab.all, client_types());
+    guest.catch_up();
+    lab.all.run_for(100ms);
+    const std::uint64_t before = guest->status().received_bytes;
+    for (std::size_t id = 1; id <= 3; ++id) {
+        lab.put(id, "large", std::to_string(id));
+        lab.all.run_for(50ms);
+        BOOST_TEST(guest->open<words>("large")->size() == 2000 + id);
+    }
+    BOOST_TEST(guest->status().received_bytes - before < 1500U);
+    BOOST_TEST(guest.repair() == 0U);
+}
+
+BOOST_AUTO_TEST_CASE(the_clock_of_a_client_decides_nothing) {
+    client_lab lab;
+    sim_client guest(lab.all, client_types());
+    lab.all.jump_clock(guest.machine(), 24h);
+    const auto set_price = [](const crdt::timestamp& time) {
+        return prices::operations::update{"tea",
+                                          crdt::timed_register_operations<std::string>::set{"3", time}};
+    };
+    const std::uint64_t began = lab.member(1).cluster_time();
+    const auto menu = guest->open<prices>("menu");
+    BOOST_TEST(guest.succeeds(menu.apply(set_price({2 * began, 0}))));
+    BOOST_TEST((*menu->find("tea")->siblings().begin()).time.wall_us - began < 1'000'000U);
+
+    const auto brief = guest->open<visits>("brief");
+    const auto lasting = guest->open<visits>("lasting");
+    for (const auto& each : {brief, lasting}) {
+        BOOST_TEST(guest.succeeds(each.apply(increment{5})));
+        BOOST_TEST(guest.succeeds(each.expire_after(1s)));
+    }
+    BOOST_TEST(guest.succeeds(lasting.persist()));
+    BOOST_TEST(brief->value() == 5);
+    lab.all.run_for(1010ms);
+    BOOST_TEST((brief->value() == 0 && lasting->value() == 5));
+    BOOST_TEST(guest.succeeds(brief.apply(increment{1})));
+    BOOST_TEST(brief->value() == 1);
+}
+
+BOOST_AUTO_TEST_CASE(a_rejected_write_changes_nothing_and_names_the_reason) {
+    client_lab lab;
+    type_registry types = client_types();
+    types.add<crdt::pn_counter>("unknown");
+    sim_client guest(lab.all, types);
+    const auto rejects = [&](net::task<client_write_result> write, std::string_view reason) {
+        return is_rejected(guest.finish(std::move(write)), errc::invalid_request, reason);
+    };
+    const auto shelf = guest->open<words>("shelf");
+    BOOST_TEST(rejects(guest->open<visits>("hits").apply(increment{-1}), "-1"));
+    BOOST_TEST(rejects(guest->open<visits>("hits").apply<words>(add_word{"tea"}), "expected"));
+    BOOST_TEST(rejects(guest->open<crdt::pn_counter>("hits").apply(increment{}), "upgrade members"));
+    BOOST_TEST(rejects(shelf.expire_after(1s), "crdt::expiring"));
+    BOOST_TEST(rejects(shelf.apply(add_word{std::string(2'000'000, 'x')}), "at most"));
+    lab.member(1).objects().set_disk_full(true);
+    BOOST_TEST(is_rejected(guest.finish(shelf.apply(add_word{"tea"})), errc::unavailable, "disk"));
+    lab.member(1).set_client_handler(lab.member(1).objects().types().at<words>(), {});
+    BOOST_TEST(rejects(shelf.remove(), "accept_client_writes"));
+    BOOST_TEST(lab.member(1).objects().changes() == 0U);
+    BOOST_TEST((lab.member(1).status().clients.rejected_writes == 6 && guest->status().copies == 1));
+}
+
+BOOST_AUTO_TEST_CASE(a_result_waits_for_the_level_and_for_the_disk_of_a_strict_type) {
+    client_lab lab([](node_options& options) {
+        options.directory = "/";
+        options.durability.journal.segment_bytes = 16'384;
+        options.durability.journal.sync_interval = 1h;
+    });
+    sim_client guest(lab.all, client_types());
+    const auto hits = guest->open<visits>("hits");
+    lab.all.kill(lab.machine(3));
+    BOOST_TEST(guest.succeeds(hits.apply(increment{}, {level::majority.durable(), 500ms})));
+    const client_write_result late = guest.finish(hits.apply(increment{}, {level::others(2), 100ms}));
+    BOOST_TEST((late.outcome == outcome::unconfirmed && late.reason.ends_with("missing 3")), late.reason);
+    BOOST_TEST(hits->value() == 2);
+
+    lab.all.stall_disk(lab.machine(1), 1s);
+    const auto strict = guest.begin(guest->open<prices>("menu").apply(
+        prices::operations::update{"tea", crdt::timed_register_operations<std::string>::set{"3", {}}}));
+    lab.all.run_for(500ms);
+    BOOST_TEST(!strict->has_value());
+    BOOST_TEST((guest.finish(strict).outcome == outcome::ok));
+}
+
+BOOST_AUTO_TEST_CASE(after_a_broken_link_the_copy_is_replaced_and_writes_are_unknown) {
+    client_lab lab;
+    lab.put(1, "kept");
+    lab.put(1, "gone");
+    lab.all.run_for(100ms);
+    sim_client guest(lab.all, client_types(), sim_client::lab_options(lab.addresses));
+    guest.catch_up();
+    std::multiset<std::string> changed;
+    const subscription watching =
+        guest->on_change([&](const change& seen) { changed.emplace(seen.object.key()); });
+    const std::uint64_t first = guest->status().member;
+    lab.all.clog(lab.machine(first), guest.machine());
+    lab.member(1).open<words>("gone").remove();
+
+    const auto hits = guest->open<visits>("hits");
+    BOOST_TEST((guest.finish(hits.apply(increment{})).outcome == outcome::unknown));
+    BOOST_TEST(guest->open<words>("gone")->size() == 1U, "the old copy stays readable");
+    BOOST_TEST(lab.member(first).status().forgetting.forgotten_objects == 1U);
+    guest.catch_up();
+    lab.all.run_for(1s);
+    BOOST_TEST(guest->status().member != first);
+    BOOST_TEST((hits->value() == 1 && guest->open<words>("gone")->size() == 0));
+    BOOST_TEST((changed == std::multiset<std::string>{"gone", "hits"}));
+}
+
+BOOST_AUTO_TEST_CASE(a_loading_member_serves_no_copy) {
+    sim_lab lab;
+    const sim_peer& member = lab.add(sim_lab::options(1, {"10.0.0.9:7000"}));
+    sim_client guest(lab.all, client_types());
+    BOOST_TEST(is_rejected(guest.finish(guest->open<words>("shelf").remove({.timeout = 1s})),
+                           errc::unavailable, "not complete"));
+    guest.catch_up();
+    BOOST_TEST(!member->is_loading());
+    BOOST_TEST(guest->status().last_failure.find("loading") != std::string::npos);
+}
+
+BOOST_AUTO_TEST_CASE(a_repair_changes_only_the_client) {
+    for (const repair_method method : {repair_method::tree_and_sketches, repair_method::tree}) {
+        client_lab lab([&](node_options& options) { options.repair.method = method; });
+        lab.member(1).open<tally>("other").change(
+            [](tally& state, auto& here) { return state.add(here, 1); });
+        lab.fill("large", 500);
+        for (int index = 0; index < 200; ++index) {
+            lab.put(1, std::to_string(index));
+        }
+        client_options options = sim_client::lab_options();
+        options.repair = method;
+        options.repair_interval = 4s;
+        options.frames.frame_bytes_max = 2048;
+        sim_client guest(lab.all, client_types(), options);
+        guest.catch_up();
+        BOOST_TEST(guest.repair() == 0U);
+
+        const std::uint64_t changes = lab.member(1).objects().changes();
+        auto& copy = const_cast<object_store&>(guest->objects());
+        const std::uint64_t type = copy.types().at<words>().id();
+        copy.restore(type, "large", crdt::encode(words()));
+        for (int index = 170; index < 210; ++index) {
+            copy.join(type, std::to_string(index), crdt::encode(words().add({9, 9}, "forged")));
+        }
+        lab.all.run_for(7s);
+        BOOST_TEST(guest->status().repaired == 41U, guest->status().last_failure);
+        BOOST_TEST((guest->open<words>("large")->size() == 500 && guest->open<words>("170")->size() == 1));
+        BOOST_TEST((guest->status().objects == 201 && lab.member(1).objects().changes() == changes));
+    }
+}
+
+BOOST_AUTO_TEST_CASE(a_client_may_have_an_earlier_or_later_version_of_a_type) {
+    client_lab lab;
+    lab.member(1).open<tally>("hits").change([](tally& state, auto& here) { return state.add(here, 7); });
+    type_registry earlier;
+    earlier.add<crdt::grow_counter>("tally");
+    type_registry later;
+    later.add<late_tally, tally>("tally", 3);
+    sim_client behind(lab.all, earlier);
+    const sim_client ahead(lab.all, later);
+    lab.all.run_for(1s);
+    BOOST_TEST(behind->open<crdt::grow_counter>("hits")->value() == 7U);
+    BOOST_TEST(ahead->open<late_tally>("hits")->value() == 7U);
+
+    const auto hits = behind->open<crdt::grow_counter>("hits");
+    accept_client_writes<tally>(lab.member(1));
+    BOOST_TEST(
+        is_rejected(behind.finish(hits.apply(increment{})), errc::invalid_request, "upgrade the client"));
+    accept_client_writes<tally, crdt::grow_counter::operation>(lab.member(1));
+    BOOST_TEST(behind.succeeds(hits.apply(increment{})));
+    BOOST_TEST(hits->value() == 8U);
+}
+
+BOOST_AUTO_TEST_CASE(a_member_bounds_its_clients_and_lets_no_visitor_write) {
+    client_lab lab([](node_options& options) { options.session.clients_max = 1; });
+    lab.put(1, "kept");
+    sim_client first(lab.all, client_types());
+    first.catch_up();
+    sim_client second(lab.all, client_types());
+    const net::sim::node& guest =
+        lab.all.add_node([](net::sim::node& on) { return write_as_visitor(&on.here()); });
+    lab.all.run_for(1s);
+    BOOST_TEST(second->status().last_failure.find("clients_max") != std::string::npos);
+    BOOST_TEST(guest.failure().find("only from a client") != std::string::npos, guest.failure());
+    lab.all.stop(first.machine());
+    second.catch_up();
+    BOOST_TEST(second->open<words>("kept")->size() == 1U);
+}
+
+BOOST_AUTO_TEST_CASE(a_client_stays_outside_an_agreed_list_and_leaves_a_former_member) {
+    listed::lab lab;
+    lab.found({listed::equipment::disk, listed::equipment::memory});
+    accept_client_writes<words>(*lab[3].self);
+    type_registry types;
+    types.add<words>("names");
+    client_options options = sim_client::lab_options({lab[3].address()});
+    options.cluster = "tea";
+    sim_client guest(lab.all, types, options);
+    BOOST_TEST(guest.succeeds(guest->open<words>("shelf").apply(add_word{"tea"}, {.wanted = level::all})));
+    BOOST_TEST((lab[1].holds("shelf") && lab[1].listed() == listed::ids{1, 2, 3}));
+    BOOST_TEST(lab.finish(lab[3], lab[3].members->leave()).is_committed());
+    lab.all.run_for(1s);
+    BOOST_TEST(!guest->status().is_current);
+}
+
+BOOST_AUTO_TEST_CASE(a_thousand_clients_come_write_and_go_and_leave_nothing_behind) {
+    constexpr int waves = 50;
+    client_lab lab;
+    std::deque<sim_client> guests;
+    for (std::size_t index = 0; index < 20; ++index) {
+        guests.emplace_back(lab.all, client_types(), sim_client::lab_options({lab.addresses[index % 3]}));
+    }
+    std::size_t linked_max = 0;
+    for (int wave = 0; wave < waves; ++wave) {
+        const std::string key = std::to_string(wave);
+        std::vector<sim_client::future> writes;
+        for (sim_client& guest : guests) {
+            guest.await_start();
+            writes.push_back(
+                guest.begin(guest->open<words>(key).apply(add_word{std::to_string(writes.size())})));
+            writes.push_back(guest.begin(guest->open<visits>("hits").apply(increment{})));
+        }
+        lab.all.run_for(100ms);
+        BOOST_REQUIRE(std::ranges::all_of(writes, [](const auto& each) { return *each && **each; }));
+        for (std::size_t index = 0; index < guests.size(); ++index) {
+            const sim_client& guest = guests[index];
+            BOOST_REQUIRE(guest->open<words>(key)->size() == guests.size());
+            BOOST_REQUIRE_MESSAGE(guest->status().objects == 2, "nothing removed returns");
+            if (index % 2 == 0) {
+                // The member notices this end only by its timeout.
+                BOOST_REQUIRE(lab.all.silence_connection(guest.machine(), lab.machine(index % 3 + 1)));
+                lab.all.kill(guest.machine());
+            } else {
+                lab.all.stop(guest.machine());
+            }
+        }
+        lab.member(1).open<words>(key).remove();
+        lab.all.run_for(400ms);
+        for (const sim_peer* const each : lab.members) {
+            const node_status status = (*each)->status();
+            BOOST_REQUIRE_MESSAGE(status.forgetting.waiting < 100ms && status.forgetting.removed_objects <= 3,
+                                  "collection does not wait");
+            BOOST_REQUIRE(status.peers.size() == 2 && status.links.size() == 2 && status.has.size() == 3);
+            linked_max = std::max(linked_max, status.clients.linked);
+        }
+        for (const sim_client& guest : guests) {
+            if (wave + 1 < waves) {
+                lab.all.start(guest.machine());
+            }
+        }
+    }
+    BOOST_TEST(linked_max > 20U, "dead clients were linked during the collections");
+    lab.all.run_for(7s);
+    for (const sim_peer* const each : lab.members) {
+        const node_status status = (*each)->status();
+        BOOST_TEST((*each)->open<visits>("hits")->value() == 1000);
+        BOOST_TEST((status.objects == 1 && status.clients.linked == 0));
+        BOOST_TEST((*each)->acknowledged({}, level::all).nodes.size() == 3U);
+    }
+}
+
+BOOST_AUTO_TEST_SUITE_END()
+
+} // namespace phoenix::replication::testing
