@@ -5,6 +5,7 @@ add_subdirectory(resp_client)
 add_subdirectory(bench)
 add_subdirectory(diff)
 add_subdirectory(journal)
+add_subdirectory(python)
 add_subdirectory(raft)
 add_subdirectory(top)
 # Each file in sources.txt becomes a program of the same name.

@@ -1,7 +1,9 @@
 # Each file in sources.txt becomes a program of the same name.
+example_programs = {}
 foreach source : fs.read('sources.txt').strip().split('\n')
   if source != ''
-    executable(fs.stem(source), source, dependencies: [phoenix_replication_dep, phoenix_sim_runner_dep, phoenix_tls_dep, asio])
+    example_programs += {fs.stem(source): executable(fs.stem(source), source,
+      dependencies: [phoenix_replication_dep, phoenix_sim_runner_dep, phoenix_tls_dep, asio])}
   endif
 endforeach
 subdir('resp')
@@ -9,5 +11,6 @@ subdir('resp_client')
 subdir('bench')
 subdir('diff')
 subdir('journal')
+subdir('python')
 subdir('raft')
 subdir('top')

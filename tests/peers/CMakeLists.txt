@@ -20,6 +20,11 @@ if(TARGET example_phoenix_peer)
   phoenix_command_test(peers/tls_example "${Python3_EXECUTABLE}" -B "${CMAKE_CURRENT_SOURCE_DIR}/tls_example.py"
     "$<TARGET_FILE:example_tls-echo>")
   set_tests_properties(peers/tls_example PROPERTIES SKIP_RETURN_CODE 77)
+  # The tests of examples/python fail if a Python module is missing. They are never skipped.
+  foreach(judge IN ITEMS python_peer python_keys wire_small_peer_blocks_forgetting)
+    phoenix_command_test(peers/${judge} "${Python3_EXECUTABLE}" -B "${CMAKE_CURRENT_SOURCE_DIR}/${judge}.py"
+      "$<TARGET_FILE:example_phoenix_peer>" --short)
+  endforeach()
   add_executable(agent_node agent_node.cpp)
   target_compile_options(agent_node PRIVATE -O0 -g0)
   target_link_libraries(agent_node PRIVATE phoenix_warnings phoenix::replication)

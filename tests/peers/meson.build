@@ -11,6 +11,10 @@ if is_variable('phoenix_peer')
     timeout: 300, suite: 'peers', is_parallel: false)
   test('peers/plain_frames', python,
     args: ['-B', files('plain_frames.py'), phoenix_peer, '--short', '--flatc', flatc.full_path()], timeout: 300, suite: 'peers')
+  foreach judge : ['python_peer', 'python_keys', 'wire_small_peer_blocks_forgetting']
+    test('peers/' + judge, python, args: ['-B', files(judge + '.py'), phoenix_peer, '--short'], timeout: 300,
+      suite: 'peers', depends: [python_schema, example_programs['hello-clients']])
+  endforeach
   agent_node = executable('agent_node', 'agent_node.cpp', dependencies: phoenix_replication_dep)
   test('peers/agent_kills', python, args: ['-B', files('agent_kills.py'), agent_node, phoenix_peer, '--rounds', '3'],
     timeout: 300, suite: 'peers')

@@ -1,0 +1,146 @@
+"""An authenticated connection to a member. See "Frames", "Payloads" and "Opening a connection" in codec/WIRE.md."""
+
+import hashlib
+import hmac
+import secrets
+import socket
+import struct
+
+import flatbuffers
+from crc32c import crc32c
+from cryptography.hazmat.primitives.ciphers.aead import AESGCM
+
+import phoenix_generated as schema
+
+schema.np = None  # With NumPy, vectors would hold numpy.uint64, which arithmetic can round to a float.
+
+WIRE_VERSION = 3
+CLIENT_NODE = 2**64 - 2
+FRAME_BYTES_MAX = 128 * 1024
+RECORD_BYTES_MAX = 16 * 1024
+TIMEOUT_SECONDS = 10
+
+# The kinds of frames on each lane, by the names of their tables.
+CONTROL = {"Hello": 1, "Proof": 2, "Welcome": 3, "Bye": 4, "Ping": 5, "Pong": 6, "StateDigest": 129,
+           "ClientSubscribe": 187, "ClientAck": 189}
+BULK = {"MerkleRequest": 130, "MerkleReply": 131, "ObjectRequest": 132, "ObjectCopies": 133,
+        "ClientObjects": 188, "ClientWrite": 190, "ClientResult": 191}
+KINDS = CONTROL | BULK
+TABLES = {kind: table for table, kind in KINDS.items()}
+
+
+def require(condition, problem):
+    if not condition:
+        raise ConnectionError(problem)
+
+
+def sha256(data):
+    return hashlib.sha256(data).digest()
+
+
+def encode(table, fields):
+    message = getattr(schema, table + "T")()
+    vars(message).update(fields)
+    builder = flatbuffers.Builder()
+    builder.Finish(message.Pack(builder))
+    return bytes(builder.Output())
+
+
+def decode(table, payload):
+    message = getattr(schema, table + "T").InitFromObj(getattr(schema, table).GetRootAs(payload))
+    vars(message).update({name: b"" for name, value in vars(message).items() if value is None})  # absent means empty
+    return message
+
+
+class Gmac:
+    """The tags of the records in one direction."""
+
+    def __init__(self, key):
+        self.cipher = AESGCM(key)
+        self.number = 0
+
+    def next_tag(self, record):
+        nonce = struct.pack("<Q4x", self.number)
+        self.number += 1
+        return self.cipher.encrypt(nonce, b"", record)
+
+
+class Link:
+    """All methods block. After one has raised OSError, the link can only be closed."""
+
+    def __init__(self, address, cluster, secret, type_ids):
+        self.socket = socket.create_connection(address, TIMEOUT_SECONDS)
+        self.socket.setsockopt(socket.IPPROTO_TCP, socket.TCP_NODELAY, 1)
+        self.input = self.socket.makefile("rb")
+        self.verified = bytearray()  # the unread data of records
+        self.outgoing = self.incoming = None  # a Gmac, once records have begun
+
+        our_hello = self.send("Hello", wireMin=WIRE_VERSION, wireMax=WIRE_VERSION, cluster=cluster, node=CLIENT_NODE,
+                              incarnation=1 + secrets.randbits(48), nonce=secrets.token_bytes(32), features=1)
+        transcript = sha256(sha256(our_hello) + sha256(self._expect("Hello")))
+
+        def mac(label):
+            return hmac.digest(secret, label + b"\0" + transcript, "sha256")
+
+        self.send("Proof", mac=mac(b"phoenix dialer"))
+        self.outgoing = Gmac(mac(b"phoenix dialer records"))
+        proof = decode("Proof", self._expect("Proof"))
+        require(hmac.compare_digest(bytes(proof.mac), mac(b"phoenix acceptor")), "wrong proof: compare the secrets")
+        self.incoming = Gmac(mac(b"phoenix acceptor records"))
+
+        self.send("Welcome", software="peer.py", frameBytesMax=FRAME_BYTES_MAX, windowBytes=2 * FRAME_BYTES_MAX,
+                  typeIds=sorted(type_ids))
+        self.welcome = decode("Welcome", self._expect("Welcome"))
+
+    def close(self):
+        self.input.close()
+        self.socket.close()
+
+    def send(self, table, **fields):
+        """Sends a message, and returns its payload."""
+        payload = encode(table, fields)
+        body = struct.pack("<BBxxII", KINDS[table], table in BULK, len(payload), len(payload)) + payload
+        frame = struct.pack("<I", crc32c(body)) + body + bytes(-len(payload) % 8)
+        for start in range(0, len(frame), RECORD_BYTES_MAX):
+            data = frame[start:start + RECORD_BYTES_MAX]
+            if self.outgoing:
+                data = struct.pack("<Q", len(data)) + data
+                data += self.outgoing.next_tag(data)
+            self.socket.sendall(data)
+        return payload
+
+    def receive(self):
+        """Returns the name of the next frame's table (None for an unknown optional kind), and its payload."""
+        header = self._read(16)
+        crc, kind, length = struct.unpack("<IB3xI4x", header)
+        require(length <= FRAME_BYTES_MAX, f"expected at most {FRAME_BYTES_MAX} bytes in a frame, found {length}")
+        payload = self._read(length + -length % 8)[:length]
+        require(crc == crc32c(header[4:] + payload), "a frame has a wrong checksum")
+        require(kind in TABLES or kind >= 128, f"expected a frame for clients, found kind {kind}")
+        if kind == KINDS["Bye"]:
+            raise ConnectionError("the member says: " + decode("Bye", payload).text.decode(errors="replace"))
+        return TABLES.get(kind), payload
+
+    def _expect(self, expected):
+        table, payload = self.receive()
+        require(table == expected, f"expected {expected}, found {table}")
+        return payload
+
+    def _read(self, size):
+        if not self.incoming:
+            return self._read_socket(size)
+        while len(self.verified) < size:
+            header = self._read_socket(8)
+            length = int.from_bytes(header, "little")
+            require(1 <= length <= RECORD_BYTES_MAX, f"a record has the impossible length {length}")
+            data, tag = self._read_socket(length), self._read_socket(16)
+            require(hmac.compare_digest(tag, self.incoming.next_tag(header + data)), "a record was altered")
+            self.verified += data
+        data = bytes(self.verified[:size])
+        del self.verified[:size]
+        return data
+
+    def _read_socket(self, size):
+        data = self.input.read(size)
+        require(len(data) == size, "the member closed the connection")
+        return data

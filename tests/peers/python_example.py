@@ -1,0 +1,27 @@
+"""Makes the modules of examples/python available to a test. Import this module before them.
+
+The first argument of the test must be phoenix-peer in a build tree, which also has the code that flatc has generated.
+"""
+
+import os
+import sys
+from importlib.util import find_spec
+from pathlib import Path
+
+import judge  # noqa: F401
+from peers.processes import ROOT
+
+SYSTEM_PYTHON = "/usr/bin/python3"
+
+if missing := [name for name in ("flatbuffers", "crc32c", "cryptography") if not find_spec(name)]:
+    if sys.executable == SYSTEM_PYTHON:
+        sys.exit(f"FAILED: expected the Python modules {', '.join(missing)}: run scripts/install-dependencies")
+    # Only the system's interpreter finds the system's packages.
+    os.execv(SYSTEM_PYTHON, [SYSTEM_PYTHON, "-B", *sys.argv])
+
+if len(sys.argv) < 2 or not Path(sys.argv[1]).is_file():
+    sys.exit(sys.modules["__main__"].__doc__)
+SOURCES = ROOT / "examples" / "python"
+BUILT_EXAMPLES = Path(sys.argv[1]).resolve().parents[1]
+GENERATED = BUILT_EXAMPLES / "python"
+sys.path += [str(SOURCES), str(GENERATED)]
