@@ -124,7 +124,8 @@ struct transfer_request {
 
     /// Chosen by the requester; unique on the connection.
     std::uint64_t transfer = 0;
-    /// The identity of the node that receives this request.
+    /// The identity of the node that receives this request. Zero asks that node to build on no earlier transfer, not
+    /// even on an interrupted one.
     identity since_of = {};
     /// The token in the last `transfer_end` from the node `since_of`; 0 if there was none. The transfer omits objects
     /// that are unchanged since then, and objects whose changes the requester's version vector already covers.

@@ -28,6 +28,8 @@ public:
             return "invalid options";
         case errc::bad_compression:
             return "the frame cannot be decompressed: check the sender's format and the size of its window";
+        case errc::malformed_state:
+            return "malformed compressed state: use an intact copy";
         }
         return "unknown error " + std::to_string(value);
     }
@@ -38,6 +40,7 @@ public:
         case errc::bad_checksum:
         case errc::bad_compression:
         case errc::malformed_message:
+        case errc::malformed_state:
             return condition == std::errc::bad_message;
         case errc::unsupported_compression:
             return condition == std::errc::not_supported;

@@ -25,6 +25,7 @@ enum class errc : int {
     stream_lost,             ///< a frame_reader was called again after an error
     invalid_options,         ///< an options struct failed validate(); equals std::errc::invalid_argument
     bad_compression,         ///< an intact frame whose payload cannot be decompressed
+    malformed_state,         ///< bytes that are not an intact result of compress_state()
 };
 
 [[nodiscard]] const std::error_category& category() noexcept;

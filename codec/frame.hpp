@@ -10,6 +10,7 @@
 // WIRE.md specifies the format. Frames are aligned to 8 bytes, so that payloads can be read in place.
 #pragma once
 
+#include <phoenix/codec/compression.hpp>
 #include <phoenix/codec/limits.hpp>
 #include <phoenix/config.hpp>
 
@@ -131,9 +132,6 @@ inline constexpr frame_kind first_application_kind{192};
 /// Frames of one lane arrive in the order in which they were queued. Control frames may overtake bulk frames.
 enum class lane : std::uint8_t { control = 0, bulk = 1 };
 
-/// The compression of a `packed` frame (packing.hpp). All other frames use `none`.
-enum class compression : std::uint8_t { none = 0, zlib = 1, lz4 = 2, snappy = 3, zstd = 4 };
-
 /// Returns the enumerator's name, or an empty text if there is none.
 [[nodiscard]] std::string_view to_text(frame_kind kind) noexcept;
 [[nodiscard]] std::string_view to_text(compression method) noexcept;
@@ -181,6 +179,7 @@ struct frame_header {
     std::uint32_t crc = 0;
     frame_kind kind = {};
     codec::lane lane = codec::lane::control;
+    /// `none`, except in a `packed` frame (packing.hpp).
     codec::compression compression = codec::compression::none;
     std::uint8_t flags = 0;
     std::uint32_t length = 0;

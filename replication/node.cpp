@@ -198,6 +198,10 @@ bool node::is_disk_behind() const noexcept {
     return impl_->is_disk_behind();
 }
 
+net::task<full_sync_result> node::request_full_sync(std::uint64_t peer) {
+    return impl_->request_full_sync(peer);
+}
+
 void node::repair_now() {
     impl_->repairs().repair_now();
 }

@@ -83,6 +83,7 @@ class protocol;
 class trace_context;
 class update_log;
 struct cluster_lag;
+struct full_sync_result;
 struct logged_update;
 struct node_status;
 struct trace_event;
@@ -350,6 +351,11 @@ public:
     /// Like repair_now(), but with a single peer. Does nothing and returns false if that peer is not linked.
     /// If objects are repaired, a comparison with all peers follows.
     bool repair_now(std::uint64_t peer);
+
+    /// Fetches all ordinary objects of a linked peer and joins them, even if the nodes seem to be equal (BEHAVIOUR.md,
+    /// "Full sync"). Local changes are kept, and both nodes go on serving. Failures are results: include
+    /// delta/full_sync.hpp. Cancelling the task ends only the wait, not the transfer. The node must outlive the task.
+    [[nodiscard]] net::task<full_sync_result> request_full_sync(std::uint64_t peer);
 
     /// Removes a node from the members after it has left the cluster, so that the others no longer wait for it. If the
     /// node returns, it becomes a member again, and may have to reload its data. Returns false if the node is linked to

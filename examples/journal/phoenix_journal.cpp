@@ -20,7 +20,8 @@ enum exit_code : int { intact = 0, damaged = 1, failed = 2 };
 void print(const replication::directory_report& found, std::uint64_t records) {
     if (found.snapshot) {
         std::cout << "snapshot " << found.snapshot->id << ": " << found.objects << " objects, "
-                  << found.snapshot->bytes << " bytes"
+                  << found.snapshot->bytes << " bytes (" << found.snapshot->raw_bytes
+                  << " without compression)"
                   << (found.is_snapshot_intact ? "" : ", DAMAGED: a part cannot be read") << '\n';
     } else {
         std::cout << "no snapshot\n";

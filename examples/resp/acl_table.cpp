@@ -132,6 +132,7 @@ constexpr std::array entries{
     acl_command{"phoenix.reach", connection | slow},
     acl_command{"phoenix.repair", operating},
     acl_command{"phoenix.status", operating},
+    acl_command{"phoenix.sync", operating},
     acl_command{"phoenix.token", connection | fast},
     acl_command{"phoenix.turns", operating},
     acl_command{"phoenix.turns|start", operating},

@@ -296,8 +296,10 @@ void run_phoenix_status(call& c) {
         .add("batches_made", status.delta.batches_made)
         .add("batches_joined", status.delta.batches_joined)
         .add("merkle_root", replication::to_hex(status.convergence.root))
+        .add("converged_peers", status.convergence.converged_members)
         .add("repaired_keys", status.convergence.repaired)
         .add("repair_us", static_cast<std::uint64_t>(status.convergence.busy.count() / 1000));
+    out.name("converged_ratio").real(status.convergence.converged_ratio());
     write(out.name("forgetting"), status.forgetting);
     write(out.name("memory"), status.memory, c.owner.peers().used_memory());
     write(out.name("vector"), status.has);
@@ -439,6 +441,14 @@ void run_phoenix_repair(call& c) {
         refuse("ERR expected the id of a linked peer that supports repairs, found " + std::to_string(node));
     }
     c.reply.ok();
+}
+
+void run_phoenix_sync(call& c) {
+    if (c.client.runs_block) {
+        refuse("ERR PHOENIX.SYNC is not allowed inside MULTI");
+    }
+    c.then.peer = peer_argument(c[1]);
+    c.then.what = outcome::kind::sync;
 }
 
 void run_phoenix_turns(call& c) {

@@ -275,6 +275,7 @@ void run_phoenix_raft(call& c);
 void run_phoenix_reach(call& c);
 void run_phoenix_repair(call& c);
 void run_phoenix_status(call& c);
+void run_phoenix_sync(call& c);
 void run_phoenix_token(call& c);
 void run_phoenix_turns(call& c);
 void run_phoenix_updates(call& c);

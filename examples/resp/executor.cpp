@@ -118,6 +118,8 @@ constexpr std::array commands{
             "Compares all keys with those of all linked peers, or of one, and repairs differences."},
     command{"phoenix.status", 1, administrative, 0, 0, 0, run_phoenix_status, "cluster",
             "Returns the state of this peer, its links and other peers."},
+    command{"phoenix.sync", 2, administrative, 0, 0, 0, run_phoenix_sync, "cluster",
+            "Fetches and merges all keys of a linked peer, and returns their number: id."},
     command{"phoenix.token", 1, none, 0, 0, 0, run_phoenix_token, "cluster",
             "Returns a token that names all writes that this peer has."},
     command{"phoenix.turns", 2, administrative, 0, 0, 0, run_phoenix_turns, "cluster",

@@ -160,6 +160,7 @@ struct outcome {
         wait_durable,
         /// The caller waits until this node has reached client_state::awaited, or until `at_most` has passed.
         reach,
+        sync,     ///< the caller fetches all keys of `peer`, and replies with their number
         agree,    ///< the caller passes the request to agreement::answer()
         visit,    ///< the caller passes the request to answer_conflicts()
         acl_file, ///< the caller passes the request to answer_acl_file()
@@ -171,6 +172,7 @@ struct outcome {
     std::size_t nodes = 0;
     net::nanoseconds at_most{0};
     bool needs_local = false;
+    std::uint64_t peer = 0;
 };
 
 struct executor_options {

@@ -4,6 +4,7 @@
 #include <phoenix/replication/durability/backup.hpp>
 
 #include "command_line.hpp"
+#include "compression_flag.hpp"
 
 #include <algorithm>
 #include <filesystem>
@@ -21,8 +22,8 @@ namespace {
 namespace net = phoenix::net;
 namespace replication = phoenix::replication;
 
-net::task<> back_up(std::string directory, std::string file) {
-    const replication::backup_size size = co_await replication::write_backup(directory, file);
+net::task<> back_up(std::string directory, std::string file, phoenix::codec::compression algorithm) {
+    const replication::backup_size size = co_await replication::write_backup(directory, file, algorithm);
     std::cout << "phoenix-peer: wrote " << file << ": " << size.bytes << " bytes\n";
 }
 
@@ -52,13 +53,15 @@ std::optional<int> run_maintenance(int argc, char** argv) {
         app.add_option("--backup", to, "Write a backup to this file; the peer may be running");
     app.add_option("--restore", from, "Create the directory from this backup, before the peer is started")
         ->excludes(backup);
+    auto algorithm = phoenix::codec::compression::zlib;
+    add_snapshot_compression(app, algorithm)->needs(backup);
     try {
         parse_command_line(app, argc, argv);
     } catch (const CLI::ParseError& e) {
         return app.exit(e) == 0 ? 0 : 2;
     }
     net::loop here;
-    here.run(to.empty() ? restore(directory, from) : back_up(directory, to));
+    here.run(to.empty() ? restore(directory, from) : back_up(directory, to, algorithm));
     return 0;
 }
 

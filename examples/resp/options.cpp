@@ -6,6 +6,7 @@
 #include <phoenix/replication/telemetry/json_log.hpp>
 
 #include "access_flags.hpp"
+#include "compression_flag.hpp"
 #include "config_file.hpp"
 #include "link_flags.hpp"
 #include "metrics_server.hpp"
@@ -128,6 +129,7 @@ phoenix::replication::node_options peer_options::to_node_options() const {
         how.repair.method = phoenix::replication::repair_method::tree;
     }
     how.directory = data;
+    how.durability.snapshot_compression = snapshot_compression;
     how.memory_max = memory_max;
     how.forgetting.on_absence = on_absence;
     how.updates_kept = updates_kept;
@@ -298,6 +300,7 @@ parsed_options parse_options(int argc, char** argv) {
                    "A directory for this peer's keys, which is created if it does not exist. By default, "
                    "keys are kept only "
                    "in memory");
+    add_snapshot_compression(app, made.snapshot_compression);
     std::string kept = "interval";
     app.add_option("--durability", kept,
                    "With --data: disk (replies are sent once the writes are on disk), interval (writes are "
@@ -379,6 +382,7 @@ parsed_options parse_options(int argc, char** argv) {
         }
         made.log = levels.at(level);
         made.durability = durabilities.at(kept);
+        made.groups.snapshot_compression = made.snapshot_compression;
         made.clients.commits_writes = !made.data.empty() && made.durability == durability::disk;
         made.compression = phoenix::replication::link_compression_of(compression).value();
         made.security = links.read(secret->count() > 0, "--secret-file");

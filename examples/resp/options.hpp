@@ -50,6 +50,7 @@ struct peer_options {
     phoenix::replication::absence_policy on_absence = phoenix::replication::absence_policy::exclude;
     std::string data; ///< the directory for the keys; empty to keep them only in memory
     phoenix::replication::durability durability = phoenix::replication::durability::interval;
+    phoenix::codec::compression snapshot_compression = phoenix::codec::compression::zlib;
     bool strict_nx = false; ///< see executor_options
     std::chrono::seconds client_keepalive{300};
     server_options clients;

@@ -12,6 +12,7 @@
 #include <phoenix/net/when_any.hpp>
 #include <phoenix/net/with_scope.hpp>
 #include <phoenix/replication/core/scope_exit.hpp>
+#include <phoenix/replication/delta/full_sync.hpp>
 #include <phoenix/replication/level.hpp>
 #include <phoenix/replication/telemetry/registry.hpp>
 
@@ -218,6 +219,7 @@ private:
     bool count_request();
     /// Answers a request on keys that begin with "raft:".
     net::task<> agree();
+    net::task<> answer_sync(std::uint64_t peer);
     /// These answer a WAIT or WAITAOF, and a PHOENIX.REACH. They return false if the client has left.
     net::task<bool> wait_for_copies(const outcome& asked);
     net::task<bool> reach(net::nanoseconds at_most);
@@ -445,6 +447,9 @@ net::task<bool> connection::answer(const outcome& asked) {
         co_await net::sleep_for(login_throttle::delay);
         answer_login(all_.run, state_, requests_.arguments(), reply_);
         co_return true;
+    case outcome::kind::sync:
+        co_await watching_presence(answer_sync(asked.peer));
+        co_return true;
     case outcome::kind::reach:
         co_return co_await reach(asked.at_most);
     default:
@@ -468,6 +473,15 @@ net::task<> connection::agree() {
         reply_.error("ERR this server has no keys that begin with raft:");
     } else {
         co_await watching_presence(all_.agreed->answer(state_, requests_.arguments(), reply_));
+    }
+}
+
+net::task<> connection::answer_sync(std::uint64_t peer) {
+    const replication::full_sync_result result = co_await all_.self.request_full_sync(peer);
+    if (result) {
+        reply_.integer(static_cast<std::int64_t>(result.transfer.objects));
+    } else {
+        reply_.error("ERR " + replication::to_text(result));
     }
 }
 

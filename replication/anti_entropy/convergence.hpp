@@ -40,6 +40,17 @@ struct convergence_status {
     std::uint64_t repaired = 0;
     /// The time that the node's thread has spent on hashing, comparing and repairing since the start.
     net::nanoseconds busy{0};
+    /// Number of members apart from this node, including absent and excluded ones.
+    std::uint64_t other_members = 0;
+    /// Number of these members that are linked, and were equal at their last comparison.
+    std::uint64_t converged_members = 0;
+
+    /// Returns the share of the other members that have converged, from 0 to 1. A node without any returns 1.
+    [[nodiscard]] double converged_ratio() const noexcept {
+        return other_members == 0
+                   ? 1
+                   : static_cast<double>(converged_members) / static_cast<double>(other_members);
+    }
 };
 
 } // namespace phoenix::replication

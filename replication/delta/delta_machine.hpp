@@ -134,6 +134,11 @@ public:
     /// Continues as a later incarnation of this node. Earlier writes keep their incarnation.
     void begin_incarnation(net::monotonic_time now, std::uint64_t incarnation);
 
+    /// See incoming_transfer::request_full_sync(). A tick must follow.
+    void request_full_sync(std::uint64_t node, incoming_transfer::sync_callback callback) {
+        incoming_.request_full_sync(node, std::move(callback));
+    }
+
     // --- Stale nodes, which have missed removals that the others have forgotten (membership/watermarks.hpp).
 
     /// Returns the watermark protocol, which must be added to the node before this machine.

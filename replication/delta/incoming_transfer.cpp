@@ -6,6 +6,8 @@
 
 #include <algorithm>
 #include <string>
+#include <utility>
+#include <vector>
 
 namespace phoenix::replication {
 
@@ -51,7 +53,65 @@ net::monotonic_time incoming_transfer::serve(net::monotonic_time now) {
     return due;
 }
 
+void incoming_transfer::request_full_sync(std::uint64_t node, sync_callback callback) {
+    // An overtaken process may still be linked beside its successor.
+    const peer_link* latest = nullptr;
+    for (const auto& [id, link] : with_.reports.links()) {
+        if (link.peer.node == node &&
+            (latest == nullptr || link.peer.incarnation > latest->peer.incarnation)) {
+            latest = &link;
+        }
+    }
+    if (latest == nullptr) {
+        callback({full_sync_outcome::not_linked, node});
+    } else if (target_ || sync_) {
+        callback({full_sync_outcome::busy, node});
+    } else {
+        sync_ = sync_request{latest->id, std::move(callback)};
+    }
+}
+
+std::optional<full_sync_outcome> incoming_transfer::find_sync_obstacle(const peer_link& from) const {
+    if (!from.has_reported) {
+        return full_sync_outcome::not_ready;
+    }
+    // A peer that lacks a watermark may hold removed data, and this node no longer has the removals. If this node lacks
+    // a watermark, it must first load or reload in the usual way.
+    const auto is_ahead = [](const auto& each) {
+        return each.second.has_further_watermark;
+    };
+    const auto is_missing = [&](const crdt::version_vector& mark) {
+        return !mark.leq(from.has);
+    };
+    if (std::ranges::any_of(with_.marks.all(), is_missing) ||
+        std::ranges::any_of(with_.reports.links(), is_ahead)) {
+        return full_sync_outcome::stale;
+    }
+    if (from.phase != codec::node_phase::open) {
+        return full_sync_outcome::not_ready;
+    }
+    // The vector of an incomplete peer would make this node skip batches whose changes it has not received.
+    return with_.reports.is_complete(from) ? std::nullopt : std::optional(full_sync_outcome::incomplete);
+}
+
+void incoming_transfer::finish_sync(net::monotonic_time now, const peer_link& from,
+                                    full_sync_outcome outcome) {
+    if (sync_ && sync_->link == from.id) {
+        sync_->callback({outcome, from.peer.node, status(now, from).value_or(transfer_status())});
+        sync_.reset();
+    }
+}
+
 net::monotonic_time incoming_transfer::request(net::monotonic_time now) {
+    if (sync_) {
+        const peer_link& from = with_.reports.links().at(sync_->link);
+        const std::optional<full_sync_outcome> obstacle = find_sync_obstacle(from);
+        if (!obstacle) {
+            incomplete_due_ = net::no_deadline;
+            return request_from(now, from);
+        }
+        finish_sync(now, from, *obstacle);
+    }
     const peer_link* incomplete = nullptr;
     for (const auto& [link, has] : announced_) {
         if (has.leq(with_.joined.vector.entries()) || !with_.marks.accepts_transfer(link)) {
@@ -94,10 +154,10 @@ net::monotonic_time incoming_transfer::request_from(net::monotonic_time now, con
     with_.out.log(net::log_level::info, "transfer_requested",
                   "requesting a state transfer from node " + std::to_string(from.peer.node),
                   {{"peer", from.peer.node}});
-    const bool wants_all = lacks_objects_ && with_.reports.is_complete(from);
+    const bool wants_all = sync_ || (lacks_objects_ && with_.reports.is_complete(from));
+    const codec::identity since_of = sync_ ? codec::identity() : to_wire(from.peer);
     const std::uint64_t since = wants_all ? codec::since_ever : is_same ? earlier->second.until : 0;
-    with_.out.send(
-        from.id, codec::encode(codec::transfer_request{requests_, to_wire(from.peer), since}, with_.lowest));
+    with_.out.send(from.id, codec::encode(codec::transfer_request{requests_, since_of, since}, with_.lowest));
     return net::later(now, with_.options.stall_max);
 }
 
@@ -126,6 +186,7 @@ void incoming_transfer::receive_begin(net::monotonic_time now, const peer_link& 
         with_.reports.guard().check_vector(from.peer, message.has, with_.joined.vector.entries());
         if (incomplete_due_ == net::no_deadline && !with_.reports.is_complete(from)) {
             // The peer was complete when this node requested the transfer, but is incomplete now.
+            finish_sync(now, from, full_sync_outcome::incomplete);
             return cancel(now, from);
         }
         target->begin(message);
@@ -134,13 +195,23 @@ void incoming_transfer::receive_begin(net::monotonic_time now, const peer_link& 
     }
 }
 
+template <class Join>
+void incoming_transfer::take(net::monotonic_time now, const peer_link& from, Join join) {
+    // If this node has all batches of the peer, a full sync only repairs objects, or brings back records of removals
+    // that were forgotten here. Publishing would put old data into new batches, which could undo later removals if this
+    // node became stale before delivering them.
+    const bool is_repair = sync_ && from.has.leq(with_.joined.vector.entries());
+    std::vector<std::size_t> repaired;
+    acknowledge(now, from, join(is_repair ? repaired : uncovered_.changed_by(from)));
+}
+
 void incoming_transfer::receive_objects(net::monotonic_time now, const peer_link& from,
                                         const codec::received_frame& frame) {
     const auto message = codec::transfer_objects_view::read(frame.payload(), with_.options.frames);
     if (transfer_target* const target = find(from, message.transfer())) {
         with_.reports.check_types(from, message.entries());
         target->bytes += codec::frame_bytes(frame.payload().size());
-        acknowledge(now, from, target->take(message, with_.objects, uncovered_.changed_by(from)));
+        take(now, from, [&](auto& changed) { return target->take(message, with_.objects, changed); });
     }
 }
 
@@ -151,9 +222,9 @@ void incoming_transfer::receive_part(net::monotonic_time now, const peer_link& f
     if (transfer_target* const target = find(from, message.transfer)) {
         target->bytes += codec::frame_bytes(frame.payload().size());
         with_.reports.check_type(from, message.part.type, key_text(message.part.key));
-        acknowledge(now, from,
-                    target->take(message, with_.objects, frames.object_bytes_max, uncovered_.changed_by(from),
-                                 &with_.buffers));
+        take(now, from, [&](auto& changed) {
+            return target->take(message, with_.objects, frames.object_bytes_max, changed, &with_.buffers);
+        });
     }
 }
 
@@ -173,9 +244,18 @@ void incoming_transfer::receive_end(net::monotonic_time now, const peer_link& fr
         for (const std::uint64_t type : message.left_out) {
             with_.reports.check_type(from, type, {});
         }
+        if (sync_) {
+            const auto obstacle =
+                message.left_out.empty() ? find_sync_obstacle(from) : full_sync_outcome::incomplete;
+            if (obstacle) {
+                finish_sync(now, from, *obstacle);
+                return cancel(now, from);
+            }
+        }
         if (!with_.marks.accepts_transfer(from.id)) {
             // Old batches from another peer have made this node stale. Data in these batches may have been removed
             // since, and the transfer may lack those removals.
+            finish_sync(now, from, full_sync_outcome::stale);
             return cancel(now, from);
         }
         warn_if_stale(from);
@@ -203,6 +283,7 @@ void incoming_transfer::receive_end(net::monotonic_time now, const peer_link& fr
             return other.id == from.id || other.lacks_watermark || !marks.leq(other.has);
         });
         completed_[from.peer.node] = {from.peer, message.since};
+        finish_sync(now, from, full_sync_outcome::done);
         end(now, from);
         ++with_.counters.transfers_joined;
         with_.out.log(net::log_level::info, "transfer_received",
@@ -224,6 +305,7 @@ void incoming_transfer::warn_if_stale(const peer_link& from) {
 }
 
 void incoming_transfer::link_down(net::monotonic_time now, const peer_link& gone) {
+    finish_sync(now, gone, full_sync_outcome::link_lost);
     if (target_ && target_->from() == gone.id) {
         end(now, gone);
     }
@@ -232,6 +314,7 @@ void incoming_transfer::link_down(net::monotonic_time now, const peer_link& gone
 }
 
 void incoming_transfer::cancel(net::monotonic_time now, const peer_link& from) {
+    finish_sync(now, from, full_sync_outcome::interrupted);
     with_.out.send(from.id, codec::encode(codec::transfer_cancel{target_->id()}, with_.lowest));
     // The peer is asked again only after it has repeated its announcement. Until then, only other peers are asked.
     announced_.erase(from.id);

@@ -7,8 +7,10 @@
 // A peer that no longer keeps such a batch announces this in a `behind` frame. This node then requests a transfer from
 // one of the peers that sent such a frame. A peer is incomplete if it has skipped objects or changes that this node can
 // read (report_exchange::is_complete). An incomplete peer is asked only if no other peer provides the missing data in
-// time. An incomplete transfer is then better than none, since the skipped data may no longer exist on any node. Not
-// thread-safe.
+// time. An incomplete transfer is then better than none, since the skipped data may no longer exist on any node.
+//
+// A full sync is a transfer of all objects that the user has requested. Nothing depends on it, so it is refused
+// whenever it could do harm. Not thread-safe.
 #pragma once
 
 #include <phoenix/codec/frame.hpp>
@@ -16,11 +18,13 @@
 #include <phoenix/crdt/version_vector.hpp>
 #include <phoenix/net/time.hpp>
 #include <phoenix/replication/delta/delta_context.hpp>
+#include <phoenix/replication/delta/full_sync.hpp>
 #include <phoenix/replication/delta/transfer_target.hpp>
 #include <phoenix/replication/delta/uncovered_objects.hpp>
 #include <phoenix/replication/membership/peer_link.hpp>
 
 #include <cstdint>
+#include <functional>
 #include <map>
 #include <optional>
 
@@ -28,6 +32,8 @@ namespace phoenix::replication {
 
 class incoming_transfer {
 public:
+    using sync_callback = std::function<void(const full_sync_result&)>;
+
     incoming_transfer(delta_context& with, uncovered_objects& uncovered) noexcept
         : with_(with), uncovered_(uncovered) {}
 
@@ -56,6 +62,10 @@ public:
     /// time for the next call.
     net::monotonic_time serve(net::monotonic_time now);
 
+    /// Makes the next serve() request all objects of a node. Calls `callback` once, perhaps before returning. The callback
+    /// must neither throw nor use this object.
+    void request_full_sync(std::uint64_t node, sync_callback callback);
+
     /// Forgets all completed transfers, so that the next transfer from a peer is not limited to the objects that have
     /// changed since the previous one. Must be called after this node has dropped its state.
     void reset() noexcept { completed_.clear(); }
@@ -70,6 +80,18 @@ private:
         std::uint64_t until = 0;
     };
 
+    struct sync_request {
+        link_id link;
+        sync_callback callback;
+    };
+
+    /// Returns the reason why a full sync from this peer is not safe, if there is one.
+    [[nodiscard]] std::optional<full_sync_outcome> find_sync_obstacle(const peer_link& from) const;
+    /// Reports the outcome of the full sync, if there is one from this peer.
+    void finish_sync(net::monotonic_time now, const peer_link& from, full_sync_outcome outcome);
+    /// Joins the objects of a frame by calling join(changed), and acknowledges the frame.
+    template <class Join>
+    void take(net::monotonic_time now, const peer_link& from, Join join);
     /// True if a complete peer has batches that this node lacks.
     [[nodiscard]] bool is_fed() const;
     net::monotonic_time request_from(net::monotonic_time now, const peer_link& from);
@@ -94,6 +116,8 @@ private:
     delta_context& with_;
     uncovered_objects& uncovered_;
     std::optional<transfer_target> target_;
+    /// The requested full sync. If `target_` is set too, it is the transfer for this request.
+    std::optional<sync_request> sync_;
     std::uint64_t requests_ = 0;
     std::map<link_id, crdt::version_vector> announced_;
     std::map<std::uint64_t, completed> completed_;

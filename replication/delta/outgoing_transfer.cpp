@@ -92,7 +92,8 @@ void outgoing_transfer::begin_objects(const codec::transfer_request& message) {
         since_ =
             std::max({is_known ? message.since : 0, before.since, with_.reports.history().find(to_.has)});
     } else {
-        before = before.since == 0 ? before : transfer_progress::entry{to_.peer};
+        const bool resumes = before.since == 0 && message.since_of != codec::identity();
+        before = resumes ? before : transfer_progress::entry{to_.peer};
         since_ = 0;
     }
     source_.emplace(message.transfer, objects, since_, before.reached, sender_.readable());

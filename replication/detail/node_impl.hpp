@@ -135,6 +135,10 @@ public:
 
     [[nodiscard]] cluster_lag lag() const;
 
+    [[nodiscard]] convergence_status convergence() const;
+
+    [[nodiscard]] net::task<full_sync_result> request_full_sync(std::uint64_t peer);
+
     [[nodiscard]] std::vector<logged_update> recent_updates(std::size_t count) const;
 
     [[nodiscard]] update_log& updates() noexcept { return updates_; }

@@ -1,12 +1,50 @@
-// The functions of node_impl that tell how far the members are behind, and which writes this node has made lately.
+// The functions of node_impl for convergence: the lag and agreement of the members, full syncs, and recent writes.
 #include <phoenix/replication/detail/lag.hpp>
 #include <phoenix/replication/detail/node_impl.hpp>
+#include <phoenix/replication/membership/holders.hpp>
+
+#include <algorithm>
+#include <memory>
 
 namespace phoenix::replication::detail {
 
 cluster_lag node_impl::lag() const {
     const std::size_t unbatched = objects_.pending() + (delta_.has_unsendable_changes() ? 1 : 0);
     return lag_of_cluster(loop_.now(), delta_, unbatched, repair_.status());
+}
+
+convergence_status node_impl::convergence() const {
+    convergence_status result = repair_.status();
+    result.busy = timed_repair_.busy();
+    const report_exchange& reports = delta_.reports();
+    const std::vector<std::uint64_t> members = other_members(reports.peers(), reports.members());
+    result.other_members = members.size();
+    for (const peer_convergence& row : result.peers) {
+        // Of several processes with one node id, only the latest counts.
+        const known_peer* const latest = reports.peers().find(row.peer.node);
+        if (row.state == agreement::equal && latest != nullptr && latest->replica == row.peer &&
+            std::ranges::binary_search(members, row.peer.node)) {
+            ++result.converged_members;
+        }
+    }
+    return result;
+}
+
+net::task<full_sync_result> node_impl::request_full_sync(std::uint64_t peer) {
+    struct completion {
+        full_sync_result result;
+        net::event finished;
+    };
+
+    // Shared, since the transfer outlives this task if the task is cancelled.
+    const auto shared = std::make_shared<completion>();
+    delta_.request_full_sync(peer, [shared](const full_sync_result& result) {
+        shared->result = result;
+        shared->finished.set();
+    });
+    work_.set();
+    co_await shared->finished.wait();
+    co_return shared->result;
 }
 
 std::vector<logged_update> node_impl::recent_updates(std::size_t count) const {

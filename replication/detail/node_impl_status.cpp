@@ -35,8 +35,7 @@ node_status node_impl::status(status_scope scope) const {
     now.buffered_batches = delta_.log().batches();
     now.evicted_batches = delta_.log().evicted();
     now.receives_transfer = delta_.is_receiving_transfer();
-    now.convergence = repair_.status();
-    now.convergence.busy = timed_repair_.busy();
+    now.convergence = convergence();
     now.forgetting = forgetter_.status(loop_.now());
     now.forgetting.reloads = reloads_;
     if (scope == status_scope::full) {

@@ -90,6 +90,9 @@ void write_repair(metric_writer& out, const convergence_status& status) {
         .add(status.busy);
     out.gauge("phoenix_repair_last_round_timestamp_seconds", "The cluster time of the last comparison, or 0.")
         .add(std::chrono::microseconds(status.compared_us));
+    out.gauge("phoenix_repair_converged_ratio",
+              "The share of the other members that are linked and were equal at their last comparison.")
+        .add(status.converged_ratio());
 }
 
 void write_forgetting(metric_writer& out, const forgetting_status& status) {

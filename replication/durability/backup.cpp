@@ -1,10 +1,12 @@
 #include <phoenix/replication/durability/backup.hpp>
 
+#include <phoenix/codec/state_compression.hpp>
 #include <phoenix/net/event.hpp>
 #include <phoenix/net/file.hpp>
 #include <phoenix/net/file_system.hpp>
 #include <phoenix/net/shielded.hpp>
 #include <phoenix/replication/core/error.hpp>
+#include <phoenix/replication/core/options_check.hpp>
 #include <phoenix/replication/durability/data_directory.hpp>
 #include <phoenix/replication/durability/inspection.hpp>
 #include <phoenix/replication/durability/snapshot.hpp>
@@ -66,16 +68,41 @@ constexpr auto end_record = record_kind{0x454E44};
     };
     snapshot_content content;
     const codec::limits limits;
-    const std::uint64_t bytes =
-        co_await write_snapshot(std::move(path), head, std::move(content), nothing, limits, gate);
-    head.bytes = bytes - snapshot_head_bytes;
-    co_return head;
+    co_return co_await write_snapshot(std::move(path), head, std::move(content), nothing, limits,
+                                      codec::compression::none, gate);
 }
 
-/// Appends the journal's records to a backup, followed by a final record that holds their count.
+/// Copies a snapshot, and compresses it anew. Returns the head of the copy; nothing if the original is damaged.
+[[nodiscard]] net::task<std::optional<snapshot_head>>
+copy_snapshot(std::string from, snapshot_head head, std::string to, codec::compression algorithm) {
+    const net::file original = co_await net::file::open(std::move(from));
+    net::file target = co_await net::file::open(to, writing(true));
+    block_reader in(original, snapshot_head_bytes, snapshot_head_bytes + head.bytes, head.id,
+                    on_damage::stop);
+    block_writer out(target, snapshot_head_bytes, head.id, algorithm);
+    for (;;) {
+        const std::span<const std::byte> item = co_await in.next();
+        if (item.empty()) {
+            break;
+        }
+        co_await out.add(item);
+    }
+    if (!in.is_intact()) {
+        co_return std::nullopt;
+    }
+    co_await out.flush();
+    head.bytes = out.end() - snapshot_head_bytes;
+    co_await renew_snapshot_head(to, head);
+    const bool is_whole = co_await is_intact(to, head);
+    co_return is_whole ? std::optional(head) : std::nullopt;
+}
+
+/// Appends the journal's records to a backup, followed by a final record that holds their count. Each item
+/// consists of whole records.
 class record_file {
 public:
-    record_file(net::file& to, std::uint64_t at) noexcept : file_(to), end_(at) {}
+    record_file(net::file& to, const snapshot_head& head, codec::compression algorithm) noexcept
+        : file_(to), blocks_(to, snapshot_head_bytes + head.bytes, head.id, algorithm) {}
 
     void add(const record& added) {
         const std::array pieces{added.payload};
@@ -84,8 +111,7 @@ public:
     }
 
     [[nodiscard]] net::task<> flush() {
-        co_await file_.write_at(end_, buffer_);
-        end_ += buffer_.size();
+        co_await blocks_.add(buffer_);
         buffer_.clear();
     }
 
@@ -93,20 +119,22 @@ public:
         const std::array pieces{std::as_bytes(std::span(&records_, 1))};
         append_record(buffer_, {end_record, 0, 0}, pieces);
         co_await flush();
-        co_await file_.resize(end_);
+        co_await blocks_.flush();
+        co_await file_.resize(blocks_.end());
         co_await file_.sync_data();
-        co_return backup_size{end_, records_};
+        co_return backup_size{blocks_.end(), records_};
     }
 
 private:
     net::file& file_;
-    std::uint64_t end_;
+    block_writer blocks_;
     std::uint64_t records_ = 0;
     std::vector<std::byte> buffer_;
 };
 
 /// Returns nothing if a part of the data cannot be read, perhaps because the node has just replaced it.
-[[nodiscard]] net::task<std::optional<backup_size>> try_backup(std::string directory, std::string to) {
+[[nodiscard]] net::task<std::optional<backup_size>> try_backup(std::string directory, std::string to,
+                                                               codec::compression algorithm) {
     std::optional<snapshot_head> head = co_await find_snapshot(directory);
     const bool has_snapshot = head.has_value();
     if (!has_snapshot) {
@@ -114,18 +142,14 @@ private:
         };
         const journal_content journal = co_await read_journal(directory, 1, ignore);
         head = co_await write_empty_snapshot(to, journal.owner);
+    } else {
+        head = co_await copy_snapshot(snapshot_path(directory, head->id), *head, to, algorithm);
+    }
+    if (!head) {
+        co_return std::nullopt;
     }
     net::file made = co_await net::file::open(to, writing(false));
-    const std::uint64_t snapshot_end = snapshot_head_bytes + head->bytes;
-    if (has_snapshot) {
-        const net::file snapshot = co_await net::file::open(snapshot_path(directory, head->id));
-        co_await copy(snapshot, 0, made, 0, snapshot_end);
-        const bool is_whole = co_await is_intact(to, *head);
-        if (!is_whole) {
-            co_return std::nullopt;
-        }
-    }
-    record_file records(made, snapshot_end);
+    record_file records(made, *head, algorithm);
     const auto add = [&records](const record& each) {
         records.add(each);
     };
@@ -163,27 +187,21 @@ public:
 
     /// Returns false if a record is missing or damaged.
     [[nodiscard]] net::task<bool> copy_from(const net::file& backup, std::uint64_t at, std::uint64_t end) {
-        std::size_t window = segment_bytes;
-        std::vector<std::byte> buffer;
-        while (at < end) {
-            buffer.resize(std::min<std::uint64_t>(window, end - at));
-            const std::size_t taken = co_await backup.read_at(at, buffer);
-            buffer.resize(taken);
-            const std::size_t used = whole_records(buffer);
-            if (count_) {
-                co_return *count_ == next_ - head_.next_record&& at + used == end;
+        block_reader items(backup, at, end, head_.id, on_damage::stop);
+        for (;;) {
+            const std::span<const std::byte> item = co_await items.next();
+            if (item.empty()) {
+                break;
             }
-            if (used == 0) {
-                if (taken == end - at) {
-                    co_return false;
-                }
-                window *= 2; // the next record is larger than the window
-                continue;
+            if (!add_records(item)) {
+                co_return false;
             }
-            co_await write_segment(std::span(buffer).first(used));
-            at += used;
+            if (segment_.size() >= segment_bytes || (count_ && !segment_.empty())) {
+                co_await write_segment();
+            }
         }
-        co_return false;
+        const bool is_complete = items.is_intact() && count_ == next_ - head_.next_record;
+        co_return is_complete;
     }
 
     /// Gives the segments their final names. Renames the first segment last, since the others are useless without it.
@@ -200,53 +218,52 @@ private:
 
     static constexpr std::size_t segment_bytes = 16UL * 1024 * 1024;
 
-    /// Returns the size of the complete records at the start of `bytes`. Sets `count_` on reaching the `end_record`.
-    [[nodiscard]] std::size_t whole_records(std::span<const std::byte> bytes) {
-        std::size_t used = 0;
-        begin_ = next_;
-        while (const std::optional<record> each = read_record(bytes, used)) {
-            if (each->kind == end_record) {
-                if (next_ == begin_) {
-                    std::uint64_t count = 0;
-                    std::memcpy(&count, each->payload.data(), std::min(sizeof(count), each->payload.size()));
-                    count_ = count;
-                    used += record_bytes(each->payload.size());
-                }
-                break;
+    /// Returns false unless the item consists of the next records. Sets `count_` on reaching the `end_record`.
+    [[nodiscard]] bool add_records(std::span<const std::byte> item) {
+        for (std::size_t offset = 0; offset < item.size();) {
+            const std::optional<record> each = read_record(item, offset);
+            if (!each || count_) {
+                return false;
             }
-            if (each->number != next_) {
-                break;
+            if (each->kind == end_record && each->payload.size() == sizeof(std::uint64_t)) {
+                std::memcpy(&count_.emplace(), each->payload.data(), each->payload.size());
+            } else if (each->number == next_) {
+                add_to_segment(*each);
+            } else {
+                return false;
             }
-            ++next_;
-            used += record_bytes(each->payload.size());
+            offset += record_bytes(each->payload.size());
         }
-        return used;
+        return true;
     }
 
-    [[nodiscard]] net::task<> write_segment(std::span<const std::byte> records) {
-        std::vector<std::byte> content;
-        segment_begin begin;
-        begin.first = begin.replaces_from = begin_;
-        begin.durable = begin_ - 1;
-        begin.generation = ++segments_;
-        begin.owner = head_.owner;
-        append_segment_begin(content, begin);
-        std::size_t at = 0;
-        while (std::optional<record> each = read_record(records, at)) {
-            each->generation = begin.generation;
-            const std::array pieces{each->payload};
-            append_record(content, *each, pieces);
-            at += record_bytes(each->payload.size());
+    void add_to_segment(record added) {
+        if (segment_.empty()) {
+            segment_begin begin;
+            begin.first = begin.replaces_from = next_;
+            begin.durable = next_ - 1;
+            begin.generation = ++segments_;
+            begin.owner = head_.owner;
+            append_segment_begin(segment_, begin);
         }
-        net::file segment = co_await net::file::open(segment_path(segments_, is_unfinished), writing(true));
-        co_await segment.write_at(0, content);
-        co_await segment.sync_data();
+        added.generation = segments_;
+        const std::array pieces{added.payload};
+        append_record(segment_, added, pieces);
+        ++next_;
+    }
+
+    [[nodiscard]] net::task<> write_segment() {
+        net::file file = co_await net::file::open(segment_path(segments_, is_unfinished), writing(true));
+        co_await file.write_at(0, segment_);
+        co_await file.sync_data();
+        segment_.clear();
     }
 
     const std::string directory_;
     const snapshot_head head_;
     std::uint64_t next_;
-    std::uint64_t begin_ = 0;
+    /// The content of the segment that is not written yet.
+    std::vector<std::byte> segment_;
     std::uint32_t segments_ = 0;
     std::optional<std::uint64_t> count_;
 };
@@ -257,7 +274,10 @@ private:
 
 } // namespace
 
-net::task<backup_size> write_backup(std::string directory, std::string to) {
+net::task<backup_size> write_backup(std::string directory, std::string to, codec::compression algorithm) {
+    constexpr options_check expect("writing a backup");
+    expect(codec::is_available(algorithm), "the compression",
+           "an algorithm that this build has, such as zlib");
     const std::string unfinished = to + ".new";
     std::optional<backup_size> done;
     std::exception_ptr failure;
@@ -265,7 +285,7 @@ net::task<backup_size> write_backup(std::string directory, std::string to) {
     for (int attempt = 0; attempt < attempts_max && !done; ++attempt) {
         try {
             failure = nullptr;
-            done = co_await try_backup(directory, unfinished);
+            done = co_await try_backup(directory, unfinished, algorithm);
             if (done) {
                 co_await net::rename_file(unfinished, to);
             }

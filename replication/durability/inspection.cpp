@@ -40,7 +40,7 @@ public:
         case codec::frame_kind::members:
         case codec::frame_kind::watermark:
             if (keeps) {
-                append(members, frame.bytes());
+                members.push_back(frame.share());
             }
             return;
         case codec::frame_kind::transfer_begin:
@@ -55,7 +55,7 @@ public:
                 for (const codec::entry& each : view.entries()) {
                     same.add(each.type, each.key, each.delta);
                 }
-                append(objects, same.finish(id_, messages++).bytes());
+                objects.push_back(same.finish(id_, messages++));
             }
             return;
         }
@@ -66,18 +66,14 @@ public:
         }
     }
 
-    std::vector<std::byte> objects; ///< the frames with objects
-    std::vector<std::byte> members;
+    std::vector<codec::frame> objects; ///< the frames with objects
+    std::vector<codec::frame> members;
     codec::transfer_begin begin;
     std::uint64_t messages = 0;
     std::uint64_t count = 0;
     bool is_intact = false;
 
 private:
-    static void append(std::vector<std::byte>& to, std::span<const std::byte> added) {
-        to.insert(to.end(), added.begin(), added.end());
-    }
-
     /// Adds an object once all of its parts have been read.
     void add_part(codec::transfer_part message, bool keeps) {
         if (message.part.offset == 0) {
@@ -99,7 +95,7 @@ private:
             made.sequence = messages++;
             made.part = {whole.type(), std::as_bytes(std::span(whole.key())), at, all.size(),
                          all.subspan(at, std::min(most, all.size() - at))};
-            append(objects, codec::encode(made, any_limits()).bytes());
+            objects.push_back(codec::encode(made, any_limits()));
         }
     }
 
@@ -117,10 +113,6 @@ private:
     co_return found;
 }
 
-void append(std::vector<std::byte>& to, const codec::frame& added) {
-    to.insert(to.end(), added.bytes().begin(), added.bytes().end());
-}
-
 [[nodiscard]] net::task<> set_aside(std::string path) {
     const std::size_t name = path.rfind('/') + 1;
     const std::string renamed = path.substr(0, name) + "damaged-" + path.substr(name);
@@ -132,25 +124,30 @@ void append(std::vector<std::byte>& to, const codec::frame& added) {
 [[nodiscard]] net::task<> write_readable_part(std::string directory, snapshot_head head,
                                               snapshot_frames found) {
     const codec::limits limits = any_limits();
-    std::vector<std::byte> content = std::move(found.members);
+    std::vector<codec::frame> content = std::move(found.members);
     codec::behind covered;
     covered.has = std::exchange(found.begin.has, {});
-    append(content, codec::encode(found.begin, limits));
+    content.push_back(codec::encode(found.begin, limits));
     content.insert(content.end(), found.objects.begin(), found.objects.end());
     codec::transfer_end end;
     end.transfer = found.begin.transfer;
     end.messages = found.messages;
     end.objects = found.count;
-    append(content, codec::encode(end, limits));
-    append(content, codec::encode(covered, limits));
+    content.push_back(codec::encode(end, limits));
+    content.push_back(codec::encode(covered, limits));
     ++head.id;
-    head.bytes = content.size();
     net::file_options how;
     how.access = net::file_access::read_write;
     how.creation = net::file_creation::if_missing;
     how.truncate = true;
     net::file file = co_await net::file::open(snapshot_path(directory, head.id), how);
-    co_await file.write_at(snapshot_head_bytes, content);
+    block_writer blocks(file, snapshot_head_bytes, head.id, codec::compression::zlib);
+    for (const codec::frame& each : content) {
+        co_await blocks.add(each.bytes());
+    }
+    co_await blocks.flush();
+    head.bytes = blocks.end() - snapshot_head_bytes;
+    head.raw_bytes = blocks.raw_bytes();
     co_await file.sync_data();
     file.close();
     co_await renew_snapshot_head(snapshot_path(directory, head.id), head);

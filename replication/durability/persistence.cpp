@@ -50,6 +50,7 @@ net::task<> persistence::recover(bool has_peers) {
     recovered_data found = co_await before.run();
     snapshot_id_ = found.snapshot_id;
     snapshot_bytes_ = found.snapshot_bytes;
+    snapshot_raw_bytes_ = found.snapshot_raw_bytes;
     has_gap_ = found.has_gap;
     is_damaged_ = found.is_damaged;
     journal_.emplace(loop_, directory_, options_.journal, owner(), std::move(found.journal),

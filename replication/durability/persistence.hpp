@@ -224,6 +224,9 @@ private:
 
     std::uint64_t snapshot_id_ = 0;
     std::uint64_t snapshot_bytes_ = 0;
+    /// The size of the last snapshot without compression. It determines the cost of the next one, and the space to
+    /// reserve for it, since the algorithm or the data may change.
+    std::uint64_t snapshot_raw_bytes_ = 0;
     std::uint64_t snapshots_ = 0;
     /// Size of the journal after the last snapshot.
     std::uint64_t journal_base_ = 0;

@@ -29,7 +29,7 @@ bool persistence::needs_snapshot() const noexcept {
     }
     const std::uint64_t grown = journal_->bytes() - std::min(journal_base_, journal_->bytes());
     const bool is_due = has_gap_ || (journal_->is_full() && grown > 0) ||
-                        grown > std::max(options_.snapshot_after_bytes, snapshot_bytes_);
+                        grown > std::max(options_.snapshot_after_bytes, snapshot_raw_bytes_);
     // Even if the journal cannot continue, a snapshot must not replace batches that may be durable only on this disk.
     return is_due && has_all_durable();
 }
@@ -102,9 +102,11 @@ net::task<> persistence::write_snapshot() {
     const snapshot_gate gate = [this] {
         return end_snapshot();
     };
-    snapshot_bytes_ =
-        co_await replication::write_snapshot(snapshot_path(directory_, head.id), head, std::move(content),
-                                             objects_, delta_.options().frames, gate);
+    const snapshot_head written = co_await replication::write_snapshot(
+        snapshot_path(directory_, head.id), head, std::move(content), objects_, delta_.options().frames,
+        options_.snapshot_compression, gate);
+    snapshot_bytes_ = snapshot_head_bytes + written.bytes;
+    snapshot_raw_bytes_ = snapshot_head_bytes + written.raw_bytes;
     snapshot_id_ = head.id;
     ++snapshots_;
     if (next_) {
@@ -147,9 +149,9 @@ net::task<crdt::version_vector> persistence::end_snapshot() {
 }
 
 net::task<> persistence::reserve_snapshot() {
-    const std::uint64_t growth = std::max(options_.snapshot_after_bytes, snapshot_bytes_);
+    const std::uint64_t growth = std::max(options_.snapshot_after_bytes, snapshot_raw_bytes_);
     const std::string failure = co_await replication::reserve_snapshot(
-        snapshot_path(directory_, snapshot_id_ + 1), snapshot_bytes_, growth);
+        snapshot_path(directory_, snapshot_id_ + 1), snapshot_raw_bytes_, growth);
     if (!failure.empty()) {
         loop_.log(net::log_level::warning, disk_component, "snapshot_reserve_failed",
                   "there is not enough space in reserve for the next snapshot: " + failure,

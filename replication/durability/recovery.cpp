@@ -78,6 +78,7 @@ net::task<> recovery::restore_snapshot(const snapshot_head& head) {
     co_await renew_snapshot_head(path, head);
     found_.snapshot_id = head.id;
     found_.snapshot_bytes = head.bytes;
+    found_.snapshot_raw_bytes = head.raw_bytes;
 }
 
 void recovery::restore(const record& found) {

@@ -41,6 +41,7 @@ struct recovered_data {
     /// The id of the latest snapshot; 0 if there is none.
     std::uint64_t snapshot_id = 0;
     std::uint64_t snapshot_bytes = 0;
+    std::uint64_t snapshot_raw_bytes = 0;
     /// True if some batches are in neither the snapshot nor the journal. A new snapshot must then be written soon.
     bool has_gap = false;
     /// True if a part of the data cannot be read, and no peer has replaced it yet.

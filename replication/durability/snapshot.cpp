@@ -11,7 +11,6 @@
 #include <phoenix/replication/delta/transfer_source.hpp>
 #include <phoenix/replication/delta/transfer_target.hpp>
 #include <phoenix/replication/durability/data_directory.hpp>
-#include <phoenix/replication/journal/patient_read.hpp>
 #include <phoenix/replication/membership/watermarks.hpp>
 
 #include <algorithm>
@@ -27,9 +26,7 @@ namespace phoenix::replication {
 
 namespace {
 
-constexpr std::uint32_t snapshot_format = 3;
-constexpr std::size_t bytes_at_once = 512UL * 1024;
-constexpr std::size_t frame_alignment = 8;
+constexpr std::uint32_t snapshot_format = 4;
 constexpr net::nanoseconds between_reports = std::chrono::seconds(1);
 constexpr auto head_kind = record_kind{0x534E4150};
 
@@ -41,6 +38,7 @@ struct head_payload {
     std::uint64_t cluster;
     std::uint64_t node;
     std::uint64_t incarnation;
+    std::uint64_t raw_bytes;
 };
 
 /// Returns limits that keep frames small: each takes well below a millisecond to encode.
@@ -51,37 +49,15 @@ struct head_payload {
     return limits;
 }
 
-/// Appends frames to a file, many at a time.
-class frame_file {
-public:
-    explicit frame_file(net::file& to) noexcept : file_(to) {}
-
-    [[nodiscard]] net::task<> add(codec::frame added) {
-        const std::span<const std::byte> bytes = added.bytes();
-        buffer_.insert(buffer_.end(), bytes.begin(), bytes.end());
-        if (buffer_.size() >= bytes_at_once) {
-            co_await flush();
-        }
-    }
-
-    [[nodiscard]] net::task<> flush() {
-        co_await file_.write_at(snapshot_head_bytes + written_, buffer_);
-        written_ += buffer_.size();
-        buffer_.clear();
-    }
-
-    [[nodiscard]] std::uint64_t written() const noexcept { return written_; }
-
-private:
-    net::file& file_;
-    std::vector<std::byte> buffer_;
-    std::uint64_t written_ = 0;
-};
+[[nodiscard]] net::task<> write_snapshot_frame(block_writer& to, codec::frame frame) {
+    co_await to.add(frame.bytes());
+}
 
 [[nodiscard]] std::vector<std::byte> encode_head(const snapshot_head& head) {
-    const head_payload payload{
-        snapshot_format,       0, head.next_record, head.bytes, head.owner.cluster, head.owner.node,
-        head.owner.incarnation};
+    const head_payload payload{snapshot_format,        0,
+                               head.next_record,       head.bytes,
+                               head.owner.cluster,     head.owner.node,
+                               head.owner.incarnation, head.raw_bytes};
     const std::array pieces{std::as_bytes(std::span(&payload, 1))};
     std::vector<std::byte> encoded;
     append_record(encoded, {head_kind, head.id, 0}, pieces);
@@ -89,50 +65,49 @@ private:
     return encoded;
 }
 
-[[nodiscard]] net::task<> write_objects(frame_file& to, std::uint64_t id, const object_store& objects,
+[[nodiscard]] net::task<> write_objects(block_writer& to, std::uint64_t id, const object_store& objects,
                                         codec::limits limits) {
     transfer_source source(id, objects, 0);
     protocol_output log;
     for (std::uint64_t frames = 1; !source.is_over(); ++frames) {
-        codec::frame next = source.next(objects, limits, log);
+        const codec::frame next = source.next(objects, limits, log);
         source.acked(frames);
-        co_await to.add(std::move(next));
-        co_await net::yield();
+        co_await to.add(next.bytes());
     }
 }
 
-[[nodiscard]] net::task<> write_batch(frame_file& to, const logged_batch& batch) {
+[[nodiscard]] net::task<> write_batch(block_writer& to, const logged_batch& batch) {
     // Damaged memory must not make the whole snapshot unreadable.
     if (batch.large == nullptr && are_intact(batch.frames, batch.bytes)) {
         for (const codec::frame& each : batch.frames) {
-            co_await to.add(each);
+            co_await to.add(each.bytes());
         }
     }
     for (large_batch::reader frames(batch.large); batch.large != nullptr && !frames.is_done();) {
-        codec::frame next = frames.next();
+        const codec::frame next = frames.next();
         if (next.empty()) {
             break;
         }
-        co_await to.add(std::move(next));
+        co_await to.add(next.bytes());
     }
 }
 
-[[nodiscard]] net::task<> write_interval(frame_file& to, const delta_interval& interval,
+[[nodiscard]] net::task<> write_interval(block_writer& to, const delta_interval& interval,
                                          codec::limits limits) {
     codec::transfer_begin begin;
     begin.transfer = interval.first;
     begin.has.push_back({to_wire(interval.origin), interval.last});
     begin.objects = interval.deltas->size();
-    codec::frame encoded = codec::encode(begin, limits);
-    co_await to.add(std::move(encoded));
+    const codec::frame encoded = codec::encode(begin, limits);
+    co_await to.add(encoded.bytes());
     co_await write_objects(to, interval.first, *interval.deltas, limits);
 }
 
 } // namespace
 
-net::task<std::uint64_t> write_snapshot(std::string path, snapshot_head head, snapshot_content content,
+net::task<snapshot_head> write_snapshot(std::string path, snapshot_head head, snapshot_content content,
                                         const object_store& objects, codec::limits limits,
-                                        snapshot_gate until_durable) {
+                                        codec::compression algorithm, snapshot_gate until_durable) {
     const codec::limits vectors = any_limits();
     net::file_options how;
     how.access = net::file_access::read_write;
@@ -144,14 +119,14 @@ net::task<std::uint64_t> write_snapshot(std::string path, snapshot_head head, sn
     co_await file.write_at(0, no_head);
     co_await file.sync_data();
 
-    frame_file frames(file);
+    block_writer frames(file, snapshot_head_bytes, head.id, algorithm);
     codec::members members;
     members.rows = std::move(content.members);
-    co_await frames.add(codec::encode(members, vectors));
+    co_await write_snapshot_frame(frames, codec::encode(members, vectors));
     for (const crdt::version_vector& mark : content.watermarks) {
         const std::vector<codec::frame> pages = encode_watermark(mark, vectors);
         for (const codec::frame& each : pages) {
-            co_await frames.add(each);
+            co_await frames.add(each.bytes());
         }
     }
     codec::transfer_begin begin;
@@ -159,7 +134,7 @@ net::task<std::uint64_t> write_snapshot(std::string path, snapshot_head head, sn
     begin.has = to_wire(content.has);
     begin.latest = {content.latest.wall_us, content.latest.logical};
     begin.objects = objects.size();
-    co_await frames.add(codec::encode(begin, vectors));
+    co_await write_snapshot_frame(frames, codec::encode(begin, vectors));
     co_await write_objects(frames, head.id, objects, limits_of_objects(limits));
     for (const unsent_part& each : content.unsent) {
         if (const auto* const batch = std::get_if<logged_batch>(&each)) {
@@ -174,14 +149,15 @@ net::task<std::uint64_t> write_snapshot(std::string path, snapshot_head head, sn
     codec::behind covered;
     const crdt::version_vector all = co_await until_durable();
     covered.has = to_wire(all);
-    co_await frames.add(codec::encode(covered, vectors));
+    co_await write_snapshot_frame(frames, codec::encode(covered, vectors));
     co_await frames.flush();
     co_await file.sync_data();
-    head.bytes = frames.written();
+    head.bytes = frames.end() - snapshot_head_bytes;
+    head.raw_bytes = frames.raw_bytes();
     const std::vector<std::byte> encoded = encode_head(head);
     co_await file.write_at(0, encoded);
     co_await file.sync_data();
-    co_return snapshot_head_bytes + head.bytes;
+    co_return head;
 }
 
 codec::limits any_limits() noexcept {
@@ -229,20 +205,22 @@ net::task<std::optional<snapshot_head>> read_snapshot_head(std::string path) {
         exists = false;
     }
     const std::optional<record> found = exists ? read_record(encoded, 0) : std::nullopt;
-    if (!found || found->kind != head_kind || found->payload.size() < sizeof(head_payload)) {
+    if (!found || found->kind != head_kind) {
         co_return std::nullopt;
     }
-    head_payload payload;
-    std::memcpy(&payload, found->payload.data(), sizeof(payload));
+    // The head of another format may have another size.
+    head_payload payload{};
+    std::memcpy(&payload, found->payload.data(), std::min(sizeof(payload), found->payload.size()));
     if (payload.format != snapshot_format) {
         throw_error(errc::unsupported_format,
                     "reading a snapshot: expected format " + std::to_string(snapshot_format) + ", found " +
                         std::to_string(payload.format) +
-                        ". Use the release of Phoenix that wrote this directory, or start with an empty one");
+                        ". Use the release of Phoenix that wrote it, or start with an empty directory");
     }
     co_return snapshot_head{found->number,
                             payload.next_record,
                             payload.bytes,
+                            payload.raw_bytes,
                             {payload.cluster, payload.node, payload.incarnation}};
 }
 
@@ -382,50 +360,28 @@ private:
 
 } // namespace
 
-net::task<bool> visit_frames(std::string path, snapshot_head head, frame_visitor visit, on_damage how) {
+net::task<bool> visit_frames(std::string path, snapshot_head head, frame_visitor visit, on_damage reaction) {
     const net::file file = co_await net::file::open(std::move(path));
-    codec::frame_reader frames(any_limits());
-    std::vector<std::byte> buffer(bytes_at_once);
-    std::size_t window = bytes_at_once;
-    std::uint64_t frame_at = 0;
-    bool is_intact = true;
-    for (std::uint64_t at = 0; at < head.bytes;) {
-        const std::size_t wanted = std::min<std::uint64_t>(window, head.bytes - at);
-        const std::size_t taken =
-            co_await read_patiently(file, snapshot_head_bytes + at, std::span(buffer).first(wanted));
-        if (taken == 0) {
-            co_return false;
+    block_reader items(file, snapshot_head_bytes, snapshot_head_bytes + head.bytes, head.id, reaction);
+    bool are_valid = true;
+    while (are_valid || reaction == on_damage::skip) {
+        const std::span<const std::byte> item = co_await items.next();
+        if (item.empty()) {
+            break;
         }
-        at += taken;
-        bool is_damaged = false;
-        std::span<const std::byte> rest = std::span(buffer).first(taken);
         try {
-            while (const auto next = frames.next(rest)) {
-                visit(*next);
-                frame_at += next->bytes().size();
-                window = bytes_at_once;
-                co_await net::yield();
-            }
+            codec::frame_reader frames(any_limits());
+            frames.feed(item, visit);
+            are_valid = are_valid && frames.buffered() == 0;
         } catch (const std::system_error& e) {
-            is_damaged = e.code().category() == codec::category() || e.code() == errc::protocol_violation;
-            if (!is_damaged) {
+            if (e.code().category() != codec::category() && e.code() != errc::protocol_violation) {
                 throw;
             }
-        }
-        if (is_damaged && how == on_damage::stop) {
-            co_return false;
-        }
-        if (is_damaged) {
-            // The length in a damaged frame may be wrong, so the next frame can begin at any aligned position.
-            is_intact = false;
-            frame_at += frame_alignment;
-            at = frame_at;
-            window = bytes_at_once / 128; // keeps reads short while searching for the next frame
-            frames = codec::frame_reader(any_limits());
+            are_valid = false;
         }
     }
-    is_intact = is_intact && frames.buffered() == 0;
-    co_return is_intact;
+    const bool is_whole = are_valid && items.is_intact();
+    co_return is_whole;
 }
 
 net::task<snapshot_content> read_snapshot(std::string path, snapshot_head head, object_store& objects,

@@ -1,6 +1,6 @@
 // Snapshots: files with the state of all objects of a node.
 //
-//   co_await write_snapshot(path, head, content, objects, limits, until_durable);
+//   co_await write_snapshot(path, head, content, objects, limits, algorithm, until_durable);
 //
 //   const std::optional<snapshot_head> head = co_await read_snapshot_head(path);
 //   if (head) {
@@ -8,6 +8,8 @@
 //   }
 //
 // A snapshot is a state transfer in a file: a head of 4 KiB, followed by the frames of a transfer (codec/WIRE.md).
+// Each frame is compressed as one item of block_file.hpp.
+//
 // Objects can change while the snapshot is written, so it may contain changes made after its start. These changes are
 // also in the journal. The head is written last, once these changes are durable in the journal. So a snapshot with a
 // head is complete, and never contains a change whose batch could be lost.
@@ -25,6 +27,7 @@
 #include <phoenix/net/file.hpp>
 #include <phoenix/net/task.hpp>
 #include <phoenix/replication/delta/unsent_changes.hpp>
+#include <phoenix/replication/durability/block_file.hpp>
 #include <phoenix/replication/journal/segment.hpp>
 #include <phoenix/replication/store/object_store.hpp>
 
@@ -42,8 +45,9 @@ struct snapshot_head {
     std::uint64_t id = 0;
     /// The first journal record whose changes may be missing from the snapshot.
     std::uint64_t next_record = 0;
-    /// Size of the content, in bytes.
+    /// Size of the content in the file, and its size without compression, in bytes.
     std::uint64_t bytes = 0;
+    std::uint64_t raw_bytes = 0;
     journal_owner owner = {};
 };
 
@@ -69,13 +73,14 @@ struct snapshot_content {
 using snapshot_gate = std::function<net::task<crdt::version_vector>()>;
 
 /// Replaces the file with a snapshot. `content` describes the node at the time of the call; its fields `covered` and
-/// `is_complete` are ignored. Returns the snapshot's size in bytes. Yields to other tasks often. Throws
+/// `is_complete` are ignored. Returns the head with its sizes set. Yields to other tasks often. Throws
 /// std::system_error, in which case the file's previous content may be lost.
-[[nodiscard]] net::task<std::uint64_t> write_snapshot(std::string path, snapshot_head head,
+[[nodiscard]] net::task<snapshot_head> write_snapshot(std::string path, snapshot_head head,
                                                       snapshot_content content, const object_store& objects,
-                                                      codec::limits limits, snapshot_gate until_durable);
+                                                      codec::limits limits, codec::compression algorithm,
+                                                      snapshot_gate until_durable);
 
-/// Size of a snapshot's head. The frames follow it.
+/// Size of a snapshot's head. The blocks follow it.
 inline constexpr std::size_t snapshot_head_bytes = 4096;
 
 /// Returns limits that accept every frame that a node could have written.
@@ -93,13 +98,10 @@ inline constexpr std::size_t snapshot_head_bytes = 4096;
 
 using frame_visitor = std::function<void(const codec::received_frame&)>;
 
-/// How visit_frames() handles a frame that is damaged, or that the visitor refuses.
-enum class on_damage : std::uint8_t { stop, skip };
-
-/// Calls visit(frame) for each frame of a snapshot. Returns false if any of them is damaged. Yields to other tasks
-/// often.
+/// Calls visit(frame) for each frame of a snapshot. Returns false if any of them is damaged, or if the visitor
+/// refuses one. Yields to other tasks often. Throws errc::unsupported_format if this build lacks the compression algorithm.
 [[nodiscard]] net::task<bool> visit_frames(std::string path, snapshot_head head, frame_visitor visit,
-                                           on_damage how);
+                                           on_damage reaction);
 
 /// Joins the objects of a snapshot into a store. Throws errc::unknown_type if the store does not know a type.
 /// The memory of large objects comes from `buffers`, if that is not null.

@@ -143,6 +143,13 @@ public:
         return state::computed<T, result>(slot(), std::move(compute));
     }
 
+    /// Like computed(), but the result counts towards the limits of `cache`, with `size_of(result)` bytes.
+    template <std::invocable<const T&> Compute, class Size = estimated_size>
+    [[nodiscard]] auto computed(Compute compute, computed_cache& cache, Size size_of = {}) const {
+        using result = std::decay_t<std::invoke_result_t<Compute&, const T&>>;
+        return state::computed<T, result>(slot(), std::move(compute), &cache, std::move(size_of));
+    }
+
     // --- Conflicts. While one is unresolved, reads return the latest write, and updates are rejected.
 
     /// Returns the conflict that the field's strategy has left unresolved, if there is one. Throws like read().

@@ -171,7 +171,8 @@ struct peer {
         if (done.what == outcome::kind::login) {
             answer_login(run, client, request, reply);
         }
-        const bool has_reply = done.what != outcome::kind::wait && done.what != outcome::kind::foreign;
+        const bool has_reply = done.what != outcome::kind::wait && done.what != outcome::kind::sync &&
+                               done.what != outcome::kind::foreign;
         if (request.empty() || !has_reply) {
             expect(reply.size() == 0);
         } else {

@@ -457,6 +457,35 @@ net::task<> moves_to_another_peer(bench& here) {
     co_await net::with_scope(&moves_with_its_token, &here, &there);
 }
 
+net::task<> fetches_all_keys(net::scope& children, bench* first, bench* second) {
+    children.spawn(second->self.run());
+    children.spawn(serve_clients(std::span(&second->door, 1), second->run, second->self, second->options));
+    net::stream writer = co_await net::connect(first->door.local_endpoint());
+    const std::string token = co_await ask_for_token(writer);
+    net::stream client = co_await net::connect(second->door.local_endpoint());
+    std::string reply = co_await ask(client, "PHOENIX.SYNC 1\r\n");
+    BOOST_TEST(reply.starts_with("-ERR expected a link to node 1, found none"), reply);
+    reply = co_await ask(client, "MULTI\r\nPHOENIX.SYNC 1\r\nEXEC\r\nPING\r\n", "+PONG\r\n");
+    BOOST_TEST(reply.find("not allowed inside MULTI") != std::string::npos, reply);
+    reply = co_await ask(client, "PHOENIX.STATUS\r\nPING\r\n", "+PONG\r\n");
+    BOOST_TEST(reply.find("converged_ratio\r\n$1\r\n1\r\n") != std::string::npos, reply);
+
+    first->self.dial(second->self.local_endpoint().value().to_string());
+    co_await ask(client, "PHOENIX.REACH " + token + " 0\r\n");
+    do {
+        reply = co_await ask(client, "PHOENIX.SYNC 1\r\n");
+    } while (reply.starts_with("-ERR expected node 1 to be open"));
+    BOOST_TEST(reply == ":1\r\n");
+}
+
+net::task<> syncs_with_another_peer(bench& here) {
+    replication::node_options options = alone();
+    options.id = 2;
+    options.listen = net::endpoint::loopback_v4(0);
+    bench there(here.loop, options);
+    co_await net::with_scope(&fetches_all_keys, &here, &there);
+}
+
 /// A node of the agents' cluster with one conflict. It accepts a decision only once `may_decide` is set.
 struct agents_node final : replication::state::conflict_source {
     using update_result = replication::state::update_result;
@@ -786,6 +815,10 @@ BOOST_AUTO_TEST_CASE(a_client_that_stays_silent_after_a_loading_error_is_disconn
 
 BOOST_AUTO_TEST_CASE(a_client_with_a_token_reads_its_write_at_another_peer) {
     on_a_port(moves_to_another_peer);
+}
+
+BOOST_AUTO_TEST_CASE(phoenix_sync_fetches_all_keys_of_a_peer) {
+    on_a_port(syncs_with_another_peer);
 }
 
 BOOST_AUTO_TEST_CASE(a_token_of_another_cluster_is_refused_without_waiting) {

@@ -60,6 +60,8 @@ net::sim::outcome run_durable(const net::sim::run_options& how) {
     disk.journal.segment_bytes = 4096 * random.between(1, 16);
     disk.journal.backlog_bytes_max = 256UL * 1024;
     disk.snapshot_after_bytes = 4096 * random.between(1, 32);
+    // The values compress well, so disks fill up mainly in the runs without compression.
+    disk.snapshot_compression = how.seed % 2 == 0 ? codec::compression::none : codec::compression::zlib;
 
     net::sim::plan plan = net::sim::plan::drawn_from(how.seed, durable_faulty_time);
     plan.restart_after = 500ms;

@@ -8,6 +8,7 @@
 #include <phoenix/net/event.hpp>
 #include <phoenix/net/sleep.hpp>
 #include <phoenix/net/with_scope.hpp>
+#include <phoenix/replication/delta/full_sync.hpp>
 
 #include "cluster_run.hpp"
 #include "ledger.hpp"
@@ -46,6 +47,7 @@ public:
     changing_cluster(const net::sim::run_options& how, const net::sim::plan& plan, cluster_shape shape)
         : shape_(std::move(shape)), random_(how.seed, "events"), ledger_(how.seed, shape_.keys),
           world_(how.seed, plan, how.journal) {
+        requests_full_syncs_ = how.seed % 4 == 0;
         for (std::size_t index = 0; index < shape_.nodes; ++index) {
             machine& added = machines_.emplace_back(machine{index});
             added.runs_on = &world_.add_node([this, &added](net::sim::node&) { return serve(added); });
@@ -140,6 +142,9 @@ private:
                                                          machine* own) {
         children.spawn(own->peer->run());
         children.spawn(all->write(*own));
+        if (all->requests_full_syncs_) {
+            children.spawn(all->request_full_syncs(*own));
+        }
         co_await own->stop_wanted->wait();
     }
 
@@ -148,6 +153,17 @@ private:
         while (is_writing_) {
             write_once(own);
             co_await net::sleep_for(net::nanoseconds(own.runs_on->here().random() % pause_max));
+        }
+    }
+
+    /// Requests full syncs from random nodes, whether they are linked, loading or stale.
+    [[nodiscard]] net::task<> request_full_syncs(machine& own) {
+        net::loop& loop = own.runs_on->here();
+        while (is_writing_) {
+            const replication::full_sync_result result =
+                co_await own.peer->request_full_sync(1 + loop.random() % shape_.nodes);
+            own.runs_on->note("full sync: " + to_text(result));
+            co_await net::sleep_for(std::chrono::milliseconds(loop.random() % 3000));
         }
     }
 
@@ -339,6 +355,7 @@ private:
     ledger ledger_;
     std::deque<machine> machines_;
     bool is_writing_ = true;
+    bool requests_full_syncs_ = false;
     /// True if a process has ended with batches that no other process had.
     bool may_have_lost_ = false;
     std::uint64_t stale_handovers_ = 0;

@@ -1,5 +1,6 @@
 #include <phoenix/replication/raft/group/service_options.hpp>
 
+#include <phoenix/codec/state_compression.hpp>
 #include <phoenix/replication/core/options_check.hpp>
 #include <phoenix/replication/raft/core/configuration.hpp>
 
@@ -14,6 +15,8 @@ void service_options::validate() const {
     expect(log.checkpoint_after_bytes > 0, "log.checkpoint_after_bytes", "at least 1");
     expect(snapshot_after_entries > 0, "snapshot_after_entries", "at least 1");
     expect(snapshot_after_bytes > 0, "snapshot_after_bytes", "at least 1");
+    expect(codec::is_available(snapshot_compression), "snapshot_compression",
+           "an algorithm that this build has, such as zlib");
     expect(snapshot_bytes_per_second > 0, "snapshot_bytes_per_second", "at least 1");
     expect(bootstrap_expect <= configuration::members_max, "bootstrap_expect", "at most 32");
     expect(bootstrap_delay >= net::nanoseconds(0), "bootstrap_delay", "no less than zero");

@@ -1,6 +1,7 @@
 // Options of the Raft groups of a node.
 #pragma once
 
+#include <phoenix/codec/compression.hpp>
 #include <phoenix/replication/raft/core/raft_options.hpp>
 #include <phoenix/replication/raft/log/log_options.hpp>
 
@@ -23,8 +24,10 @@ struct service_options {
     std::uint64_t snapshot_after_entries = 100'000;
     std::uint64_t snapshot_after_bytes = 64UL * 1024 * 1024;
     /// Maximum rate at which this node writes snapshots to the disk and sends them to other members. All groups share
-    /// this limit.
+    /// this limit. It counts the bytes before compression.
     std::uint64_t snapshot_bytes_per_second = 100UL * 1000 * 1000;
+    /// The algorithm for this node's snapshot files and backups. Members may differ in it. Every build can read zlib.
+    codec::compression snapshot_compression = codec::compression::zlib;
 
     /// The number of groups that get metrics of their own, with the label `group`. Up to the same number of failed or
     /// leaderless groups get such metrics, too. Totals always cover all groups.

@@ -7,22 +7,24 @@
 
 namespace phoenix::replication::raft {
 
-net::task<partial_snapshot> partial_snapshot::open(std::string path) {
+net::task<partial_snapshot> partial_snapshot::open(std::string path, codec::compression algorithm) {
     partial_snapshot made;
     if (!path.empty()) {
-        co_await made.read_back(path);
-        made.file_ = co_await record_writer::create(std::move(path), made.size_);
+        const std::uint64_t kept_bytes = co_await made.read_back(path);
+        made.file_ = co_await record_writer::create(std::move(path), algorithm, kept_bytes);
     }
     co_return made;
 }
 
-net::task<> partial_snapshot::read_back(std::string path) {
+net::task<std::uint64_t> partial_snapshot::read_back(std::string path) {
+    std::uint64_t stored_bytes = 0;
     try {
         file_records from = co_await file_records::open(std::move(path));
         while (!decoder_.is_complete()) {
             const std::span<const std::byte> next = co_await from.next();
             decoder_.take(next);
             size_ += next.size();
+            stored_bytes = from.position();
         }
     } catch (const std::system_error& e) {
         // The file is missing, or its intact records end here.
@@ -30,6 +32,7 @@ net::task<> partial_snapshot::read_back(std::string path) {
             throw;
         }
     }
+    co_return stored_bytes;
 }
 
 net::task<> partial_snapshot::add(std::vector<std::byte> record) {

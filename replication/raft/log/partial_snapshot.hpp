@@ -21,9 +21,9 @@ class partial_snapshot {
 public:
     /// Continues after the intact records in the file at `path`, which is created if it is missing. If `path` is
     /// empty, keeps the records in memory.
-    [[nodiscard]] static net::task<partial_snapshot> open(std::string path);
+    [[nodiscard]] static net::task<partial_snapshot> open(std::string path, codec::compression algorithm);
 
-    /// The total size of the records that have arrived.
+    /// The total size of the records that have arrived, without compression.
     [[nodiscard]] std::uint64_t size() const noexcept { return size_; }
 
     [[nodiscard]] bool is_complete() const noexcept { return decoder_.is_complete(); }
@@ -40,8 +40,8 @@ public:
 private:
     partial_snapshot() = default;
 
-    /// Passes the intact records of an existing file to the decoder.
-    [[nodiscard]] net::task<> read_back(std::string path);
+    /// Passes the intact records of an existing file to the decoder. Returns their size in the file.
+    [[nodiscard]] net::task<std::uint64_t> read_back(std::string path);
 
     snapshot_decoder decoder_;
     std::uint64_t size_ = 0;

@@ -1,7 +1,9 @@
 #include <phoenix/replication/raft/log/record_file.hpp>
 
+#include <phoenix/codec/state_compression.hpp>
 #include <phoenix/net/file_system.hpp>
 #include <phoenix/replication/core/error.hpp>
+#include <phoenix/replication/durability/block_file.hpp>
 #include <phoenix/replication/durability/data_directory.hpp>
 #include <phoenix/replication/journal/patient_read.hpp>
 
@@ -9,6 +11,15 @@
 #include <optional>
 
 namespace phoenix::replication::raft {
+
+namespace {
+
+/// A record whose payload is another record, compressed.
+constexpr auto compressed_record = record_kind{0x5A4950};
+/// Larger records are stored as they are, since compressing them would hold up the loop.
+constexpr std::size_t compressed_record_bytes_max = 64UL * 1024;
+
+} // namespace
 
 std::vector<std::byte> make_record(record_kind kind, std::uint64_t number,
                                    std::span<const std::byte> payload) {
@@ -43,11 +54,18 @@ net::task<std::span<const std::byte>> file_records::next() {
         record_.resize(*bytes);
         found = co_await read_patiently(file_, position_, record_);
     }
-    if (!read_record(std::span(record_).first(found), 0)) {
+    const std::size_t stored_bytes = record_.size();
+    std::optional<record> stored = read_record(std::span(record_).first(found), 0);
+    if (stored && stored->kind == compressed_record) {
+        record_ = decompress_block(stored->payload, compressed_record_bytes_max, file_.path())
+                      .value_or(std::vector<std::byte>());
+        stored = read_record(record_, 0);
+    }
+    if (!stored) {
         throw_error(errc::unreadable_data,
                     "reading " + file_.path() + " at byte " + std::to_string(position_));
     }
-    position_ += record_.size();
+    position_ += stored_bytes;
     co_return std::span<const std::byte>(record_);
 }
 
@@ -60,7 +78,8 @@ net::task<std::span<const std::byte>> memory_records::next() {
     co_return std::span<const std::byte>(record_);
 }
 
-net::task<record_writer> record_writer::create(std::string path, std::uint64_t kept_bytes) {
+net::task<record_writer> record_writer::create(std::string path, codec::compression algorithm,
+                                               std::uint64_t kept_bytes) {
     net::file_options how;
     how.access = net::file_access::read_write;
     how.creation = net::file_creation::if_missing;
@@ -69,12 +88,20 @@ net::task<record_writer> record_writer::create(std::string path, std::uint64_t k
     if (kept_bytes > 0) {
         co_await file.resize(kept_bytes);
     }
-    co_return record_writer(std::move(file), kept_bytes);
+    co_return record_writer(std::move(file), algorithm, kept_bytes);
 }
 
 net::task<> record_writer::add(std::span<const std::byte> record) {
     // Syncing a lot of data at once would delay the journal on the same disk.
     constexpr std::uint64_t unsynced_bytes_max = 8UL * 1024 * 1024;
+    std::vector<std::byte> compressed;
+    if (algorithm_ != codec::compression::none && record.size() <= compressed_record_bytes_max &&
+        codec::is_worth_compressing(record)) {
+        compressed = make_record(compressed_record, 0, codec::compress_state(record, algorithm_));
+        if (compressed.size() < record.size()) {
+            record = compressed;
+        }
+    }
     co_await file_.write_at(size_, record);
     size_ += record.size();
     if (size_ - synced_ >= unsynced_bytes_max) {

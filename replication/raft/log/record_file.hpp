@@ -7,9 +7,13 @@
 //   file_records in = co_await file_records::open(path);
 //   const std::span<const std::byte> first = co_await in.next();
 //
+// A writer can compress each record alone, and store it inside another record. Readers return the original. So all
+// members exchange identical records, whichever algorithms they use on their disks.
+//
 // All functions throw the errors of net::file.
 #pragma once
 
+#include <phoenix/codec/compression.hpp>
 #include <phoenix/net/file.hpp>
 #include <phoenix/net/task.hpp>
 #include <phoenix/replication/journal/record.hpp>
@@ -48,8 +52,12 @@ class file_records final : public record_source {
 public:
     [[nodiscard]] static net::task<file_records> open(std::string path);
 
-    /// Throws errc::unreadable_data if the record is damaged or incomplete.
+    /// Throws errc::unreadable_data if the record is damaged or incomplete, and errc::unsupported_format if this
+    /// build lacks its compression algorithm.
     [[nodiscard]] net::task<std::span<const std::byte>> next() override;
+
+    /// Returns the offset of the next record in the file.
+    [[nodiscard]] std::uint64_t position() const noexcept { return position_; }
 
 private:
     file_records(net::file from, std::uint64_t size) noexcept : file_(std::move(from)), size_(size) {}
@@ -75,7 +83,9 @@ private:
 class record_writer {
 public:
     /// Creates a file, or truncates an existing one to its first `kept_bytes`.
-    [[nodiscard]] static net::task<record_writer> create(std::string path, std::uint64_t kept_bytes = 0);
+    [[nodiscard]] static net::task<record_writer>
+    create(std::string path, codec::compression algorithm = codec::compression::none,
+           std::uint64_t kept_bytes = 0);
 
     [[nodiscard]] std::uint64_t size() const noexcept { return size_; }
 
@@ -86,10 +96,11 @@ public:
     [[nodiscard]] net::task<> commit(std::string path);
 
 private:
-    record_writer(net::file to, std::uint64_t size) noexcept
-        : file_(std::move(to)), size_(size), synced_(size) {}
+    record_writer(net::file to, codec::compression algorithm, std::uint64_t size) noexcept
+        : file_(std::move(to)), algorithm_(algorithm), size_(size), synced_(size) {}
 
     net::file file_;
+    codec::compression algorithm_;
     std::uint64_t size_;
     std::uint64_t synced_;
 };

@@ -14,8 +14,10 @@
 
 #include <chrono>
 #include <cstddef>
+#include <cstdint>
 #include <memory>
 #include <utility>
+#include <vector>
 
 namespace phoenix::replication::state {
 
@@ -45,6 +47,10 @@ public:
     }
 
     [[nodiscard]] field_status status() const { return any_slot().status(); }
+
+    /// Returns the ids of the nodes that keep the field in its present tier, ascending, as far as this node knows: this
+    /// node (`local`), the owner (`cache`), the group's members (`consensus`), or all members. They may be down or behind.
+    [[nodiscard]] std::vector<std::uint64_t> replicas() const { return any_slot().replicas(); }
 
     /// Waits until all members have confirmed the field's tier, or until the timeout. Returns the status.
     [[nodiscard]] net::task<field_status> until_settled(net::nanoseconds timeout = default_timeout) const {

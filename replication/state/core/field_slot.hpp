@@ -147,6 +147,7 @@ public:
     void close() noexcept;
 
     [[nodiscard]] field_status status();
+    [[nodiscard]] std::vector<std::uint64_t> replicas();
     [[nodiscard]] net::task<field_status> until_settled(net::nanoseconds timeout);
 
     // --- For operations.

@@ -204,6 +204,28 @@ field_status field_slot::status() {
     return made;
 }
 
+std::vector<std::uint64_t> field_slot::replicas() {
+    refresh();
+    if (is_in_store()) {
+        return with_.schema.members();
+    }
+    std::vector<std::uint64_t> nodes;
+    if (epoch_.where == tier::local) {
+        nodes.push_back(node());
+    } else if (epoch_.where == tier::consensus) {
+        const raft::group_status group = with_.group.status();
+        for (const raft::member& each : group.members.all()) {
+            nodes.push_back(each.id.node);
+        }
+        // A node is listed twice while its disk is being replaced.
+        std::ranges::sort(nodes);
+        nodes.erase(std::ranges::unique(nodes).begin(), nodes.end());
+    } else if (const std::uint64_t owner = with_.cache.owner_of(key_); owner != 0) {
+        nodes.push_back(owner);
+    }
+    return nodes;
+}
+
 net::task<field_status> field_slot::until_settled(net::nanoseconds timeout) {
     const net::monotonic_time deadline = net::later(with_.loop.now(), timeout);
     while (!status().is_settled() && with_.loop.now() < deadline) {

@@ -90,6 +90,21 @@ BOOST_AUTO_TEST_CASE(a_transfer_begins_with_a_request_and_ends_with_the_version_
     BOOST_TEST(!nodes.outgoing.is_active());
 }
 
+BOOST_AUTO_TEST_CASE(a_full_sync_needs_an_open_peer_and_ends_if_it_stalls) {
+    transfer_lab nodes;
+    std::vector<full_sync_outcome> outcomes;
+    nodes.from.has_reported = true;
+    for (const codec::node_phase phase : {codec::node_phase::loading, codec::node_phase::open}) {
+        nodes.from.phase = phase;
+        nodes.incoming.request_full_sync(
+            1, [&](const full_sync_result& result) { outcomes.push_back(result.outcome); });
+        nodes.incoming.serve(nodes.target.now);
+    }
+    BOOST_TEST(nodes.target.take(frame_kind::transfer_request).size() == 1U);
+    nodes.incoming.serve(nodes.target.now + nodes.target.options.stall_max);
+    BOOST_TEST((outcomes == std::vector{full_sync_outcome::not_ready, full_sync_outcome::interrupted}));
+}
+
 BOOST_AUTO_TEST_CASE(objects_wait_for_acknowledgements_of_earlier_ones) {
     transfer_lab nodes(1);
     nodes.begin();

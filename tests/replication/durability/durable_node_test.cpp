@@ -38,6 +38,15 @@ void count(const sim_peer& peer, std::uint64_t amount = 1) {
     return peer->open<crdt::grow_counter>("hits")->value();
 }
 
+/// Returns random bytes, which take their full size in a snapshot.
+[[nodiscard]] std::string incompressible(const sim_peer& peer, std::size_t size) {
+    std::string bytes(size, '\0');
+    for (char& each : bytes) {
+        each = static_cast<char>(peer.machine().here().random());
+    }
+    return bytes;
+}
+
 [[nodiscard]] bool is_open(const sim_peer& peer) {
     return peer.is_running() && !peer->is_loading();
 }
@@ -127,8 +136,8 @@ BOOST_AUTO_TEST_CASE(a_full_disk_refuses_changes_until_there_is_space_again) {
     std::uint64_t accepted = 0;
     const auto fill = [&] {
         // Elements are never removed, so snapshots cannot free their space.
-        one->objects().edit<crdt::or_set<std::string>>(
-            "basket", [&](auto set) { set.add(std::to_string(accepted) + std::string(2000, 'x')); });
+        one->objects().edit<crdt::or_set<std::string>>("basket",
+                                                       [&](auto set) { set.add(incompressible(one, 2000)); });
     };
     while (accepted < 1000 && one->status().durability->accepts_changes) {
         fill();
@@ -168,8 +177,8 @@ BOOST_AUTO_TEST_CASE(restarts_on_a_full_disk_do_not_use_up_the_reserved_segment)
     small.capacity_bytes = 400'000;
     here.all.change_disk(one.machine(), small);
     for (int added = 0; added < 1000 && one->status().durability->accepts_changes; ++added) {
-        one->objects().edit<crdt::or_set<std::string>>(
-            "basket", [&](auto set) { set.add(std::to_string(added) + std::string(2000, 'x')); });
+        one->objects().edit<crdt::or_set<std::string>>("basket",
+                                                       [&](auto set) { set.add(incompressible(one, 2000)); });
         here.all.run_for(20ms);
     }
     BOOST_TEST_REQUIRE(!one->status().durability->accepts_changes);

@@ -1,6 +1,7 @@
 // How the members of a Raft group get snapshots, on whole nodes with simulated networks and disks.
 #include <phoenix/net/sim/random.hpp>
 #include <phoenix/replication/core/error.hpp>
+#include <phoenix/replication/raft/log/record_file.hpp>
 
 #include "../from_environment.hpp"
 #include "service_lab.hpp"
@@ -32,6 +33,17 @@ void begin_to_send(service_lab& here, const std::string& text, int count = 50) {
     here.all.run_for(1s);
     here.restart(3);
     BOOST_TEST_REQUIRE(here.all.run_until([&] { return is_sending(here); }, 5s));
+}
+
+net::task<std::uint64_t> uncompressed_size(std::string path) {
+    file_records records = co_await file_records::open(std::move(path));
+    for (std::uint64_t bytes = 0;;) {
+        const std::span<const std::byte> next = co_await records.next();
+        if (next.empty()) {
+            co_return bytes;
+        }
+        bytes += next.size();
+    }
 }
 
 net::task<std::size_t> count_stale(lab_node::process* on) {
@@ -113,7 +125,8 @@ BOOST_AUTO_TEST_CASE(only_the_missing_part_of_an_interrupted_snapshot_is_sent_ag
     const auto sent = [&] {
         return here.status(1).counters.snapshot_bytes_sent;
     };
-    const std::uint64_t whole = here.copy_disk(1).lower_bound("snapshot")->second.size();
+    const std::uint64_t whole =
+        here.await(1, uncompressed_size("/" + here.copy_disk(1).lower_bound("snapshot")->first));
     BOOST_TEST_REQUIRE(here.all.run_until([&] { return sent() >= whole * 3 / 4; }, 10s));
     here.restart(3);
     BOOST_TEST(here.has_converged());

@@ -22,6 +22,10 @@ void frequent_checkpoints(service_options& how) {
     how.log.checkpoint_after_bytes = 16'384;
 }
 
+void without_compression(service_options& options) {
+    options.snapshot_compression = codec::compression::none;
+}
+
 /// Returns the names of the files that begin with `prefix`.
 [[nodiscard]] texts files_in(const disk_image& disk, std::string_view prefix) {
     texts names;
@@ -236,6 +240,29 @@ BOOST_AUTO_TEST_CASE(a_member_with_a_full_disk_does_not_delay_the_others_and_cat
 
 // --- Backups.
 
+BOOST_AUTO_TEST_CASE(snapshots_and_backups_are_compressed_unless_that_is_turned_off) {
+    for (const bool compresses : {true, false}) {
+        lab_options options{.snapshot_after = 20};
+        if (!compresses) {
+            options.adjust = without_compression;
+        }
+        service_lab here(options);
+        here.kill(3);
+        here.all.run_for(1s);
+        here.write(1, std::string(10'000, 'x'), 50);
+        here.all.run_for(1s);
+        here.restart(3);
+        BOOST_TEST(here.has_converged());
+        BOOST_TEST(here.status(3).counters.snapshots_installed == 1U);
+        for (const std::uint64_t id : {1, 3}) {
+            here.await(id, here.group(id).backup("/monday"));
+            const disk_image disk = here.copy_disk(id);
+            BOOST_TEST((disk.at("monday").size() < 50'000) == compresses);
+            BOOST_TEST((disk.at(files_in(disk, "snapshot-").at(0)).size() < 50'000) == compresses);
+        }
+    }
+}
+
 BOOST_AUTO_TEST_CASE(a_new_group_can_begin_with_a_backup) {
     for (const bool has_disks : {true, false}) {
         service_lab here({.has_disks = has_disks});
@@ -245,7 +272,7 @@ BOOST_AUTO_TEST_CASE(a_new_group_can_begin_with_a_backup) {
         BOOST_TEST(here.propose(1, "lost").is_committed());
         disk_image saved{{"monday", here.copy_disk(2).at("monday")}};
         saved["broken"] = saved["monday"];
-        saved["broken"].resize(100'000);
+        saved["broken"].resize(saved["monday"].size() / 2);
         here.kill(2);
         here.kill(3);
         for (const std::uint64_t id : {1, 2, 3}) {
@@ -264,7 +291,7 @@ BOOST_AUTO_TEST_CASE(a_new_group_can_begin_with_a_backup) {
 }
 
 BOOST_AUTO_TEST_CASE(a_backup_that_is_cancelled_or_fails_leaves_no_file) {
-    service_lab here;
+    service_lab here({.adjust = without_compression});
     here.write(1, std::string(50'000, 'x'), 5);
     here.await(2,
                replication::testing::cancel_once_it_exists(here.group(2).backup("/monday"), "/monday.new"));

@@ -12,6 +12,7 @@
 
 #include <boost/test/unit_test.hpp>
 
+#include <map>
 #include <stdexcept>
 
 namespace phoenix::replication::state::field_tests {
@@ -594,6 +595,88 @@ BOOST_AUTO_TEST_CASE(a_computed_value_is_cached_until_its_source_changes) {
         world.run_for(30s);
         BOOST_TEST(finish(1, size.read()) == (member == &worker::name ? 5U : 0U));
     }
+}
+
+BOOST_AUTO_TEST_CASE(a_full_cache_evicts_the_least_recently_read_result) {
+    using options = computed_cache_options;
+    for (const options limits : {options::lru(2), options::size_based(2500)}) {
+        computed_cache cache(machine(1).here(), limits);
+        std::string calls;
+        std::vector<computed<std::string, std::string>> values;
+        for (const char name : {'a', 'b', 'c'}) {
+            const auto compute = [&calls, name](const std::string&) {
+                return calls += name, std::string(1000, name);
+            };
+            values.push_back(on(1).name.computed(compute, cache));
+        }
+        for (const char name : std::string("abacab")) {
+            BOOST_TEST(finish(1, values.at(static_cast<std::size_t>(name - 'a')).read()) ==
+                       std::string(1000, name));
+        }
+        BOOST_TEST(calls == "abcb");
+        BOOST_TEST(cache.bytes() == 2 * (1000 + sizeof(std::string)));
+        values.clear();
+        BOOST_TEST(cache.size() + cache.bytes() == 0U);
+    }
+}
+
+BOOST_AUTO_TEST_CASE(a_result_that_exceeds_the_cache_is_returned_and_evicts_nothing) {
+    computed_cache cache(machine(1).here(), computed_cache_options::size_based(100));
+    auto small = on(1).scratch.computed([](int) { return std::size_t{100}; }, cache, std::identity());
+    auto large = on(1).scratch.computed([](int) { return std::size_t{101}; }, cache, std::identity());
+    BOOST_TEST(finish(1, small.read()) == 100U);
+    BOOST_TEST(finish(1, large.read()) == 101U);
+    BOOST_TEST(cache.bytes() == 100U);
+    const std::map<int, std::optional<texts>> nested{
+        {1, texts{std::string(500, 'x'), std::string(500, 'y')}}};
+    BOOST_TEST(estimated_size()(nested) > 1000U);
+    BOOST_TEST(says(error_of([] { computed_cache_options::lru(0).validate(); }), {"entries_max"}));
+}
+
+BOOST_AUTO_TEST_CASE(a_timed_cache_frees_results_without_a_read) {
+    computed_cache cache(machine(1).here(), computed_cache_options::time_based(5s));
+    int calls = 0;
+    const auto count = [&](int) {
+        return ++calls;
+    };
+    auto early = on(1).scratch.computed(count, cache);
+    auto late = on(1).scratch.computed(count, cache);
+    BOOST_TEST(finish(1, early.read()) == 1);
+    world.run_for(3s);
+    BOOST_TEST(finish(1, late.read()) == 2);
+    BOOST_TEST(finish(1, early.read()) == 1);
+    world.run_for(3s);
+    BOOST_TEST(cache.size() == 1U);
+    world.run_for(3s);
+    BOOST_TEST(cache.size() == 0U);
+    BOOST_TEST(finish(1, early.read()) == 3);
+}
+
+BOOST_AUTO_TEST_CASE(no_strategy_returns_a_stale_result) {
+    using options = computed_cache_options;
+    for (const options limits : {options::lru(), options::time_based(1h), options::size_based(1000)}) {
+        computed_cache cache(machine(1).here(), limits);
+        for (const auto member : {&worker::name, &worker::lease, &worker::page}) {
+            auto copy = (on(1).*member).computed(std::identity(), cache);
+            for (const char* const text : {"ann", "bob"}) {
+                apply(2, (on(2).*member).set(text));
+                world.run_for(100ms);
+                BOOST_TEST(finish(1, copy.read()) == text);
+                BOOST_TEST(cache.size() == 1U);
+            }
+        }
+    }
+}
+
+BOOST_AUTO_TEST_CASE(the_replicas_of_a_field_follow_its_tier) {
+    using ids = std::vector<std::uint64_t>;
+    BOOST_TEST((on(2).name.replicas() == ids{1, 2, 3}));
+    BOOST_TEST((on(2).sequence.replicas() == ids{1, 2, 3}));
+    BOOST_TEST(on(2).page.replicas().size() == 1U);
+    BOOST_TEST((on(2).page.replicas() == on(3).page.replicas()));
+    BOOST_TEST((on(2).draft.replicas() == ids{2}));
+    apply(2, on(2).draft.promote(tier::crdt));
+    BOOST_TEST((on(2).draft.replicas() == ids{1, 2, 3}));
 }
 
 BOOST_AUTO_TEST_SUITE_END()

@@ -93,7 +93,7 @@ net::task<std::uint64_t> snapshot_receiver::take(arrived_part* next) {
         incoming_ = index;
     }
     if (!partial_) {
-        partial_ = co_await partial_snapshot::open(path());
+        partial_ = co_await partial_snapshot::open(path(), group_.context().options.snapshot_compression);
     }
     if (part.offset > partial_->size()) {
         // There is a gap: an earlier part was refused, or this sender's records differ from those received so far.

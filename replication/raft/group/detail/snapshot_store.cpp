@@ -21,7 +21,8 @@ namespace {
                                                      std::string path) {
     std::optional<record_writer> file;
     if (!path.empty()) {
-        file = co_await record_writer::create(path + std::string(unfinished_ending));
+        file = co_await record_writer::create(path + std::string(unfinished_ending),
+                                              with->options.snapshot_compression);
     }
     std::uint64_t bytes = 0;
     for (;;) {
