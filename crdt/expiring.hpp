@@ -178,6 +178,15 @@ public:
         return made;
     }
 
+    void explain(explanation& facts) const
+        requires explainable<T>
+    {
+        value_.explain(facts);
+        facts.path.emplace_back("deadline");
+        deadline_.explain(facts);
+        facts.path.pop_back();
+    }
+
 private:
     T value_;
     mv_register<std::uint64_t> deadline_;

@@ -12,7 +12,17 @@ namespace {
 
 constexpr char hex_digits[] = "0123456789abcdef";
 
-const char* name(explanation::verdict outcome) noexcept {
+std::string joined(const std::vector<std::string>& parts) {
+    std::string text;
+    for (const std::string& each : parts) {
+        text += (text.empty() ? "" : "/") + each;
+    }
+    return text;
+}
+
+} // namespace
+
+const char* to_text(explanation::verdict outcome) noexcept {
     switch (outcome) {
     case explanation::verdict::stands:
         return "stands";
@@ -23,16 +33,6 @@ const char* name(explanation::verdict outcome) noexcept {
     }
     return "unknown";
 }
-
-std::string joined(const std::vector<std::string>& parts) {
-    std::string text;
-    for (const std::string& each : parts) {
-        text += (text.empty() ? "" : "/") + each;
-    }
-    return text;
-}
-
-} // namespace
 
 void explanation::add(verdict outcome, std::string value, std::string why, std::vector<dot> dots) {
     entries.push_back({joined(path), outcome, std::move(value), std::move(why), std::move(dots)});
@@ -58,7 +58,7 @@ std::string to_text(const dot& d) {
 std::string to_text(const explanation& facts) {
     std::string text;
     for (const explanation::entry& each : facts.entries) {
-        text += name(each.outcome);
+        text += to_text(each.outcome);
         if (!each.where.empty()) {
             text += " " + each.where;
         }
@@ -82,7 +82,7 @@ std::string to_text(const explanation& facts) {
 std::string to_json(const explanation& facts) {
     std::string text;
     for (const explanation::entry& each : facts.entries) {
-        text += "{\"where\":" + quoted_text(each.where) + ",\"outcome\":\"" + name(each.outcome) +
+        text += "{\"where\":" + quoted_text(each.where) + ",\"outcome\":\"" + to_text(each.outcome) +
                 "\",\"value\":" + quoted_text(each.value) + ",\"why\":" + quoted_text(each.why) +
                 ",\"dots\":[";
         for (std::size_t i = 0; i < each.dots.size(); ++i) {

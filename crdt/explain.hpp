@@ -50,6 +50,7 @@ struct explanation {
 [[nodiscard]] std::string to_text(const explanation& facts);
 [[nodiscard]] std::string to_json(const explanation& facts);
 [[nodiscard]] std::string to_text(const dot& d);
+[[nodiscard]] const char* to_text(explanation::verdict outcome) noexcept;
 
 template <class T>
 concept explainable = requires(const T& value, explanation& facts) { value.explain(facts); };

@@ -94,6 +94,11 @@ public:
 
     [[nodiscard]] static folding_counter read(byte_reader& in);
 
+    void explain(explanation& facts) const {
+        shares_.explain(facts, shares::up, "increments");
+        shares_.explain(facts, shares::down, "decrements");
+    }
+
 private:
     using shares = detail::share_table<2>;
 

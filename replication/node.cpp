@@ -71,6 +71,7 @@ void node_options::validate() const {
     tracing.validate();
     detector.validate();
     presence.validate();
+    recording.validate();
 }
 
 node::node(net::loop& owner, type_registry types, const node_options& how)

@@ -48,6 +48,7 @@
 #include <phoenix/replication/session/session_options.hpp>
 #include <phoenix/replication/store/object_store.hpp>
 #include <phoenix/replication/store/type_registry.hpp>
+#include <phoenix/replication/telemetry/recording_options.hpp>
 #include <phoenix/replication/telemetry/trace_options.hpp>
 
 #include <chrono>
@@ -155,6 +156,7 @@ struct node_options {
     failure_detector_options detector = {};
     presence_options presence = {};
     security_options security = {};
+    recording_options recording = {};
 
     /// Throws errc::invalid_options with the name of the invalid field. Does not check addresses and types. Throws
     /// net::tls_errc::invalid_credentials if the TLS credentials are malformed, or are not those of this node.

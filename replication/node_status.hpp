@@ -92,7 +92,7 @@ struct memory_status {
     buffer_status journal;
     /// Temporary copies of objects, made in order to drop their tombstones (forgetting/collector.hpp).
     buffer_status forgetting;
-    /// The rest of the limit, for the objects and the links; 0 without a limit.
+    /// The rest of the limit, less the buffer of a recording, for the objects and the links; 0 without a limit.
     std::size_t objects_share = 0;
 };
 

@@ -16,6 +16,7 @@
 #pragma once
 
 #include <phoenix/crdt/bytes.hpp>
+#include <phoenix/crdt/explain.hpp>
 #include <phoenix/crdt/forgetting.hpp>
 #include <phoenix/crdt/max_map.hpp>
 #include <phoenix/crdt/replica.hpp>
@@ -26,6 +27,7 @@
 #include <cstdint>
 #include <limits>
 #include <span>
+#include <string>
 #include <utility>
 #include <vector>
 
@@ -80,6 +82,23 @@ public:
         for (const share& each : shares_) {
             if (rest(each.total, lane) > 0) {
                 visit(each.key, each.total[total_of(lane)]);
+            }
+        }
+    }
+
+    /// Explains the units of one lane, which are called `units`. The dot of an entry names its last unit.
+    void explain(explanation& facts, std::size_t lane, const std::string& units) const {
+        for (const share& each : shares_) {
+            const std::string why = is_folded(each.key) ? "folded " + units : units;
+            const std::uint64_t total = each.total[total_of(lane)];
+            const std::uint64_t floor = each.total[floor_of(lane)];
+            if (total > floor) {
+                facts.add(explanation::verdict::stands, std::to_string(rest(each.total, lane)), why,
+                          {{writer_of(each.key), total}});
+            }
+            if (floor > 0) {
+                facts.add(explanation::verdict::gone, {}, why + " up to this one",
+                          {{writer_of(each.key), floor}});
             }
         }
     }

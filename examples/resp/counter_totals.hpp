@@ -114,6 +114,13 @@ public:
 
     void write_content(crdt::byte_writer& out) const { shares_.write_content(out); }
 
+    void explain(crdt::explanation& facts) const {
+        shares_.explain(facts, shares::up, "increments");
+        shares_.explain(facts, shares::down, "decrements");
+    }
+
+    void explain_deadlines(crdt::explanation& facts) const { shares_.explain(facts, deadlines, "writes"); }
+
 private:
     using shares = crdt::detail::share_table<3>;
 

@@ -133,6 +133,7 @@ phoenix::replication::node_options peer_options::to_node_options() const {
     how.memory_max = memory_max;
     how.forgetting.on_absence = on_absence;
     how.updates_kept = updates_kept;
+    how.recording = recording;
     if (delta_buffer_bytes > 0) {
         how.delta.buffer_bytes_max = delta_buffer_bytes;
     }
@@ -271,6 +272,17 @@ parsed_options parse_options(int argc, char** argv) {
                 "Maximum size of the changes that are kept to be sent to peers, at least 1048576; 0 for "
                 "the library's default")
         ->capture_default_str();
+    CLI::Option* const record =
+        app.add_option("--record", made.recording.path,
+                       "A file that records the frames of all links to peers, for phoenix-frames");
+    bind_number(app, "--record-bytes", made.recording.file_bytes_max,
+                "The size at which the recording continues in a new file; one older file is kept",
+                whole_number{65'536, std::uint64_t{1} << 40})
+        ->needs(record)
+        ->capture_default_str();
+    app.add_flag("--record-hashes", made.recording.includes_hashes,
+                 "Also record the hashes of repairs, against which guesses of the secret can be tested")
+        ->needs(record);
     bind_number(app, "--updates-kept", made.updates_kept,
                 "Number of writes that PHOENIX.UPDATES remembers; 0 for none", whole_number{0, 100'000})
         ->capture_default_str();
@@ -379,6 +391,9 @@ parsed_options parse_options(int argc, char** argv) {
         made.busy_poll = std::chrono::microseconds(busy_poll);
         if (app.count("--data") > 0 && made.data.empty()) {
             throw std::invalid_argument("--data: expected the path of a directory, found an empty text");
+        }
+        if (record->count() > 0 && made.recording.path.empty()) {
+            throw std::invalid_argument("--record: expected the path of a file, found an empty text");
         }
         made.log = levels.at(level);
         made.durability = durabilities.at(kept);

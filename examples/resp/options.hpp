@@ -45,6 +45,7 @@ struct peer_options {
     std::size_t delta_buffer_bytes = 0; ///< 0: the library's default
     std::size_t memory_max = 0;         ///< 0: no limit
     std::size_t updates_kept = 1000;
+    phoenix::replication::recording_options recording;
     std::chrono::seconds repair_interval{30};
     bool repairs_by_tree_only = false;
     phoenix::replication::absence_policy on_absence = phoenix::replication::absence_policy::exclude;

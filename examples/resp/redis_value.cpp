@@ -141,6 +141,29 @@ unix_milliseconds redis_value::latest_deadline() const {
     return latest == never || std::ranges::all_of(strings.siblings(), is_covered) ? latest : never;
 }
 
+void redis_value::explain(crdt::explanation& facts) const {
+    content_.explain(facts);
+    facts.path.emplace_back("counter");
+    counted_.explain(facts);
+    for (const auto& [name, counter] : fields_counted_.all()) {
+        facts.path.back() = "hash/" + crdt::value_text(name);
+        counter.explain(facts);
+    }
+    facts.path.back() = "deadline";
+    const std::size_t first = facts.entries.size();
+    counted_.explain_deadlines(facts);
+    // The counter only numbers these writes.
+    for (crdt::explanation::entry& each : std::span(facts.entries).subspan(first)) {
+        if (each.outcome == crdt::explanation::verdict::stands) {
+            const unix_milliseconds at =
+                deadlines_.find(each.dots.front().replica, each.dots.front().counter);
+            each.value = at == never ? "never" : std::to_string(at);
+            each.why = at == never ? "" : "ms since 1970";
+        }
+    }
+    facts.path.pop_back();
+}
+
 redis_value redis_value::remove_all(const crdt::replica_id& here) {
     redis_value delta;
     edit(here, delta, [](editor& value) { value.remove(); });

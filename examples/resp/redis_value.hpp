@@ -190,6 +190,7 @@ public:
     void write_content(crdt::byte_writer& out) const;
     void write(crdt::byte_writer& out) const;
     [[nodiscard]] static redis_value read(crdt::byte_reader& in);
+    void explain(crdt::explanation& facts) const;
 
 private:
     /// True if the replica's entry in `deadlines_` is still needed. The entry is needed if it holds a deadline that was

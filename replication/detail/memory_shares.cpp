@@ -11,6 +11,7 @@ node_options with_memory_shares(node_options how) {
         };
         lower(how.delta.buffer_bytes_max, 8);
         lower(how.durability.journal.backlog_bytes_max, 8);
+        lower(how.recording.buffer_bytes_max, 8);
         lower(how.forgetting.copies_bytes_max, 64);
         if (how.forgetting.pinned_bytes_max == 0) {
             how.forgetting.pinned_bytes_max = how.memory_max / 4;
@@ -38,6 +39,7 @@ memory_status memory_shares_of(const node_options& how) noexcept {
     all.forgetting.share = how.forgetting.copies_bytes_max;
     if (all.limit != 0) {
         all.objects_share = all.limit - all.batches.share - all.journal.share - all.forgetting.share;
+        all.objects_share -= how.recording.path.empty() ? 0 : how.recording.buffer_bytes_max;
     }
     return all;
 }

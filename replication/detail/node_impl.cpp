@@ -60,6 +60,14 @@ private:
     object_store& objects_;
 };
 
+[[nodiscard]] codec::recording_start recording_start_of(std::uint64_t id, const type_registry& types) {
+    codec::recording_start start{id};
+    for (const std::uint64_t type : types.ids()) {
+        start.types[type] = types.find(type)->name();
+    }
+    return start;
+}
+
 } // namespace
 
 node_impl::node_impl(net::loop& owner, type_registry types, const node_options& how)
@@ -118,6 +126,9 @@ node_impl::node_impl(net::loop& owner, type_registry types, const node_options& 
                       [this] { work_.set(); });
         durable_.set_own(&disk_->durable());
         forgetter_.set_disk(*disk_);
+    }
+    if (!how.recording.path.empty()) {
+        mesh_.set_recorder(recorder_.emplace(owner, how.recording, recording_start_of(how.id, types_)));
     }
     for (const std::string& each : how.peers) {
         mesh_.dial(each);
@@ -201,8 +212,12 @@ net::task<> node_impl::run() {
               {{"node", objects_.self().node}, {"incarnation", objects_.self().incarnation}});
     // Triggers the first tick(), which starts the loading timeout. Without peers, nothing else would trigger a tick.
     work_.set();
+    net::task<> serving = net::with_scope(&node_impl::serve, this);
+    if (recorder_) {
+        serving = recorder_->write_during(std::move(serving));
+    }
     // If run() is cancelled, the node first lets its peers take over its data.
-    co_await net::shielded(net::with_scope(&node_impl::serve, this), stop_requested_);
+    co_await net::shielded(std::move(serving), stop_requested_);
 }
 
 net::task<> node_impl::recover() {

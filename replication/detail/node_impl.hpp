@@ -34,6 +34,7 @@
 #include <phoenix/replication/presence/presence_service.hpp>
 #include <phoenix/replication/session/mesh.hpp>
 #include <phoenix/replication/store/object_store.hpp>
+#include <phoenix/replication/telemetry/frame_recorder.hpp>
 #include <phoenix/replication/telemetry/registry.hpp>
 #include <phoenix/replication/update_log.hpp>
 
@@ -305,6 +306,8 @@ private:
     token_tracker tokens_;
     life_cycle life_;
     clock_exchange clocks_;
+    /// Empty without recording_options::path.
+    std::optional<frame_recorder> recorder_;
     mesh mesh_;
     member_exchange members_;
     /// Empty without node_options::directory.

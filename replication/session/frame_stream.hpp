@@ -14,12 +14,14 @@
 #include <phoenix/codec/packing.hpp>
 #include <phoenix/net/task.hpp>
 #include <phoenix/replication/session/transport.hpp>
+#include <phoenix/replication/telemetry/frame_recorder.hpp>
 
 #include <cstddef>
 #include <cstdint>
 #include <memory>
 #include <optional>
 #include <span>
+#include <string>
 #include <utility>
 
 namespace phoenix::replication {
@@ -70,6 +72,26 @@ public:
     /// Continues on another transport. Precondition: nothing was read yet.
     void replace(std::unique_ptr<transport> connection) noexcept { transport_ = std::move(connection); }
 
+    /// Makes the two functions below record frames, unless `recorder` is null. It must outlive the stream.
+    void set_recorder(frame_recorder* recorder, const std::string& address) {
+        if (recorder != nullptr) {
+            recording_ = std::make_unique<frame_recorder::link>(*recorder, address);
+        }
+    }
+
+    /// Writing and reading record nothing: only the caller has the frames as the protocols see them.
+    void record_sent(const codec::frame& frame) {
+        if (recording_ != nullptr) [[unlikely]] {
+            recording_->sent(frame);
+        }
+    }
+
+    void record_received(const codec::received_frame& frame) {
+        if (recording_ != nullptr) [[unlikely]] {
+            recording_->received(frame);
+        }
+    }
+
     [[nodiscard]] transport& connection() noexcept { return *transport_; }
 
     [[nodiscard]] const transport& connection() const noexcept { return *transport_; }
@@ -78,6 +100,7 @@ private:
     [[nodiscard]] std::optional<codec::received_frame> next_unpacked();
 
     std::unique_ptr<transport> transport_;
+    std::unique_ptr<frame_recorder::link> recording_;
     codec::limits bounds_;
     codec::frame_reader reader_;
     /// Data that was read, but not returned yet. The transport owns it, and keeps it valid until the next read.

@@ -69,6 +69,7 @@ struct greeter::attempt {
 
     /// Call before each frame is written: the authentication of frames begins after this side's proof.
     void prepare(const codec::frame& next) {
+        frames.record_sent(next);
         if (std::exchange(follows_proof, next.kind() == codec::frame_kind::proof)) {
             if (const std::optional<record_keys> keys = state->keys()) {
                 frames.authenticate(*keys);
@@ -185,6 +186,7 @@ net::task<> greeter::exchange_frames(attempt& with) {
         with.side, who_, at, [this](std::uint64_t node) { return view_.highest_incarnation(node); },
         std::move(with.admit));
     if (!state.lacks_tls()) {
+        with.prepare(state.hello());
         co_await frames.write(state.hello());
     }
     while (!state.is_complete()) {
@@ -192,6 +194,7 @@ net::task<> greeter::exchange_frames(attempt& with) {
         if (!received) {
             net::throw_error(net::errc::end_of_stream, "the peer closed the connection during the handshake");
         }
+        frames.record_received(*received);
         const std::vector<codec::frame> answers = state.receive(received->share());
         if (state.is_authenticated()) {
             frames.set_limits(who_.frames);

@@ -107,6 +107,9 @@ public:
         }
     }
 
+    /// Records the frames of all later connections. `recorder` must live until run() has ended.
+    void set_recorder(frame_recorder& recorder) noexcept { state_.recorder = &recorder; }
+
     /// See node::replace_credentials().
     void replace_credentials(const net::tls_credentials& credentials) { certificates_.replace(credentials); }
 

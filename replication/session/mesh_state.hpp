@@ -15,6 +15,8 @@
 
 namespace phoenix::replication {
 
+class frame_recorder;
+
 struct mesh_state {
     /// `owner` and `user` must outlive the state. Throws errc::invalid_options, and like link_credentials.
     mesh_state(net::loop& owner, handshake_options identity, session_options how, mesh_handler& user);
@@ -31,6 +33,8 @@ struct mesh_state {
     mesh_counters counters;
     /// Null if TLS is off.
     std::unique_ptr<link_credentials> credentials;
+    /// Null unless frames are recorded.
+    frame_recorder* recorder = nullptr;
 };
 
 } // namespace phoenix::replication

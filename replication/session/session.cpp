@@ -73,6 +73,7 @@ void session::send(codec::frame frame) {
     if (ending_) {
         return;
     }
+    frames_.record_sent(frame);
     if (shortens_) {
         frame = shortener_.shorten(std::move(frame));
     }
@@ -112,6 +113,7 @@ void session::end(const session_closed& why) {
     bulk_ = {};
     packer_.clear();
     control_.push(ending_->bye());
+    frames_.record_sent(control_.frames.back());
     has_output_.set();
     is_ending_.set();
 }
@@ -134,8 +136,10 @@ net::task<> session::run(session_receiver& receiver) {
     }
     if (net::loop::is_cancellation(failure)) {
         // A stopped coroutine cannot wait, so try_write() copies the frame into the send buffer, if there is room.
-        static_cast<void>(frames_.try_write(
-            session_closed(close_reason::leaving, "the program is stopping the node").bye()));
+        const codec::frame bye =
+            session_closed(close_reason::leaving, "the program is stopping the node").bye();
+        frames_.record_sent(bye);
+        static_cast<void>(frames_.try_write(bye));
     } else if (ending_) {
         throw_end(); // the peer may have closed the connection for the same reason, before the bye was sent
     }
@@ -197,6 +201,7 @@ codec::received_frame session::expand(const codec::received_frame& frame) {
 }
 
 void session::handle(session_receiver& receiver, const codec::received_frame& frame) {
+    frames_.record_received(frame);
     if (ending_) {
         return;
     }

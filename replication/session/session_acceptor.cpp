@@ -46,6 +46,7 @@ net::task<> session_acceptor::accept(std::unique_ptr<transport> connection) {
     ++state_.counters.accepted;
     const std::string address = connection->peer_address();
     frame_stream frames(std::move(connection), state_.who.frames);
+    frames.set_recorder(state_.recorder, address);
     const greeter::admission admit = [this](const crdt::replica_id& peer) {
         state_.sessions.check(peer, handshake::side::acceptor);
     };

@@ -84,6 +84,7 @@ net::task<dial_result> session_opener::connect_with(net::endpoint where, net::na
     if (!failure) {
         ++state_.counters.dialled;
         frame_stream frames(std::move(connection), state_.who.frames);
+        frames.set_recorder(state_.recorder, where.to_string());
         dial_result result = co_await open(std::move(frames), where, secret);
         result.is_local = result.is_self && acceptor_.is_local(source, where);
         co_return result;

@@ -15,6 +15,7 @@ from pathlib import Path
 
 SCHEMAS = Path(__file__).resolve().parents[2] / "codec" / "schema"
 ALL = SCHEMAS / "phoenix.fbs"
+RECORDING = SCHEMAS / "recording.fbs" # a file format, not a part of the wire protocol
 
 # Test edits of delta.fbs. Each has a pattern, a replacement, and part of the expected error ("" for an allowed edit).
 CHANGES = (
@@ -119,7 +120,7 @@ def main():
         for current in set(schemas) - {ALL}:
             shutil.copy(current, SCHEMAS / "released")
     for current in schemas:
-        if current != ALL and f'include "{current.name}";' not in ALL.read_text():
+        if current not in (ALL, RECORDING) and f'include "{current.name}";' not in ALL.read_text():
             wrong.append(f"{ALL.name}: expected it to include {current.name}")
         released = SCHEMAS / "released" / current.name
         wrong += complaints(flatc, released, current) if released.exists() else trap_nested_verifier_options(current)
