@@ -1,4 +1,5 @@
 // Recordings of simulated nodes, and the printing of frames.
+#include <phoenix/codec/client_messages.hpp>
 #include <phoenix/codec/messages.hpp>
 #include <phoenix/codec/placement_messages.hpp>
 #include <phoenix/codec/reflection.hpp>
@@ -267,6 +268,24 @@ BOOST_AUTO_TEST_CASE(an_object_in_parts_is_decoded_at_its_last_part) {
     frame_printer small = set_printer({.parts_bytes_max = 3});
     static_cast<void>(small.print(part(0, 4)));
     BOOST_TEST(shows(small.print(part(4, delta.size())), "part_bytes="));
+}
+
+BOOST_AUTO_TEST_CASE(the_objects_and_writes_of_clients_are_decoded) {
+    const std::uint64_t type = type_id("set", 1);
+    const std::vector<std::byte> delta = delta_adding("tea");
+    const codec::copy_entry whole{.type = type, .key = "cup", .state = delta_adding("milk")};
+    const codec::copy_entry head{.type = type, .key = "basket", .state = {delta.begin(), delta.end() - 2}};
+    const codec::copy_entry tail{.type = type, .key = "basket", .state = {delta.end() - 2, delta.end()}};
+    frame_printer printer = set_printer();
+    BOOST_TEST(
+        shows(printer.print(codec::encode(codec::client_objects{.entries = {whole, head}, .remaining = 2})),
+              R"(stands "milk")"));
+    BOOST_TEST(shows(printer.print(codec::encode(codec::client_objects{.entries = {tail, whole}})),
+                     R"(stands "tea")"));
+    const word_set::operation operation = word_set::operations::add{"salt"};
+    const codec::client_write write{
+        .number = 1, .type = type, .key = "basket", .operation = crdt::encode(operation)};
+    BOOST_TEST(shows(printer.print(codec::encode(write)), R"x("basket" set add("salt"))x"));
 }
 
 BOOST_AUTO_TEST_CASE(frames_inside_an_envelope_are_redacted_filtered_and_printed) {
