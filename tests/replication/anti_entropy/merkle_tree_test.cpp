@@ -93,7 +93,8 @@ BOOST_AUTO_TEST_CASE(random_changes_agree_with_the_model) {
                 }
             }
             const entry_list all = both.entries();
-            const key_range range = key_range::of(some_key(random), random() % (round % 2 == 0 ? 10 : 65));
+            const auto bits = static_cast<unsigned>(random() % (round % 2 == 0 ? 10 : 65));
+            const key_range range = key_range::of(some_key(random), bits);
             BOOST_REQUIRE(both.tree.entries(range) == within(all, range.bits, range.prefix));
             BOOST_REQUIRE(both.tree.size(range) == within(all, range.bits, range.prefix).size());
 
