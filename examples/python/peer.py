@@ -16,9 +16,16 @@ TYPE_OF = {operation: crdt for crdt in TYPES for operation in crdt.operations}
 REPAIR_INTERVAL_SECONDS = 30
 
 
+def parse_address(text):
+    host, _, port = text.rpartition(":")
+    if not host or not port.isdecimal():
+        raise argparse.ArgumentTypeError(f"expected an address such as 127.0.0.1:7901, found {text!r}")
+    return host.strip("[]"), int(port)
+
+
 def parse_options():
     parser = argparse.ArgumentParser(description=__doc__)
-    parser.add_argument("address", metavar="HOST:PORT", help="where the node listens for other nodes")
+    parser.add_argument("address", metavar="HOST:PORT", type=parse_address, help="where the node listens for its peers")
     parser.add_argument("--cluster", required=True)
     parser.add_argument("--secret-file", required=True, type=Path, help="its first line is the cluster's secret")
     parser.add_argument("--repair-tree-only", action="store_true", help="the nodes have this option")
@@ -60,9 +67,8 @@ def watch(client):
 
 def main():
     options = parse_options()
-    host, _, port = options.address.rpartition(":")
     secret = options.secret_file.read_bytes().strip().split(b"\n")[0].strip()
-    with Client((host.strip("[]"), int(port)), options.cluster, secret, TYPES, options.repair_tree_only) as client:
+    with Client(options.address, options.cluster, secret, TYPES, options.repair_tree_only) as client:
         if options.command == "show":
             root = client.member_root()
             print_changes(client, {})
@@ -82,6 +88,8 @@ def main():
 if __name__ == "__main__":
     try:
         main()
+    except (ConnectionRefusedError, TimeoutError) as error:
+        sys.exit(f"peer.py: {error}: check that the node runs, and listens for its peers at this address")
     except (OSError, Rejected, ValueError) as error:
         sys.exit(f"peer.py: {error}")
     except KeyboardInterrupt:

@@ -125,7 +125,7 @@ codec::client_result client_server::apply(const codec::client_write& write) {
     if (type == nullptr) {
         return {write.number, invalid,
                 "expected a type and version that this member knows, found " + type_to_text(write.type) +
-                    ": upgrade members before their clients"};
+                    ": use the members' name for the type, and upgrade members before their clients"};
     }
     const auto handler = handlers_.find(type->id());
     if (handler == handlers_.end() || !handler->second) {

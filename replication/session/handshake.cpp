@@ -115,8 +115,8 @@ std::vector<codec::frame> handshake::take_hello(const codec::frame& frame) {
                                     ": upgrade " + describe(is_older ? theirs.self.node : how_.self.node));
     }
     if (theirs.cluster != how_.cluster) {
-        throw handshake_refused(close_reason::other_cluster,
-                                "expected \"" + how_.cluster + "\", found \"" + theirs.cluster + "\"");
+        throw handshake_refused(close_reason::other_cluster, "expected the cluster \"" + how_.cluster +
+                                                                 "\", found \"" + theirs.cluster + "\"");
     }
     if (theirs.self.node == 0 || theirs.self.incarnation == 0) {
         throw handshake_refused(close_reason::protocol_violation,

@@ -153,7 +153,7 @@ BOOST_AUTO_TEST_CASE(a_node_of_another_cluster_is_refused_with_the_reason) {
     both.run();
     BOOST_TEST_REQUIRE(both.acceptor_end.has_value());
     BOOST_TEST((both.acceptor_end->why == close_reason::other_cluster));
-    BOOST_TEST(both.acceptor_end->what.find("expected \"coffee house\", found \"tea house\"") !=
+    BOOST_TEST(both.acceptor_end->what.find("expected the cluster \"coffee house\", found \"tea house\"") !=
                std::string::npos);
     BOOST_TEST_REQUIRE(both.dialer_end.has_value());
     BOOST_TEST((both.dialer_end->why == close_reason::other_cluster));
