@@ -36,12 +36,6 @@ def roots_in(output):
     return {line.split()[-1] for line in output.splitlines() if line.startswith("Merkle root of node")}
 
 
-def root_of(peer):
-    with peer.client() as client:
-        flat = client("PHOENIX.STATUS")
-    return flat[flat.index(b"merkle_root") + 1].decode()
-
-
 def run(given, random):
     for _ in range(given.rounds):
         with Cluster(given.program) as cluster:
@@ -62,7 +56,7 @@ def run(given, random):
             within(10, lambda: compare(given, cluster, peers)[0] == 0, "no differences with a link")
             roots = roots_in(compare(given, cluster, peers)[1])
             write(peers[0], "PHOENIX.REPAIR")
-            within(10, lambda: all({root_of(each)} == roots for each in peers), "the root of phoenix-diff in each status")
+            within(10, lambda: all({each.status()["merkle_root"]} == roots for each in peers), "the root of phoenix-diff in each status")
             status, said = compare(given, cluster, [peers[0], peers[0]])
             expect(status == 2 and "at both addresses" in said, f"expected an error about one node, found {status}: {said}")
             cluster.secret_file.write_text("another secret of the same length")
