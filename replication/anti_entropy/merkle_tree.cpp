@@ -6,6 +6,7 @@
 #include <algorithm>
 #include <bit>
 #include <cstring>
+#include <iterator>
 #include <limits>
 #include <string>
 #include <utility>
@@ -234,6 +235,11 @@ std::array<digest256, merkle_tree::fanout> merkle_tree::children(const key_range
 // --- Comparing.
 
 std::vector<std::uint64_t> merkle_tree::difference(const merkle_tree& other) const {
+    if (entry_words_ != other.entry_words_) {
+        throw_error(errc::invalid_options,
+                    "comparing Merkle trees: expected values of " + std::to_string(8 * entry_words_ - 8) +
+                        " bytes in both, found " + std::to_string(8 * other.entry_words_ - 8));
+    }
     std::vector<std::uint64_t> keys;
     if (root() != other.root()) {
         compare(other, {}, keys);

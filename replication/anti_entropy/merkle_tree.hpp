@@ -72,7 +72,8 @@ public:
         return subtree.part(level_bits, index);
     }
 
-    /// Returns the keys that only one tree has, or that have different values, in ascending order.
+    /// Returns the keys that only one tree has, or that have different values, in ascending order. Throws
+    /// errc::invalid_options if the trees keep values of different sizes.
     [[nodiscard]] std::vector<std::uint64_t> difference(const merkle_tree& other) const;
 
     /// Computes outdated hashes ahead of their use, for callers that must not pause. Stops after it has hashed about

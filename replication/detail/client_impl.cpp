@@ -57,6 +57,21 @@ void set_client_level(codec::client_write& message, level wanted, net::nanosecon
     return {};
 }
 
+/// The objects of such a type would otherwise look empty without any explanation.
+void warn_of_unknown_types(net::loop& loop, const type_registry& types, const session_peer& member) {
+    const std::vector<std::uint64_t>& known = member.abilities.types;
+    for (const auto& type : types.all()) {
+        if (!std::ranges::binary_search(known, type->id()) &&
+            !std::ranges::binary_search(known, type->previous_id())) {
+            loop.log(net::log_level::warning, client_component, "type_unknown_to_member",
+                     "node " + std::to_string(member.replica.node) + " does not know the type \"" +
+                         type->name() +
+                         "\", so its objects read as empty: compare the names and versions of the types",
+                     {{"peer", member.replica.node}, {"type", type->name()}});
+        }
+    }
+}
+
 } // namespace
 
 handshake_options handshake_of(const client_options& options, const type_registry& types) {
@@ -148,6 +163,7 @@ net::task<> client_impl::run_link(net::endpoint address) {
     }
     session link(loop_, session_id{}, std::move(stream), *met.welcomed, handshake::side::dialer,
                  address.to_string(), options_.session);
+    warn_of_unknown_types(loop_, types_, link.peer());
     copy_.begin();
     link_ = &link;
     const scope_exit at_end([this] { end_link(); });

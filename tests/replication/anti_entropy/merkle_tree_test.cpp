@@ -162,6 +162,7 @@ BOOST_AUTO_TEST_CASE(only_changed_paths_are_hashed_again_and_in_slices) {
 }
 
 BOOST_AUTO_TEST_CASE(impossible_sizes_and_subtrees_are_refused) {
+    BOOST_CHECK_THROW(static_cast<void>(merkle_tree().difference(merkle_tree(8))), std::system_error);
     BOOST_CHECK_THROW(merkle_tree(20), std::system_error);
     BOOST_CHECK_THROW(static_cast<void>(merkle_tree().children({3, 0})), std::system_error);
     BOOST_CHECK_THROW(static_cast<void>(merkle_tree().children({64, 0})), std::system_error);

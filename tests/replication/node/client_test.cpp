@@ -454,6 +454,17 @@ BOOST_AUTO_TEST_CASE(a_client_stays_outside_an_agreed_list_and_leaves_a_former_m
     BOOST_TEST(!guest->status().is_current);
 }
 
+BOOST_AUTO_TEST_CASE(a_client_warns_of_a_type_that_its_member_does_not_know) {
+    client_lab lab;
+    type_registry types;
+    types.add<words>("sett");
+    types.add<visits>("visits");
+    sim_client guest(lab.all, types);
+    guest.catch_up();
+    BOOST_TEST(guest.said.find("does not know the type \"sett\"") != std::string::npos);
+    BOOST_TEST(guest.said.find("visits") == std::string::npos);
+}
+
 BOOST_AUTO_TEST_CASE(a_thousand_clients_come_write_and_go_and_leave_nothing_behind) {
     constexpr int waves = 50;
     client_lab lab;

@@ -28,7 +28,7 @@ public:
     sim_client(net::sim::world& world, type_registry types,
                client_options options = lab_options({"10.0.0.1:7000"}))
         : world_(world), types_(std::move(types)), options_(std::move(options)),
-          machine_(world.add_node([this](net::sim::node& on) { return run(&on.here()); })) {
+          machine_(world.add_node([this](net::sim::node& on) { return run(&on.here()); }, logging())) {
         await_start();
     }
 
@@ -87,8 +87,19 @@ public:
         return running_->status().repaired - before.repaired;
     }
 
+    /// The log of all processes, one line for each record.
+    std::string said;
+
 private:
     static constexpr std::chrono::seconds patience{30};
+
+    [[nodiscard]] net::loop_options logging() {
+        net::loop_options options;
+        options.log.sink = [this](const net::log_record& each) {
+            said.append(each.message).push_back('\n');
+        };
+        return options;
+    }
 
     static net::task<> store(net::task<client_write_result> write, future result) {
         *result = co_await std::move(write);
