@@ -30,9 +30,11 @@ constexpr std::uint64_t clock_ahead_max_us = 60'000'000;
 } // namespace
 
 anti_entropy::anti_entropy(object_store& objects, const membership& others, const repair_options& how,
-                           const codec::limits& frames, std::span<const std::byte> key)
+                           const codec::limits& frames, std::span<const std::byte> key,
+                           std::size_t visitor_bytes_max)
     : objects_(objects), others_(others), options_(how), frames_(frames), index_(objects, key, how.method),
-      context_{objects, index_, others, options_, frames_}, key_(key.begin(), key.end()) {
+      context_{objects, index_, others, options_, frames_}, key_(key.begin(), key.end()),
+      visitor_states_(visitor_bytes_max) {
     options_.validate();
 }
 
@@ -45,7 +47,7 @@ std::span<const codec::frame_kind> anti_entropy::kinds() const noexcept {
 
 void anti_entropy::link_up(net::monotonic_time now, link_id link, const link_peer& peer) {
     if (peer.is_visitor()) {
-        visitors_.try_emplace(link, context_, link, peer,
+        visitors_.try_emplace(link, context_, visitor_states_, link, peer,
                               peer.is_client() ? partial_index_for(peer) : nullptr);
         return;
     }
@@ -79,6 +81,7 @@ std::shared_ptr<state_index> anti_entropy::partial_index_for(const link_peer& pe
 
 void anti_entropy::link_down(net::monotonic_time /*now*/, link_id link) noexcept {
     visitors_.erase(link);
+    visitor_states_.dequeue(link);
     const auto gone = links_.find(link);
     if (gone != links_.end()) {
         repaired_before_ += gone->second.repaired();

@@ -43,8 +43,10 @@ namespace phoenix::replication {
 class anti_entropy final : public protocol {
 public:
     /// `objects` and `others` must outlive the protocol. All nodes need the same `key`. Throws errc::invalid_options.
+    /// `visitor_bytes_max` is the state_budget of the objects that visitors and clients request.
     anti_entropy(object_store& objects, const membership& others, const repair_options& how,
-                 const codec::limits& frames, std::span<const std::byte> key);
+                 const codec::limits& frames, std::span<const std::byte> key,
+                 std::size_t visitor_bytes_max = 0);
 
     // --- protocol
     [[nodiscard]] std::string_view name() const noexcept override { return "repair"; }
@@ -136,6 +138,7 @@ private:
     state_index index_;
     repair_context context_;
     std::vector<std::byte> key_;
+    state_budget visitor_states_;
     /// The indexes for clients that lack some types, by the ids that they cover. The clients' links own them.
     std::map<std::vector<std::uint64_t>, std::weak_ptr<state_index>> partial_indexes_;
     std::map<link_id, repair_link> links_;

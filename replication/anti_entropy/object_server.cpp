@@ -43,9 +43,10 @@ std::vector<std::byte> object_server::copy_of(const stored_object& object,
 
 codec::frame object_server::answer(const codec::object_request& request, const codec::limits& bounds,
                                    std::uint64_t settled) {
-    if (request.offset != 0 && large_.name == request.names.front()) {
+    if (request.offset != 0 && large_.state != nullptr && large_.name == request.names.front()) {
         return answer_part(request, bounds);
     }
+    drop_kept_state();
     // Owns the encoded states until the frame is complete, since `answer.copies` only points to them.
     std::vector<std::vector<std::byte>> states;
     codec::object_copies answer{.request = request.request};
@@ -65,7 +66,8 @@ codec::frame object_server::answer(const codec::object_request& request, const c
         if (bytes > left) {
             if (answer.copies.empty()) {
                 large_ = {request.names.front(), object->type().id(), std::string(object->key()),
-                          std::move(state), index_.hash(*object).value()};
+                          std::make_shared<const std::vector<std::byte>>(std::move(state)),
+                          index_.hash(*object).value()};
                 return answer_part(request, bounds);
             }
             break;
@@ -80,7 +82,7 @@ codec::frame object_server::answer(const codec::object_request& request, const c
 }
 
 codec::frame object_server::answer_part(const codec::object_request& request, const codec::limits& bounds) {
-    const std::span<const std::byte> whole = large_.state;
+    const std::span<const std::byte> whole = *large_.state;
     // An offset beyond the end belongs to another state of the object, so the peer must start again.
     const std::uint64_t offset = request.offset < whole.size() ? request.offset : 0;
     const std::size_t most = codec::part_bytes_max(large_.key.size() + bytes_a_copy, bounds);

@@ -9,6 +9,7 @@
 
 #include <cstddef>
 #include <cstdint>
+#include <memory>
 #include <set>
 #include <span>
 #include <string>
@@ -32,13 +33,20 @@ public:
     /// Returns the names of the objects that were sent completely since the last call.
     [[nodiscard]] std::set<field_element> take_sent() noexcept { return std::exchange(sent_, {}); }
 
+    /// Returns the state of which parts remain to be requested; null if there is none.
+    [[nodiscard]] std::shared_ptr<const std::vector<std::byte>> kept_state() const noexcept {
+        return large_.state;
+    }
+
+    void drop_kept_state() noexcept { large_ = {}; }
+
 private:
     /// The encoded state of a large object, kept while the peer requests its parts. The object may change meanwhile.
     struct large_object {
         std::uint64_t name = 0;
         std::uint64_t type = 0;
         std::string key = {};
-        std::vector<std::byte> state = {};
+        std::shared_ptr<const std::vector<std::byte>> state = {};
         std::uint64_t hash = 0;
     };
 

@@ -59,7 +59,20 @@ void repair_link::begin_round(const codec::state_digest& ours, protocol_output& 
     compared_.reset();
     found_ = 0;
     out.send(id_, codec::encode(ours, bounds_));
+    check_scope(ours.scope, out);
     compare(ours);
+}
+
+void repair_link::check_scope(std::uint64_t ours, protocol_output& out) {
+    if (!digest_ || digest_->scope == ours) {
+        incomparable_rounds_ = 0;
+    } else if (++incomparable_rounds_ == 3) {
+        out.log(net::log_level::warning, "incomparable",
+                "objects are neither compared with node " + std::to_string(peer().node) +
+                    " nor repaired: expected the same repair method, secret and object types, found "
+                    "different ones: configure all nodes alike",
+                {{"peer", peer().node}});
+    }
 }
 
 void repair_link::compare(const codec::state_digest& ours) {

@@ -101,6 +101,8 @@ public:
 
 private:
     void handle(net::monotonic_time now, const codec::frame& frame, protocol_output& out);
+    /// Warns once if the scopes keep differing. They may differ briefly during an upgrade.
+    void check_scope(std::uint64_t ours, protocol_output& out);
     void take_question(codec::merkle_request question);
     void take_copies(net::monotonic_time now, const codec::frame& frame, protocol_output& out);
     void record(const difference& found);
@@ -126,6 +128,8 @@ private:
     std::deque<codec::frame> inbox_;
     std::uint64_t round_ = 0;
     std::optional<codec::state_digest> digest_;
+    /// Number of successive rounds in which the scopes differed.
+    std::uint64_t incomparable_rounds_ = 0;
     std::optional<difference_search> search_;
     /// The round in which the search began. If the next round begins before the search ends, the search does not count
     /// as the new round's comparison.

@@ -6,16 +6,18 @@
 #include <phoenix/replication/membership/member_list.hpp>
 
 #include <algorithm>
+#include <chrono>
 #include <limits>
 #include <string>
 #include <utility>
 
 namespace phoenix::replication {
 
-visitor_link::visitor_link(const repair_context& with, link_id id, const link_peer& to,
+visitor_link::visitor_link(const repair_context& with, state_budget& states, link_id id, const link_peer& to,
                            std::shared_ptr<state_index> partial)
-    : with_(with), partial_(std::move(partial)), index_(partial_ != nullptr ? *partial_ : with.index),
-      id_(id), bounds_(lowered(with.frames, to.abilities)), answers_(index_), server_(with.objects, index_) {}
+    : with_(with), states_(states), partial_(std::move(partial)),
+      index_(partial_ != nullptr ? *partial_ : with.index), id_(id),
+      bounds_(lowered(with.frames, to.abilities)), answers_(index_), server_(with.objects, index_) {}
 
 void visitor_link::receive(const codec::received_frame& frame) {
     if (question_ || answers_.is_busy()) {
@@ -29,7 +31,7 @@ void visitor_link::receive(const codec::received_frame& frame) {
 }
 
 net::monotonic_time visitor_link::serve(net::monotonic_time now, protocol_output& out) {
-    if (const auto question = std::exchange(question_, std::nullopt)) {
+    if (auto question = std::exchange(question_, std::nullopt)) {
         switch (question->kind()) {
         case codec::frame_kind::state_digest:
             out.send(id_, digest());
@@ -38,19 +40,41 @@ net::monotonic_time visitor_link::serve(net::monotonic_time now, protocol_output
             answers_.begin(codec::decode<codec::merkle_request>(question->payload(), with_.frames));
             break;
         case codec::frame_kind::object_request:
-            out.send(id_,
-                     server_.answer(codec::decode<codec::object_request>(question->payload(), with_.frames),
-                                    bounds_, std::numeric_limits<std::uint64_t>::max()));
+            if (!send_objects(*question, out)) {
+                question_ = std::move(question);
+                return net::later(now, std::chrono::milliseconds(50));
+            }
+            objects_sent_ = now;
             break;
         default:
             throw_error(errc::protocol_violation, "expected only questions from a visitor, found " +
                                                       std::string(codec::to_text(question->kind())));
         }
     }
+    if (server_.kept_state() != nullptr) {
+        states_.check_progress(now - objects_sent_);
+    }
     if (answers_.is_busy() && answers_.work()) {
         out.send(id_, codec::encode(answers_.finish(), bounds_));
     }
     return answers_.is_busy() ? now : net::no_deadline;
+}
+
+bool visitor_link::send_objects(const codec::frame& question, protocol_output& out) {
+    if (states_.is_queued(id_) && states_.next() != id_) {
+        return false;
+    }
+    codec::frame answer =
+        server_.answer(codec::decode<codec::object_request>(question.payload(), with_.frames), bounds_,
+                       std::numeric_limits<std::uint64_t>::max());
+    if (const auto state = server_.kept_state();
+        state != nullptr && !states_.admit(id_, state, state->size())) {
+        server_.drop_kept_state();
+        return false;
+    }
+    states_.dequeue(id_);
+    out.send(id_, std::move(answer));
+    return true;
 }
 
 codec::frame visitor_link::digest() const {

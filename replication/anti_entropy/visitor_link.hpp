@@ -12,6 +12,7 @@
 #include <phoenix/replication/anti_entropy/object_server.hpp>
 #include <phoenix/replication/anti_entropy/repair_link.hpp>
 #include <phoenix/replication/core/protocol.hpp>
+#include <phoenix/replication/core/state_budget.hpp>
 
 #include <cstddef>
 #include <cstdint>
@@ -22,8 +23,8 @@ namespace phoenix::replication {
 
 class visitor_link {
 public:
-    /// `with` must outlive the link. The answers come from `partial` if that is not null, else from `with.index`.
-    visitor_link(const repair_context& with, link_id id, const link_peer& to,
+    /// `with` and `states` must outlive the link. The answers come from `partial` if it is set, else from `with.index`.
+    visitor_link(const repair_context& with, state_budget& states, link_id id, const link_peer& to,
                  std::shared_ptr<state_index> partial);
 
     /// Keeps a question until serve(). Throws errc::protocol_violation if the previous one was not answered yet.
@@ -39,8 +40,11 @@ public:
 
 private:
     [[nodiscard]] codec::frame digest() const;
+    /// Returns false if the answer must wait for memory.
+    [[nodiscard]] bool send_objects(const codec::frame& question, protocol_output& out);
 
     const repair_context& with_;
+    state_budget& states_;
     std::shared_ptr<state_index> partial_;
     state_index& index_;
     link_id id_;
@@ -49,6 +53,7 @@ private:
     std::optional<codec::frame> question_;
     difference_server answers_;
     object_server server_;
+    net::monotonic_time objects_sent_{};
     std::uint64_t changes_ = 0;
 };
 

@@ -59,6 +59,7 @@ void client_server::link_up(net::monotonic_time /*now*/, link_id link, const lin
 void client_server::link_down(net::monotonic_time /*now*/, link_id link) noexcept {
     links_.erase(link);
     writers_.erase(link);
+    states_.dequeue(link);
     if (links_.empty()) {
         ready_.clear();
     }
@@ -78,6 +79,7 @@ void client_server::receive(net::monotonic_time now, link_id link, const codec::
         sender.subscribed = codec::decode<codec::client_subscribe>(frame, frames_);
     } else if (frame.kind() == codec::frame_kind::client_ack && sender.stream) {
         sender.stream->acknowledge(codec::decode<codec::client_ack>(frame, frames_).frames);
+        sender.acknowledged = now;
     } else {
         throw_error(errc::protocol_violation,
                     "expected one subscription and then acknowledgements of objects, found " +
@@ -173,7 +175,8 @@ void client_server::send_results(net::monotonic_time now, link_id id, client_lin
 
 // --- Output.
 
-bool client_server::send_objects(link_id id, client_link& link, protocol_output& out) {
+bool client_server::send_objects(net::monotonic_time now, link_id id, client_link& link,
+                                 protocol_output& out) {
     if (link.stream && !could_serve_) {
         throw_error(errc::reloading, "this member's objects may be outdated: connect to another member");
     }
@@ -186,12 +189,22 @@ bool client_server::send_objects(link_id id, client_link& link, protocol_output&
             source_ = source = std::make_shared<copy_source>(objects_, bytes_max_ / 2);
         }
         link.stream.emplace(std::move(source), link.abilities, link.subscribed->whole_states);
+        link.acknowledged = now;
+    }
+    if (link.stream->is_within_object() || states_.is_queued(id)) {
+        states_.check_progress(now - link.acknowledged);
     }
     const std::size_t window =
         std::clamp(bytes_max_ / 2 / links_.size(), client_window_min, client_window_max);
     if (link.stream->can_send(window)) {
-        if (std::optional<codec::frame> frame = link.stream->next(window)) {
+        const auto admit = [&](const copy_source::encoding& state) {
+            return states_.admit(id, state, state->size());
+        };
+        if (std::optional<codec::frame> frame = link.stream->next(window, admit)) {
             out.send(id, std::move(*frame));
+        }
+        if (!link.stream->is_paused()) {
+            states_.dequeue(id); // its object may have shrunk or vanished
         }
     }
     return link.stream->can_send(window);
@@ -248,7 +261,7 @@ void client_server::tick(net::monotonic_time now, protocol_output& out) {
         client_link& link = found->second;
         link.is_ready = false;
         try {
-            if (send_objects(id, link, out)) {
+            if (send_objects(now, id, link, out)) {
                 schedule(id, link);
                 work += full_frame;
             }
@@ -256,6 +269,16 @@ void client_server::tick(net::monotonic_time now, protocol_output& out) {
         } catch (const std::exception& e) {
             out.fail(id, e.what());
             link_down(now, id);
+        }
+    }
+    resume_next();
+}
+
+void client_server::resume_next() {
+    if (const std::optional<link_id> id = states_.next()) {
+        if (client_link& link = links_.at(*id); link.stream && link.stream->is_paused()) {
+            link.stream->resume();
+            schedule(*id, link);
         }
     }
 }

@@ -10,6 +10,7 @@
 #include <phoenix/codec/client_messages.hpp>
 #include <phoenix/replication/client/copy_stream.hpp>
 #include <phoenix/replication/core/protocol.hpp>
+#include <phoenix/replication/core/state_budget.hpp>
 #include <phoenix/replication/level.hpp>
 
 #include <cstddef>
@@ -51,7 +52,7 @@ public:
     /// `objects` and `host` must outlive the protocol. `bytes_max` is session_options::client_bytes_max.
     client_server(object_store& objects, client_host& host, const codec::limits& frames,
                   std::size_t bytes_max)
-        : objects_(objects), host_(host), frames_(frames), bytes_max_(bytes_max) {}
+        : objects_(objects), host_(host), frames_(frames), bytes_max_(bytes_max), states_(bytes_max / 2) {}
 
     void set_handler(const object_type& type, write_handler handler);
 
@@ -92,6 +93,8 @@ private:
         std::optional<copy_stream> stream = {};
         std::list<unsent_result> results = {};
         std::uint64_t last_write = 0;
+        /// The time of the last acknowledgement, or else of the beginning of the stream.
+        net::monotonic_time acknowledged = {};
         /// True while the link is in `ready_`.
         bool is_ready = false;
     };
@@ -101,14 +104,18 @@ private:
     void schedule(link_id id, client_link& link);
     /// Schedules the links that are affected by changes, acknowledgements or the time.
     void schedule_due(net::monotonic_time now);
+    /// Resumes the stream that has waited longest for memory, if there is room.
+    void resume_next();
     /// Returns true if the stream has more to send at once.
-    [[nodiscard]] bool send_objects(link_id id, client_link& link, protocol_output& out);
+    [[nodiscard]] bool send_objects(net::monotonic_time now, link_id id, client_link& link,
+                                    protocol_output& out);
     void send_results(net::monotonic_time now, link_id id, client_link& link, protocol_output& out);
 
     object_store& objects_;
     client_host& host_;
     const codec::limits frames_;
     const std::size_t bytes_max_;
+    state_budget states_;
     /// By the id of the type's latest version.
     std::map<std::uint64_t, write_handler> handlers_;
     /// Owned by the streams.

@@ -40,7 +40,7 @@ std::uint64_t copy_stream::version_of(const object_type& type) const noexcept {
     return 0;
 }
 
-void copy_stream::step() {
+void copy_stream::step(const admission& admit) {
     // Erasures go first, since an object with the same key may have been created since.
     if (const copy_source::erasure* const erased = source_->next_erasure(next_erasure_, covered_)) {
         if (const std::uint64_t version = version_of(*erased->type);
@@ -61,6 +61,11 @@ void copy_stream::step() {
         is_complete_ = true;
     } else if (const stored_object* const object = source_->objects().table().find_at(place)) {
         visit(*object);
+        if (entry_ && entry_->state != nullptr && admit && !admit(entry_->state)) {
+            entry_.reset();
+            --pass_->position;
+            is_paused_ = true;
+        }
     }
 }
 
@@ -120,7 +125,7 @@ void copy_stream::append(unsent_entry& entry, std::size_t state_bytes_max, codec
     message.remaining = total - entry.offset;
 }
 
-std::optional<codec::frame> copy_stream::next(std::size_t window) {
+std::optional<codec::frame> copy_stream::next(std::size_t window, const admission& admit) {
     const std::size_t target =
         std::min({window / 2, copy_frame_bytes, std::size_t{bounds_.frame_bytes_max} / 2});
     const std::size_t steps_max = std::min<std::size_t>(copy_steps_max, bounds_.entries_max);
@@ -128,7 +133,7 @@ std::optional<codec::frame> copy_stream::next(std::size_t window) {
     std::size_t bytes = codec::client_objects::fixed_bytes;
     for (std::size_t steps = 0; steps < steps_max && bytes < target && has_work(); ++steps) {
         if (!entry_) {
-            step();
+            step(admit);
         }
         if (!entry_) {
             continue;

@@ -18,6 +18,7 @@
 #include <cstddef>
 #include <cstdint>
 #include <deque>
+#include <functional>
 #include <memory>
 #include <optional>
 #include <string>
@@ -27,6 +28,9 @@ namespace phoenix::replication {
 
 class copy_stream {
 public:
+    /// Returns true if the stream may keep a state until it is sent.
+    using admission = std::function<bool(const copy_source::encoding&)>;
+
     /// `abilities` has the client's types and limits.
     copy_stream(std::shared_ptr<copy_source> source, const codec::member& abilities, bool whole_states);
 
@@ -47,8 +51,15 @@ public:
     }
 
     /// Does a bounded amount of work, and returns the resulting frame, if any. Throws errc::limit_exceeded if the
-    /// client's copy cannot be kept complete.
-    [[nodiscard]] std::optional<codec::frame> next(std::size_t window);
+    /// client's copy cannot be kept complete. Pauses before an object that `admit` refuses.
+    [[nodiscard]] std::optional<codec::frame> next(std::size_t window, const admission& admit = {});
+
+    /// True if only frames without objects are sent until resume().
+    [[nodiscard]] bool is_paused() const noexcept { return is_paused_; }
+
+    void resume() noexcept { is_paused_ = false; }
+
+    [[nodiscard]] bool is_within_object() const noexcept { return entry_.has_value(); }
 
     /// Throws errc::protocol_violation if the number is impossible.
     void acknowledge(std::uint64_t frames);
@@ -74,12 +85,14 @@ private:
         std::size_t offset = 0;
     };
 
-    [[nodiscard]] bool has_work() const noexcept { return entry_ || pass_ || !covers(wanted_); }
+    [[nodiscard]] bool has_work() const noexcept {
+        return !is_paused_ && (entry_ || pass_ || !covers(wanted_));
+    }
 
     /// Returns the id of the latest version that the client reads; 0 if there is none.
     [[nodiscard]] std::uint64_t version_of(const object_type& type) const noexcept;
     /// Visits one erasure or object, which may set `entry_`.
-    void step();
+    void step(const admission& admit);
     /// Returns no_place at the end of the pass.
     [[nodiscard]] std::size_t next_place(pass& current) const noexcept;
     void visit(const stored_object& object);
@@ -93,6 +106,7 @@ private:
     bool whole_states_;
     /// True once the first pass has ended.
     bool is_complete_ = false;
+    bool is_paused_ = false;
     bool is_frame_due_ = true;
     std::uint64_t covered_ = 0;
     std::uint64_t wanted_ = 0;

@@ -73,8 +73,8 @@ private:
 node_impl::node_impl(net::loop& owner, type_registry types, const node_options& how)
     : loop_(owner), cluster_(how.cluster), types_(std::move(types)),
       objects_(types_, begin_life(owner, how), how.store), delta_(objects_, how.delta, how.members),
-      domains_(domain_settings_of(how)),
-      repair_(objects_, delta_.reports(), how.repair, how.delta.frames, domains_.repair_key),
+      domains_(domain_settings_of(how)), repair_(objects_, delta_.reports(), how.repair, how.delta.frames,
+                                                 domains_.repair_key, how.session.client_bytes_max / 2),
       timed_repair_(owner, repair_), durable_(objects_.self(), delta_.reports().guard(), how.delta.frames),
       quorum_(delta_.reports()), writes_(owner, delta_, durable_, quorum_),
       tokens_(owner, delta_, how.cluster), life_(delta_.reports(), how.life),

@@ -21,7 +21,7 @@ if(TARGET example_phoenix_peer)
     "$<TARGET_FILE:example_tls-echo>")
   set_tests_properties(peers/tls_example PROPERTIES SKIP_RETURN_CODE 77)
   # The tests of examples/python fail if a Python module is missing. They are never skipped.
-  foreach(judge IN ITEMS python_peer python_keys wire_small_peer_blocks_forgetting)
+  foreach(judge IN ITEMS python_peer python_keys stalled_clients wire_small_peer_blocks_forgetting)
     phoenix_command_test(peers/${judge} "${Python3_EXECUTABLE}" -B "${CMAKE_CURRENT_SOURCE_DIR}/${judge}.py"
       "$<TARGET_FILE:example_phoenix_peer>" --short)
   endforeach()

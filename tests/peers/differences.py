@@ -10,7 +10,7 @@ import subprocess
 
 import judge
 from judge import expect
-from peers.processes import HOST, Cluster, within
+from peers.processes import HOST, Cluster, free_ports, within
 
 
 def compare(given, cluster, peers, *options):
@@ -36,7 +36,19 @@ def roots_in(output):
     return {line.split()[-1] for line in output.splitlines() if line.startswith("Merkle root of node")}
 
 
+def peers_with_different_methods_warn(given):
+    with Cluster(given.program) as cluster:
+        ports = free_ports(2)
+        cluster.add(1, ports[0], ports[1:], options=["--repair-tree-only"])
+        cluster.add(2, ports[1], ports[:1])
+        peers = cluster.start()
+        for peer in peers:
+            within(10, lambda: write(peers[0], "PHOENIX.REPAIR") or "the same repair method" in peer.log_text(),
+                   f"a warning of {peer.name}")
+
+
 def run(given, random):
+    peers_with_different_methods_warn(given)
     for _ in range(given.rounds):
         with Cluster(given.program) as cluster:
             peers = cluster.mesh(["auto", "auto"])

@@ -11,7 +11,7 @@ if is_variable('phoenix_peer')
     timeout: 300, suite: 'peers', is_parallel: false)
   test('peers/plain_frames', python,
     args: ['-B', files('plain_frames.py'), phoenix_peer, '--short', '--flatc', flatc.full_path()], timeout: 300, suite: 'peers')
-  foreach judge : ['python_peer', 'python_keys', 'wire_small_peer_blocks_forgetting']
+  foreach judge : ['python_peer', 'python_keys', 'stalled_clients', 'wire_small_peer_blocks_forgetting']
     test('peers/' + judge, python, args: ['-B', files(judge + '.py'), phoenix_peer, '--short'], timeout: 300,
       suite: 'peers', depends: [python_schema, example_programs['hello-clients']])
   endforeach
