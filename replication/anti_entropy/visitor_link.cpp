@@ -27,14 +27,22 @@ void visitor_link::receive(const codec::received_frame& frame) {
     question_ = frame.share();
     if (frame.kind() == codec::frame_kind::state_digest) {
         changes_ = with_.objects.changes();
+        scope_.reset();
     }
 }
 
 net::monotonic_time visitor_link::serve(net::monotonic_time now, protocol_output& out) {
+    // The objects of a type that has left the index would look removed, and a client would erase its copies.
+    if ((question_ || answers_.is_busy()) && scope_ && *scope_ != index_.summary().scope) {
+        throw_error(
+            errc::unavailable,
+            "expected the members to keep their types during a comparison, found a change: connect again");
+    }
     if (auto question = std::exchange(question_, std::nullopt)) {
         switch (question->kind()) {
         case codec::frame_kind::state_digest:
             out.send(id_, digest());
+            scope_ = index_.summary().scope;
             break;
         case codec::frame_kind::merkle_request:
             answers_.begin(codec::decode<codec::merkle_request>(question->payload(), with_.frames));

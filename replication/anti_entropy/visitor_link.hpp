@@ -55,6 +55,8 @@ private:
     object_server server_;
     net::monotonic_time objects_sent_{};
     std::uint64_t changes_ = 0;
+    /// The scope of the last digest, unless the visitor has asked for a new one.
+    std::optional<std::uint64_t> scope_;
 };
 
 } // namespace phoenix::replication

@@ -110,6 +110,11 @@ net::task<> client_impl::run() {
     const scope_exit at_end([this] {
         phase_ = phase::ended;
         progress_.notify();
+        for (; !queued_.empty(); queued_.pop_front()) {
+            if (const auto unsent = queued_.front().lock()) {
+                unsent->ended.set();
+            }
+        }
     });
     backoff pauses(loop_, options_.session.first_pause, options_.session.longest_pause);
     for (std::uint64_t index = loop_.random();; ++index) {
@@ -239,6 +244,7 @@ void client_impl::receive_objects(codec::client_objects message) {
     link_->send(codec::encode(codec::client_ack{++received_frames_}));
     if (!was_complete && copy_.is_complete()) {
         ++status_.copies;
+        send_queued();
         progress_.notify();
     }
 }
@@ -311,31 +317,54 @@ client_status client_impl::status() const {
 // --- Writes.
 
 net::task<client_write_result> client_impl::write(codec::client_write message, client_write_options options) {
-    const net::monotonic_time deadline = net::later(loop_.now(), options.timeout);
-    for (bool has_time = true; !is_current() || writes_.size() >= codec::client_write::in_flight_max;) {
-        if (!has_time || phase_ == phase::ended) {
-            co_return rejected_write(errc::unavailable, describe_obstacle());
+    const auto pending = std::make_shared<pending_write>();
+    pending->message = std::move(message);
+    pending->wanted = options.wanted;
+    pending->deadline = net::later(loop_.now(), options.timeout);
+    net::event_timer timeout(loop_, pending->ended);
+    if (phase_ != phase::ended) {
+        timeout.set(pending->deadline);
+        queued_.push_back(pending);
+        send_queued();
+        co_await pending->ended.wait();
+    }
+    if (pending->number == 0) {
+        co_return rejected_write(errc::unavailable, describe_obstacle());
+    }
+    if (writes_.contains(pending->number)) {
+        // The member answers at the deadline, so its result may still be on the way.
+        pending->ended.reset();
+        timeout.set(net::later(pending->deadline, options_.session.silence_max));
+        co_await pending->ended.wait();
+    }
+    if (pending->result) {
+        co_return answered_write(*pending->result);
+    }
+    co_return unanswered_write(writes_.contains(pending->number));
+}
+
+void client_impl::send_queued() {
+    while (!queued_.empty() && (queued_.front().expired() ||
+                                (is_current() && writes_.size() < codec::client_write::in_flight_max))) {
+        const std::shared_ptr<pending_write> next = queued_.front().lock();
+        queued_.pop_front();
+        if (next == nullptr || next->ended.is_set()) {
+            continue;
         }
-        has_time = co_await progress_.wait_until(deadline);
+        codec::client_write message = std::move(next->message);
+        message.number = next->number = ++last_write_;
+        set_client_level(message, next->wanted, next->deadline - loop_.now());
+        codec::frame frame;
+        try {
+            frame = codec::encode(message, frames_);
+        } catch (const std::system_error& e) {
+            next->result = codec::client_result{next->number, codec::client_outcome::invalid, e.what()};
+            next->ended.set();
+            continue;
+        }
+        writes_.emplace(next->number, next);
+        link_->send(std::move(frame));
     }
-    message.number = ++last_write_;
-    set_client_level(message, options.wanted, deadline - loop_.now());
-    codec::frame frame;
-    try {
-        frame = codec::encode(message, frames_);
-    } catch (const std::system_error& e) {
-        co_return rejected_write(errc::invalid_request, e.what());
-    }
-    const auto sent = std::make_shared<sent_write>();
-    writes_.emplace(message.number, sent);
-    link_->send(std::move(frame));
-    net::event_timer timeout(loop_, sent->ended);
-    timeout.set(net::later(deadline, options_.session.silence_max));
-    co_await sent->ended.wait();
-    if (sent->result) {
-        co_return answered_write(*sent->result);
-    }
-    co_return unanswered_write(writes_.contains(message.number));
 }
 
 std::string client_impl::describe_obstacle() const {
@@ -357,7 +386,7 @@ void client_impl::receive_result(codec::client_result result) {
     found->second->result = std::move(result);
     found->second->ended.set();
     writes_.erase(found);
-    progress_.notify();
+    send_queued();
 }
 
 } // namespace phoenix::replication::detail

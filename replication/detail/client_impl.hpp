@@ -13,6 +13,7 @@
 #include <phoenix/replication/session/session.hpp>
 
 #include <cstdint>
+#include <deque>
 #include <exception>
 #include <map>
 #include <memory>
@@ -46,9 +47,15 @@ public:
 private:
     enum class phase : std::uint8_t { created, running, ended };
 
-    struct sent_write {
+    struct pending_write {
+        /// Emptied when it is sent.
+        codec::client_write message;
+        level wanted = level::local;
+        net::monotonic_time deadline{};
+        /// 0 while the write is queued.
+        std::uint64_t number = 0;
         std::optional<codec::client_result> result;
-        /// Set when the result has arrived, or the link has ended.
+        /// Set when the result has arrived, the link has ended, or a timeout has passed.
         net::event ended;
     };
 
@@ -65,6 +72,8 @@ private:
     /// Rethrows a cancellation.
     void record_failure(const std::string& address, const std::exception_ptr& failure);
     void receive_objects(codec::client_objects message);
+    /// Sends as many queued writes as the link accepts.
+    void send_queued();
     void receive_result(codec::client_result result);
     /// Returns the reason why a write cannot be sent now.
     [[nodiscard]] std::string describe_obstacle() const;
@@ -97,7 +106,9 @@ private:
     /// The time stands still until it has reached this value.
     std::uint64_t time_floor_us_ = 0;
     std::uint64_t last_write_ = 0;
-    /// Notified when the copy becomes current, when a write has ended, and when run() ends.
+    /// The unsent writes, oldest first. An entry expires when its caller stops waiting.
+    std::deque<std::weak_ptr<pending_write>> queued_;
+    /// Notified when the copy becomes current, and when run() ends.
     change_signal progress_;
     net::event repair_due_;
 
@@ -107,7 +118,7 @@ private:
     codec::limits frames_;
     std::uint64_t received_frames_ = 0;
     /// The writes without a result, by number, even if nobody waits for them any more.
-    std::map<std::uint64_t, std::shared_ptr<sent_write>> writes_;
+    std::map<std::uint64_t, std::shared_ptr<pending_write>> writes_;
     copy_repair* repair_ = nullptr;
     net::event answered_;
 };

@@ -142,6 +142,16 @@ struct stream_lab {
     std::ptrdiff_t deltas = 0;
 };
 
+/// Counts two visits, one after the other. The second write waits for five seconds.
+net::task<client_write_result> visit_twice(const sim_client* guest) {
+    const auto hits = (*guest)->open<visits>("hits");
+    const increment one;
+    client_write_result result = co_await hits.apply(one);
+    const client_write_options unreachable{level::others(3), 5s};
+    result = co_await hits.apply(one, unreachable);
+    co_return result;
+}
+
 net::task<> write_as_visitor(net::loop* loop) {
     visitor guest(*loop, {.cluster = "lab", .secret = sim_lab::options(1).secret});
     const net::endpoint address = net::endpoint::parse("10.0.0.1:7000");
@@ -398,6 +408,46 @@ BOOST_AUTO_TEST_CASE(a_repair_changes_only_the_client) {
         BOOST_TEST((guest->open<words>("large")->size() == 500 && guest->open<words>("170")->size() == 1));
         BOOST_TEST((guest->status().objects == 201 && lab.member(1).objects().changes() == changes));
     }
+}
+
+BOOST_AUTO_TEST_CASE(a_repair_keeps_the_objects_of_a_type_that_members_stop_comparing) {
+    client_lab lab;
+    for (int index = 0; index < 10; ++index) {
+        lab.put(1, std::to_string(index));
+    }
+    sim_client guest(lab.all, client_types());
+    guest.catch_up();
+    lab.all.run_for(100ms);
+    auto& copy = const_cast<object_store&>(guest->objects());
+    const std::uint64_t type = copy.types().at<words>().id();
+    copy.join(type, "0", crdt::encode(words().add({9, 9}, "forged")));
+
+    // Once the client has the digest, the member learns of a node without the type.
+    const std::uint64_t before = guest->status().received_bytes;
+    guest.machine().here().post([&] { guest->repair_now(); });
+    BOOST_REQUIRE(lab.all.run_until([&] { return guest->status().received_bytes > before; }, 1s));
+    lab.member(1).objects().select_versions([&](std::uint64_t id) { return id == type ? 4U : 0U; });
+    lab.all.run_for(3s);
+    BOOST_TEST(guest->status().objects == 10U);
+    BOOST_TEST(guest->open<words>("0")->size() == 1U);
+}
+
+BOOST_AUTO_TEST_CASE(a_waiting_write_is_not_overtaken_by_later_ones) {
+    client_lab lab;
+    sim_client guest(lab.all, client_types());
+    guest.catch_up();
+    const auto hits = guest->open<visits>("hits");
+    for (std::size_t slot = 1; slot < codec::client_write::in_flight_max; ++slot) {
+        guest.begin(hits.apply(increment{}, {level::others(3), 5s}));
+    }
+    guest.begin(visit_twice(&guest));
+    BOOST_TEST(guest.succeeds(hits.apply(increment{}, {level::local, 1s})));
+
+    // Now all slots are taken. A write that gives up is never sent.
+    const client_write_result late = guest.finish(hits.apply(increment{}, {level::local, 100ms}));
+    BOOST_TEST(is_rejected(late, errc::unavailable, "too many writes"));
+    lab.all.run_for(7s);
+    BOOST_TEST(hits->value() == std::int64_t{codec::client_write::in_flight_max + 2});
 }
 
 BOOST_AUTO_TEST_CASE(a_client_may_have_an_earlier_or_later_version_of_a_type) {
