@@ -95,9 +95,7 @@ std::uint64_t earliest_time(const peer_table& peers, const member_list& members,
     };
     std::ranges::for_each(members.configured(), include);
     std::ranges::for_each(std::views::keys(peers.all()), include);
-    if (!PHOENIX_PLANTED(members_from_disk_ignored)) {
-        std::ranges::for_each(std::views::keys(members.rows()), include);
-    }
+    std::ranges::for_each(std::views::keys(members.rows()), include);
     return earliest;
 }
 

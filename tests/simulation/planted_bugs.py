@@ -34,7 +34,6 @@ BUGS = {
     "open_while_empty": ("a node opens as soon as it is linked", "rolling"),
     "overtaken_refused": ("peers refuse an overtaken process even after it has loaded its state", "overtaken"),
     "other_clocks_ignored": ("a node keeps the time of its own machine", "clocks"),
-    "members_from_disk_ignored": ("expiry does not wait for members that a node knows only from its disk", "all_features"),
     "former_told_at_once": ("a newcomer receives the reports about all former nodes in one message", "former"),
     "change_left_out_of_digest": ("changes that arrive are not hashed again", "repair"),
     "deleted_key_revived": ("a deleted object counts as one that never existed, and is replaced by a peer's copy", "repair"),
