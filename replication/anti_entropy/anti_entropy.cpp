@@ -212,7 +212,7 @@ void anti_entropy::begin_round(std::uint64_t round, const round_plan& plan) {
 
 bool anti_entropy::hash(net::monotonic_time now, protocol_output& out) {
     for (auto& [id, visitor] : visitors_) {
-        if (!visitor.prepare(bytes_a_turn)) {
+        if (!visitor.has_partial_index() && !visitor.prepare(bytes_a_turn)) {
             return false;
         }
     }
@@ -397,7 +397,16 @@ void anti_entropy::serve_links(net::monotonic_time now, protocol_output& out) {
     if (digest_) {
         std::ranges::for_each(links_, serve);
     }
-    std::ranges::for_each(visitors_, serve);
+    // Members do not wait for the partial index of a client, which may take seconds to build.
+    bool has_hashed = false;
+    for (auto& each : visitors_) {
+        if (!each.second.has_partial_index() || (!has_hashed && each.second.prepare(bytes_a_turn))) {
+            serve(each);
+        } else {
+            has_hashed = true;
+            wake_at(now);
+        }
+    }
 }
 
 std::string anti_entropy::describe(field_element name) const {

@@ -26,6 +26,7 @@
 #include <cstddef>
 #include <cstdint>
 #include <span>
+#include <utility>
 #include <vector>
 
 namespace phoenix::replication {
@@ -49,6 +50,20 @@ public:
 
     /// Keeps only the first 8, 16, 24 or 32 bytes of each value. Throws errc::invalid_options for other sizes.
     explicit merkle_tree(std::size_t value_bytes);
+
+    merkle_tree(const merkle_tree&) = default;
+    merkle_tree& operator=(const merkle_tree&) = default;
+    ~merkle_tree() = default;
+
+    /// Both leave the other tree empty.
+    merkle_tree(merkle_tree&& other) noexcept
+        : entry_words_(other.entry_words_), root_(std::exchange(other.root_, node())) {}
+
+    merkle_tree& operator=(merkle_tree&& other) noexcept {
+        entry_words_ = other.entry_words_;
+        root_ = std::exchange(other.root_, node());
+        return *this;
+    }
 
     /// Adds an entry, or replaces its value. Returns true if the key is new. If it throws, the content is unchanged.
     bool insert(std::uint64_t key, const digest256& value);

@@ -35,6 +35,8 @@ public:
         return (!question_ && !answers_.is_busy()) || index_.update(bytes, changes_);
     }
 
+    [[nodiscard]] bool has_partial_index() const noexcept { return partial_ != nullptr; }
+
     /// Answers a question. Returns the time for the next call.
     net::monotonic_time serve(net::monotonic_time now, protocol_output& out);
 

@@ -161,6 +161,14 @@ BOOST_AUTO_TEST_CASE(only_changed_paths_are_hashed_again_and_in_slices) {
     BOOST_TEST(tree.update(total) == 0U);
 }
 
+BOOST_AUTO_TEST_CASE(a_tree_can_be_used_again_after_a_move) {
+    merkle_tree first;
+    first.insert(7, value_of(7));
+    const merkle_tree second = std::move(first);
+    first.insert(7, value_of(7)); // NOLINT(bugprone-use-after-move)
+    BOOST_TEST((first.root() == second.root()));
+}
+
 BOOST_AUTO_TEST_CASE(impossible_sizes_and_subtrees_are_refused) {
     BOOST_CHECK_THROW(static_cast<void>(merkle_tree().difference(merkle_tree(8))), std::system_error);
     BOOST_CHECK_THROW(merkle_tree(20), std::system_error);
